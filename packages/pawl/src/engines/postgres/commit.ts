@@ -1,72 +1,103 @@
-import type { CommitResult, ConditionalWrite } from '../engine.ts';
+import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 
-/** The answer of the SQL function `commit`. */
-export interface CommitAnswer {
-  readonly behind: boolean;
-  /** Sessions of the batch that may have expired. If there are any, Postgres has committed nothing. */
-  readonly doubtful: readonly string[];
-  readonly differing: readonly number[] | null;
-  readonly versions: readonly string[] | null;
+/** The answer of the SQL function `commit`. With `behind` or `doubtful`, Postgres has committed nothing. */
+export type CommitAnswer = { readonly behind: true } | { readonly doubtful: readonly string[] } | Committed;
+
+interface Committed {
+  /** The numbers of the rows whose key does not have the expected version. */
+  readonly differing: readonly number[];
+  /** The version of each round. */
+  readonly versions: readonly string[];
 }
 
+/** The number by which Postgres knows the type `bytea`. */
+const BYTEA = 17;
+
 /**
- * Converts a batch of writes to the arguments of the SQL function `commit`, which are arrays. `of` is the number of the write
- * that an array element belongs to. The first write has the number 1.
+ * Converts a batch of writes to the arguments of the SQL function `commit`. The arguments are the columns of a table. The table
+ * has one row for each key of each write. Postgres numbers the rows from 1.
  */
 export class Batch {
-  readonly #writes: readonly ConditionalWrite[];
-  /**
-   * The batch is split into rounds. Writes of one round have no key in common, so Postgres can run them together. The array has
-   * the number of the last write of each round.
-   */
+  readonly #writes: number[] = [];
+  readonly #keys: string[] = [];
+  readonly #expected: (Version | 'NULL')[] = [];
+  readonly #actions: ('check' | 'put' | 'delete')[] = [];
+  readonly #values: string[] = [];
+  readonly #alive = new Set<string>();
+  /** The number of the last row of each round. Writes of one round have no key in common, so Postgres runs them together. */
   readonly #rounds: number[] = [];
-  readonly #conditions: { readonly of: number; readonly key: string; readonly version: string | null }[] = [];
+  readonly #roundOfWrite: number[] = [];
+  /** The index of the last row of each key. */
+  readonly #lastRows = new Map<string, number>();
 
   constructor(writes: readonly ConditionalWrite[]) {
-    this.#writes = writes;
-    let touched = new Set<string>();
-    for (const [i, { conditions, puts, deletes }] of writes.entries()) {
-      for (const { key, version } of conditions)
-        this.#conditions.push({ of: i + 1, key, version: version?.toString() ?? null });
-      const keys = [...conditions.map(({ key }) => key), ...puts.map(({ key }) => key), ...deletes];
-      if (keys.some((key) => touched.has(key))) {
-        this.#rounds.push(i);
-        touched = new Set();
-      }
-      for (const key of keys) touched.add(key);
+    for (const { conditions, puts, deletes, alive } of writes) {
+      const first = this.#keys.length;
+      for (const { key, version } of conditions) this.#addRow(key, version ?? 0n, first);
+      for (const { key, value } of puts) this.#change(key, 'put', value, first);
+      for (const key of deletes) this.#change(key, 'delete', '', first);
+      for (const session of alive) this.#alive.add(session);
+      this.#roundOfWrite.push(this.#rounds.length);
     }
-    this.#rounds.push(writes.length);
+    this.#rounds.push(this.#keys.length);
   }
 
   get values(): unknown[] {
-    const puts = this.#writes.flatMap((write, i) => write.puts.map((put) => ({ ...put, of: i + 1 })));
-    const deletes = this.#writes.flatMap((write, i) => write.deletes.map((key) => ({ key, of: i + 1 })));
-    const column = <T, V>(rows: readonly T[], value: (row: T) => V) => rows.map(value);
     return [
-      this.#rounds,
-      column(this.#conditions, ({ of }) => of),
-      column(this.#conditions, ({ key }) => Buffer.from(key)),
-      column(this.#conditions, ({ version }) => version),
-      [...new Set(this.#writes.flatMap(({ alive }) => alive))],
-      column(puts, ({ of }) => of),
-      column(puts, ({ key }) => Buffer.from(key)),
-      column(puts, ({ value }) => Buffer.from(value)),
-      column(deletes, ({ of }) => of),
-      column(deletes, ({ key }) => Buffer.from(key)),
+      `{${this.#rounds}}`,
+      [...this.#alive],
+      `{${this.#writes}}`,
+      byteaArray(this.#keys),
+      `{${this.#expected}}`,
+      `{${this.#actions}}`,
+      byteaArray(this.#values),
     ];
   }
 
   /** The result of each write, in the order of the batch. */
-  results({ differing, versions }: CommitAnswer): CommitResult[] {
-    const conflicts = Map.groupBy(
-      (differing ?? []).map((place) => this.#conditions[place - 1]).filter((each) => each !== undefined),
-      ({ of }) => of,
-    );
-    return this.#writes.map((_, i) => {
-      const conditions = conflicts.get(i + 1);
-      if (conditions !== undefined) return { kind: 'conflict', keys: conditions.map(({ key }) => key) };
-      const round = this.#rounds.findIndex((last) => i < last);
-      return { kind: 'committed', version: BigInt(versions?.[round] ?? 0) };
+  results({ differing, versions }: Committed): CommitResult[] {
+    const conflicts = Map.groupBy(differing, (row) => this.#writes[row - 1]);
+    return this.#roundOfWrite.map((round, write) => {
+      const keys = conflicts.get(write)?.map((row) => this.#keys[row - 1] ?? '');
+      if (keys !== undefined) return { kind: 'conflict', keys };
+      return { kind: 'committed', version: BigInt(versions[round] ?? 0) };
     });
   }
+
+  /** @param first the index of the first row of this write. */
+  #change(key: string, action: 'put' | 'delete', value: string, first: number): void {
+    const last = this.#lastRows.get(key) ?? -1;
+    const row = last >= first ? last : this.#addRow(key, 'NULL', first);
+    this.#actions[row] = action;
+    this.#values[row] = value;
+  }
+
+  /** If an earlier write of this round has the same key, this write begins a new round. @returns the index of the new row. */
+  #addRow(key: string, expected: Version | 'NULL', first: number): number {
+    const last = this.#lastRows.get(key) ?? -1;
+    if (last >= (this.#rounds.at(-1) ?? 0) && last < first) this.#rounds.push(first);
+    const row = this.#keys.push(key) - 1;
+    this.#lastRows.set(key, row);
+    this.#writes.push(this.#roundOfWrite.length);
+    this.#expected.push(expected);
+    this.#actions.push('check');
+    this.#values.push('');
+    return row;
+  }
+}
+
+/** Writes texts in Postgres' binary format of `bytea[]`. The driver would send hexadecimal text, which is slower on both sides. */
+function byteaArray(texts: readonly string[]): Buffer {
+  // The number of dimensions, whether there is a NULL, the type, the length, and the number of the first element.
+  const header = [1, 0, BYTEA, texts.length, 1];
+  const bytes = Buffer.allocUnsafe(
+    texts.reduce((sum, text) => sum + 4 + Buffer.byteLength(text), 4 * header.length),
+  );
+  let at = 0;
+  for (const number of header) at = bytes.writeInt32BE(number, at);
+  for (const text of texts) {
+    const length = bytes.write(text, at + 4);
+    at = bytes.writeInt32BE(length, at) + length;
+  }
+  return bytes;
 }

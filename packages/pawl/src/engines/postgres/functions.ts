@@ -13,6 +13,14 @@ const SHORTEST_PAUSE_MS = 50;
 const STEP_BACK_MS = 1000;
 
 /**
+ * Settings for functions that run often. Postgres plans their statements only once for each connection, and always with an index.
+ * Otherwise a plan for a nearly empty table would later read a large table completely. `meta` is read without an index,
+ * which now looks expensive to Postgres. `jit = off` keeps Postgres from compiling such a statement.
+ */
+const PLANNED_ONCE =
+  'SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off';
+
+/**
  * The full name of one of Pawl's SQL functions. The name contains the format number of the tables. An upgrade drops the functions
  * of the old format. So an older Pawl that is still running gets an error at its next call.
  */
@@ -73,7 +81,7 @@ BEGIN
 END $$;
 
 -- Renews sessions. Returns those that have expired. Also returns those that another transaction has locked, because it does not wait for them.
-CREATE FUNCTION ${name('renew')}(ids text[]) RETURNS text[] LANGUAGE plpgsql AS $$
+CREATE FUNCTION ${name('renew')}(ids text[]) RETURNS text[] LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
 DECLARE
   now_ms constant bigint := ${nowMs};
   renewed constant text[] := ARRAY(
@@ -149,90 +157,101 @@ $$;
 
 -- Reads keys (part 0) and ranges (part n is the n-th range). It is one statement, so it reads one snapshot.
 CREATE FUNCTION ${name('read')}(keys bytea[], lowest bytea[], below bytea[], most int[])
-RETURNS TABLE (part bigint, key bytea, value bytea, version text) LANGUAGE sql STABLE AS $$
+RETURNS TABLE (part bigint, key bytea, value bytea, version text) LANGUAGE plpgsql STABLE ${PLANNED_ONCE} AS $$
+BEGIN
+  RETURN QUERY
   SELECT 0::bigint, e.key, e.value, e.version::text FROM ${schema}.entry e WHERE e.key = ANY (keys)
   UNION ALL
   SELECT r.part, e.key, e.value, e.version::text
   FROM unnest(lowest, below, most) WITH ORDINALITY AS r (lower, upper, wanted, part)
   CROSS JOIN LATERAL (
     SELECT * FROM ${schema}.entry WHERE entry.key >= r.lower AND entry.key < r.upper ORDER BY entry.key LIMIT r.wanted
-  ) AS e
-$$;
+  ) AS e;
+END $$;
 
--- Commits a batch of writes, numbered from 1. Writes of one round have no common key. \`rounds\` has the number of each round's last write.
---
--- behind: nothing was done, because versions must be raised first.
--- doubtful: nothing was done, because these sessions may have expired.
--- differing: the places of the conditions that are false. The writes with these conditions did not happen.
--- versions: one for each round.
+-- Commits a batch of writes. See commit.ts for the arguments and the answer.
+-- An expected version of 0 means that the key must not exist. NULL means that the key may have any version.
 CREATE FUNCTION ${name('commit')}(
-  rounds int[], condition_of int[], condition_key bytea[], condition_version bigint[], alive text[],
-  put_of int[], put_key bytea[], put_value bytea[], delete_of int[], delete_key bytea[],
-  OUT behind boolean, OUT doubtful text[], OUT differing int[], OUT versions text[]
-) LANGUAGE plpgsql AS $$
+  rounds int[], alive text[], writes int[], keys bytea[], expected bigint[], actions text[], new_values bytea[]
+) RETURNS json LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
 DECLARE
   -- Without changes this only reads. It takes no locks and needs no flush.
-  changes constant boolean := cardinality(put_key) + cardinality(delete_key) > 0;
+  changes constant boolean := 'check' <> ANY (actions);
+  refusal json;
+  behind boolean;
+  doubtful text[];
+  differing int[] := '{}';
   failed int[] := '{}';
-  since int := 0;
+  versions text[];
+  since int := 1;
   up_to int;
-  made int := 0;
+  has_made boolean := false;
   has_put boolean := false;
   next_version bigint;
+  correction bigint;
   now_ms bigint;
 BEGIN
   ${checkIsolation}
   IF changes THEN
     -- Locks every key. A missing key gets an entry with version 0. Nobody else sees it, but other transactions wait for it.
     INSERT INTO ${schema}.entry AS e (key, value, version)
-      SELECT DISTINCT k, ''::bytea, 0 FROM unnest(condition_key || put_key || delete_key) AS k ORDER BY k
+      SELECT k, '', 0 FROM (SELECT DISTINCT ON (k) unnest(keys) AS k ORDER BY k) AS sorted
       ON CONFLICT (key) DO UPDATE SET version = 0 WHERE false;
-    GET DIAGNOSTICS made = ROW_COUNT;
-    PERFORM FROM ${schema}.session s WHERE s.id = ANY (alive) ORDER BY s.id FOR KEY SHARE;
-  END IF;
-  SELECT changes AND m.written_by <> pg_postmaster_start_time(), ${wallMs} + m.correction_ms INTO behind, now_ms FROM ${schema}.meta m;
-  doubtful := ARRAY(
-    SELECT asked FROM unnest(alive) AS asked
-    LEFT JOIN ${schema}.session s ON s.id = asked AND NOT s.ended AND s.due_ms > now_ms AND NOT ${isFromFuture} WHERE s.id IS NULL
-  );
-  IF behind OR cardinality(doubtful) > 0 THEN
-    rounds := '{}';
-  END IF;
-  differing := '{}';
-  FOREACH up_to IN ARRAY rounds LOOP
-    differing := differing || ARRAY(
-      SELECT c.place FROM unnest(condition_of, condition_key, condition_version) WITH ORDINALITY AS c (write, key, version, place)
-      LEFT JOIN ${schema}.entry e ON e.key = c.key
-      WHERE c.write > since AND c.write <= up_to AND nullif(e.version, 0) IS DISTINCT FROM c.version
-    )::int[];
-    IF cardinality(differing) > 0 THEN
-      failed := ARRAY(SELECT DISTINCT condition_of[place] FROM unnest(differing) AS place);
+    has_made := FOUND;
+    IF cardinality(alive) > 0 THEN
+      PERFORM FROM ${schema}.session s WHERE s.id = ANY (alive) ORDER BY s.id FOR KEY SHARE;
     END IF;
-    IF cardinality(put_key) > 0 THEN
+  END IF;
+  SELECT m.written_by <> pg_postmaster_start_time(), m.correction_ms INTO behind, correction FROM ${schema}.meta m;
+  IF changes AND behind THEN
+    refusal := '{"behind": true}';
+  ELSIF cardinality(alive) > 0 THEN
+    now_ms := ${wallMs} + correction;
+    doubtful := ARRAY(
+      SELECT asked FROM unnest(alive) AS asked
+      WHERE (SELECT NOT s.ended AND s.due_ms > now_ms AND NOT ${isFromFuture} FROM ${schema}.session s WHERE s.id = asked) IS NOT TRUE
+    );
+    IF cardinality(doubtful) > 0 THEN
+      refusal := json_build_object('doubtful', doubtful);
+    END IF;
+  END IF;
+  FOREACH up_to IN ARRAY rounds LOOP
+    EXIT WHEN refusal IS NOT NULL;
+    differing := differing || ARRAY(
+      SELECT i FROM generate_series(since, up_to) AS i
+      WHERE expected[i] <> coalesce((SELECT e.version FROM ${schema}.entry e WHERE e.key = keys[i]), 0)
+    );
+    IF cardinality(differing) > 0 THEN
+      failed := ARRAY(SELECT DISTINCT writes[i] FROM unnest(differing) AS i);
+    END IF;
+    IF 'put' = ANY (actions) THEN
       -- All keys are locked here. So this version is higher than all earlier versions of these keys.
       next_version := nextval('${schema}.version');
       INSERT INTO ${schema}.entry AS e (key, value, version)
-        SELECT p.key, p.value, next_version FROM unnest(put_of, put_key, put_value) AS p (write, key, value)
-        WHERE p.write > since AND p.write <= up_to AND p.write <> ALL (failed)
+        SELECT keys[i], new_values[i], next_version FROM generate_series(since, up_to) AS i
+        WHERE actions[i] = 'put' AND writes[i] <> ALL (failed)
         ON CONFLICT (key) DO UPDATE SET value = excluded.value, version = excluded.version;
       has_put := has_put OR FOUND;
     ELSE
-      next_version := (SELECT last_value FROM ${schema}.version);
+      SELECT last_value INTO next_version FROM ${schema}.version;
     END IF;
-    IF cardinality(delete_key) > 0 THEN
-      DELETE FROM ${schema}.entry e USING unnest(delete_of, delete_key) AS d (write, key)
-        WHERE e.key = d.key AND d.write > since AND d.write <= up_to AND d.write <> ALL (failed);
+    IF 'delete' = ANY (actions) THEN
+      DELETE FROM ${schema}.entry e WHERE e.key = ANY (ARRAY(
+        SELECT keys[i] FROM generate_series(since, up_to) AS i WHERE actions[i] = 'delete' AND writes[i] <> ALL (failed)
+      ));
     END IF;
     versions := versions || next_version::text;
-    since := up_to;
+    since := up_to + 1;
   END LOOP;
-  IF made > 0 THEN
-    DELETE FROM ${schema}.entry e WHERE e.key = ANY (condition_key || put_key || delete_key) AND e.version = 0;
+  -- An entry with version 0 is left only if some key was neither written nor deleted.
+  IF has_made AND (refusal IS NOT NULL OR cardinality(failed) > 0 OR 'check' = ANY (actions)) THEN
+    DELETE FROM ${schema}.entry e WHERE e.key = ANY (keys) AND e.version = 0;
   END IF;
   IF NOT has_put THEN
     -- Deletes grant nothing, so they need no flush. If a crash undoes a release, the next renewal finds it.
-    PERFORM set_config('synchronous_commit', 'off', true);
+    SET LOCAL synchronous_commit = off;
   END IF;
+  RETURN coalesce(refusal, json_build_object('differing', differing, 'versions', versions));
 END $$;
 
 -- Makes all later versions higher than \`least_version\`. Returns the last version before. A commit takes its version while it has locks in this

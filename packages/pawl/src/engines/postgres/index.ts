@@ -151,9 +151,9 @@ class PostgresEngine implements Engine {
     for (;;) {
       if (writes.length === 0) return [];
       const batch = new Batch(writes);
-      const [answer] = (await this.#call<CommitAnswer>('commit', batch.values)) as [CommitAnswer];
-      if (answer.behind) await this.#call('raise', [null]);
-      else if (answer.doubtful.length === 0) return batch.results(answer);
+      const [{ answer }] = (await this.#call('commit', batch.values)) as [{ answer: CommitAnswer }];
+      if ('versions' in answer) return batch.results(answer);
+      if ('behind' in answer) await this.#call('raise', [null]);
       else {
         const ended = await this.#database.finish(answer.doubtful);
         if (ended.length > 0) return this.#commitWithout(new Set(ended), writes);

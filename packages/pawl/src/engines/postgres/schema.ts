@@ -38,6 +38,7 @@ CREATE INDEX session_renewed ON ${schema}.session ((due_ms - ttl_ms));`,
   // These steps only replace the SQL functions. The tables stay the same.
   () => 'SELECT',
   () => 'SELECT',
+  () => 'SELECT',
 ];
 
 /** The format of the tables that this version of Pawl uses. */
