@@ -77,11 +77,34 @@ export class EtcdConnection {
    * member.
    * @throws EngineUnavailableError
    */
-  async call<Request, Answer>(
+  call<Request, Answer>(
     method: Method<Request, Answer>,
     request: Request,
     repeatable: boolean,
   ): Promise<Answer> {
+    return this.#onAnyMember(repeatable, (client, metadata, turn) => {
+      const limitMs = repeatable && turn < this.#endpoints.length - 1 ? PATIENCE_MS : ANSWER_LIMIT_MS;
+      return this.#send(client, method, request, metadata, limitMs);
+    });
+  }
+
+  /** Opens a stream to the first member that can be reached. @throws EngineUnavailableError if no member can be reached. */
+  stream<Request, Answer>(method: Method<Request, Answer>): Promise<ClientDuplexStream<Request, Answer>> {
+    return this.#onAnyMember(true, (client, metadata) =>
+      // Without a listener, an error event would end the process. So add one before the caller gets the stream.
+      client
+        .makeBidiStreamRequest(method.path, method.encode, method.decode, metadata)
+        .on('error', (error) => {
+          if (isAboutToken(error)) this.forgetToken();
+        }),
+    );
+  }
+
+  /** Calls `send` with one member after the other, until it succeeds. For `repeatable`, see {@link call}. */
+  async #onAnyMember<T>(
+    repeatable: boolean,
+    send: (client: Client, metadata: Metadata, turn: number) => T | Promise<T>,
+  ): Promise<T> {
     let lastError: unknown;
     let sent = false;
     // One attempt for each member, and one more in case the authentication token has expired.
@@ -92,8 +115,7 @@ export class EtcdConnection {
         await this.#reach(client, member);
         const metadata = await this.#metadata(client);
         sent = true;
-        const limitMs = repeatable && turn < this.#endpoints.length - 1 ? PATIENCE_MS : ANSWER_LIMIT_MS;
-        return await this.#send(client, method, request, metadata, limitMs);
+        return await send(client, metadata, turn);
       } catch (error) {
         if (error instanceof ClosedError) throw error;
         lastError = error;
@@ -104,31 +126,6 @@ export class EtcdConnection {
       }
     }
     throw failureOf(lastError, sent);
-  }
-
-  /** Opens a stream to the first member that can be reached. @throws EngineUnavailableError if no member can be reached. */
-  async stream<Request, Answer>(
-    method: Method<Request, Answer>,
-  ): Promise<ClientDuplexStream<Request, Answer>> {
-    let lastError: unknown;
-    for (let turn = 0; turn <= this.#endpoints.length; turn += 1) {
-      const member = this.#current;
-      const client = this.#client();
-      try {
-        await this.#reach(client, member);
-        const metadata = await this.#metadata(client);
-        const stream = client.makeBidiStreamRequest(method.path, method.encode, method.decode, metadata);
-        // Without a listener, an error event would end the process. So add one before the caller gets the stream.
-        return stream.on('error', (error) => {
-          if (isAboutToken(error)) this.forgetToken();
-        });
-      } catch (error) {
-        if (error instanceof ClosedError) throw error;
-        lastError = error;
-        if (!this.#turnFrom(member, error)) break;
-      }
-    }
-    throw failureOf(lastError, false);
   }
 
   /** Uses the next member from now on. Call this if the current member accepts connections but does not work. */
