@@ -1,11 +1,13 @@
 import { execFile } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { InvalidArgumentError } from 'pawl';
-import { pageDocument } from './document.ts';
+import { collectModules } from './modules.ts';
+
+const FOLDER = new URL('../../page/', import.meta.url);
 
 export interface PageOptions {
   /** Write the page to this file instead of serving it. */
@@ -61,4 +63,23 @@ async function measureMachine(): Promise<{ bestTtlS: number; longestPauseMs: num
   });
   const { advice, stallsMs } = JSON.parse(stdout);
   return { bestTtlS: advice.best.ttlMs / 1000, longestPauseMs: stallsMs.max };
+}
+
+/** The lab's page as one HTML file that needs no server. The file contains all styles and scripts. */
+function pageDocument(): string {
+  const modules = collectModules(new URL('main.js', FOLDER));
+  const [entry] = modules.keys();
+  const imports = Object.fromEntries([...modules].map(([name, text]) => [name, dataUrl(text)]));
+  const script =
+    `<script type="importmap">${JSON.stringify({ imports })}</script>\n` +
+    `<script type="module">import '${entry}';</script>`;
+  const read = (name: string) => readFileSync(new URL(name, FOLDER), 'utf8');
+  return read('index.html')
+    .replace(/<link rel="stylesheet" href="(.*)">/g, (_all, name) => `<style>\n${read(name)}</style>`)
+    .replace('<script type="module" src="main.js"></script>', () => script);
+}
+
+function dataUrl(text: string): string {
+  // Node replaces TypeScript's types with spaces, so there are many. `%20` would take three characters for each.
+  return `data:text/javascript;charset=utf-8,${encodeURIComponent(text).replaceAll('%20', ' ')}`;
 }

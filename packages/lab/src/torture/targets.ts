@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DurableServer } from './servers/durable-server.ts';
 import { EtcdServer, lackForEtcd } from './servers/etcd.ts';
+import type { LocalServer } from './servers/local-server.ts';
 import { lackForPostgres, PostgresServer } from './servers/postgres.ts';
 import { lackForRedis, RedisServer } from './servers/redis.ts';
 import { lackForZooKeeper, ZooKeeperServer } from './servers/zookeeper.ts';
@@ -50,7 +50,7 @@ function peer(name: string, ...packages: readonly string[]): Target {
  * Starts all servers. Each call of `restart` then kills one server and starts it again. The calls go through the servers in
  * order.
  */
-async function startAll(servers: readonly DurableServer[], onStop: OnStop): Promise<Servers> {
+async function startAll(servers: readonly LocalServer[], onStop: OnStop): Promise<Servers> {
   let over = false;
   onStop(async () => {
     over = true;

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { InvalidArgumentError } from 'pawl';
 import { type Candidate, choose, type Unmeasured } from './choice.ts';
-import { Cleanup } from './cleanup.ts';
 import { torment } from './nemesis.ts';
 import { Run, type RunResult } from './run.ts';
 import { type Servers, TARGET_NAMES, type Target } from './targets.ts';
@@ -179,5 +178,19 @@ class Session {
   /** After `stop`, waits for ever, so that nothing more is started or counted. */
   async #haltIfStopped(): Promise<void> {
     if (this.#stopped) await new Promise(() => {});
+  }
+}
+
+/** Steps that stop processes and remove files. They run at the end of the program, also if it ends early. */
+class Cleanup {
+  readonly #steps: (() => unknown)[] = [];
+
+  add(step: () => unknown): void {
+    this.#steps.push(step);
+  }
+
+  /** Runs all steps, the last one first. A second call does not repeat them. */
+  async run(): Promise<void> {
+    for (let step = this.#steps.pop(); step !== undefined; step = this.#steps.pop()) await step();
   }
 }

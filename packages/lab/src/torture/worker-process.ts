@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { CuttableProxy } from './cuttable-proxy.ts';
 import type { LockerSettings } from './locker.ts';
+import { TcpProxy } from './tcp-proxy.ts';
 import type { WorkerLine, WorkerSettings } from './worker.ts';
 
 /** The program of a worker. Its arguments are `torture-worker SETTINGS`. */
@@ -24,7 +24,7 @@ export interface WorkerProcessOptions {
  */
 export class WorkerProcess {
   readonly #options: WorkerProcessOptions;
-  readonly #proxies: readonly CuttableProxy[];
+  readonly #proxies: readonly TcpProxy[];
   #proxyPorts: readonly number[] = [];
   #child: ChildProcess | undefined;
   #over = false;
@@ -33,7 +33,7 @@ export class WorkerProcess {
 
   constructor(options: WorkerProcessOptions) {
     this.#options = options;
-    this.#proxies = options.ports.map((port) => new CuttableProxy(port));
+    this.#proxies = options.ports.map((port) => new TcpProxy(port));
   }
 
   get between(): boolean {
@@ -60,12 +60,12 @@ export class WorkerProcess {
 
   /** Cuts the worker's connections to the servers and refuses new ones. */
   cut(): void {
-    for (const proxy of this.#proxies) proxy.cut();
+    for (const proxy of this.#proxies) proxy.set('cut');
   }
 
   /** Lets the worker connect again. */
   mend(): void {
-    for (const proxy of this.#proxies) proxy.mend();
+    for (const proxy of this.#proxies) proxy.set('pass');
   }
 
   /** Ends the process, and waits for its end. No new process replaces it. */

@@ -1,18 +1,10 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { endProcess, freePort, installPackage, works } from './server-tools.ts';
+import { lackForEtcd, EtcdServer as Member } from '../../../lab/src/torture/servers/etcd.ts';
+import { freePort, havePackage } from './server-tools.ts';
 
 /** Whether this machine has etcd. If it is missing, this function tries to install Debian's package first. */
 export function haveEtcd(): boolean {
-  if (works('etcd', ['--version'])) return true;
-  installPackage('etcd-server');
-  return works('etcd', ['--version']);
+  return havePackage('etcd-server', () => lackForEtcd() === undefined);
 }
-
-/** How long a member may take to start, in ms. */
-const READY_LIMIT_MS = 30_000;
 
 /** Paths of PEM files, for a server with TLS. */
 export interface EtcdServerTls {
@@ -22,19 +14,12 @@ export interface EtcdServerTls {
   readonly clientCa: string;
 }
 
-interface Member {
-  readonly client: number;
-  readonly secure: number;
-  readonly peer: number;
-  process: ChildProcess | undefined;
-}
-
 /** An etcd cluster for one test, on free ports and in its own directory. */
 export class EtcdServer {
   readonly #size: number;
   readonly #tls: EtcdServerTls | undefined;
   readonly #flags: Readonly<Record<string, string>>;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'pawl-etcd-'));
+  readonly #securePorts: number[] = [];
   readonly #members: Member[] = [];
 
   /**
@@ -49,78 +34,51 @@ export class EtcdServer {
   }
 
   get endpoints(): string[] {
-    return this.#members.map(({ client }) => `http://127.0.0.1:${client}`);
+    return this.#members.map(({ port }) => `http://127.0.0.1:${port}`);
   }
 
   port(member: number): number {
-    return this.#member(member).client;
+    return this.#member(member).port;
   }
 
   /** The TLS port of a member, on all addresses of this machine. */
   securePort(member: number): number {
-    return this.#member(member).secure;
+    return this.#securePorts[member] ?? 0;
   }
 
   async start(): Promise<void> {
     if (!haveEtcd()) throw new Error('etcd is not installed.');
     for (let i = 0; i < this.#size; i += 1) {
-      const [client, secure, peer] = [await freePort(), await freePort(), await freePort()];
-      this.#members.push({ client, secure, peer, process: undefined });
+      this.#members.push(Object.assign(new Member(), { port: await freePort(), peerPort: await freePort() }));
+      this.#securePorts.push(await freePort());
     }
     await Promise.all(this.#members.map((_, i) => this.startMember(i)));
   }
 
   /** Starts a member. After a kill, it continues with its data. */
   async startMember(index: number): Promise<void> {
-    const member = this.#member(index);
-    const cluster = this.#members.map(({ peer }, i) => `member-${i}=http://127.0.0.1:${peer}`).join(',');
-    const [client, peer] = [`http://127.0.0.1:${member.client}`, `http://127.0.0.1:${member.peer}`];
-    const secure = this.#tls === undefined ? [] : [`https://0.0.0.0:${member.secure}`];
-    const flags = {
+    const cluster = this.#members.map(({ peerPort }, i) => `member-${i}=http://127.0.0.1:${peerPort}`);
+    const secure = this.#tls === undefined ? [] : [`https://0.0.0.0:${this.securePort(index)}`];
+    await this.#member(index).start({
       name: `member-${index}`,
-      'data-dir': join(this.#folder, `member-${index}`),
-      'listen-client-urls': [client, ...secure].join(','),
-      'advertise-client-urls': client,
-      'listen-peer-urls': peer,
-      'initial-advertise-peer-urls': peer,
-      'initial-cluster': cluster,
-      'log-level': 'error',
+      'listen-client-urls': [this.endpoints[index], ...secure].join(','),
+      'initial-cluster': cluster.join(','),
       ...tlsFlags(this.#tls),
       ...this.#flags,
-    };
-    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const server = spawn('etcd', args, {
-      stdio: 'ignore',
-      env: { ...process.env, ETCD_UNSUPPORTED_ARCH: 'arm64' },
     });
-    member.process = server;
-    let ended = false;
-    server.once('exit', () => {
-      ended = true;
-    });
-    const limit = Date.now() + READY_LIMIT_MS;
-    while (!(await isHealthy(client))) {
-      if (ended) throw new Error('etcd ended before it was ready.');
-      if (Date.now() > limit) throw new Error(`etcd was not ready within ${READY_LIMIT_MS} ms.`);
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
   }
 
-  async kill(index: number): Promise<void> {
-    const server = this.#member(index).process;
-    if (server === undefined) return;
-    this.#member(index).process = undefined;
-    await endProcess(server, 'SIGKILL');
+  kill(index: number): Promise<void> {
+    return this.#member(index).kill();
   }
 
   /** Pauses a member's process (`SIGSTOP`), or continues it (`SIGCONT`). */
   signal(index: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#member(index).process?.kill(signal);
+    this.#member(index).signal(signal);
   }
 
   async stop(): Promise<void> {
-    for (const i of this.#members.keys()) await this.kill(i);
-    rmSync(this.#folder, { recursive: true, force: true });
+    for (const member of this.#members) await member.stop();
   }
 
   #member(index: number): Member {
@@ -146,15 +104,6 @@ function tlsFlags(tls: EtcdServerTls | undefined): Record<string, string> {
   if (tls === undefined) return {};
   const { cert, key, clientCa } = tls;
   return { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': clientCa, 'client-cert-auth': 'true' };
-}
-
-async function isHealthy(client: string): Promise<boolean> {
-  try {
-    const response = await fetch(`${client}/health`, { signal: AbortSignal.timeout(2000) });
-    return ((await response.json()) as { health: string }).health === 'true';
-  } catch {
-    return false;
-  }
 }
 
 let prefixes = 0;

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
-import { TcpProxy } from '../faults/tcp-proxy.ts';
 import { EtcdServer, gateway, haveEtcd, newPrefix } from './etcd-server.ts';
 
 describe.skipIf(!haveEtcd())('sessions in etcd', () => {

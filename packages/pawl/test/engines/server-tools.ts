@@ -1,10 +1,10 @@
-import { type ChildProcess, execFileSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export { freePort } from '../../../lab/src/torture/servers/programs.ts';
+export { endProcess, freePort } from '../../../lab/src/torture/servers/programs.ts';
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 
@@ -28,14 +28,11 @@ export function installPackage(name: string): void {
   works('flock', [lock, 'sh', '-c', `${install} || (apt-get update -qq && ${install})`]);
 }
 
-/** Ends a process if it still runs, and waits until it has ended. */
-export async function endProcess(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise((resolve) => child.once('exit', resolve));
-  child.kill(signal);
-  // If the process is paused, it must continue. Otherwise it does not handle the signal.
-  child.kill('SIGCONT');
-  await ended;
+/** Whether this machine has a server. If `isThere` says no, this function tries to install Debian's package first. */
+export function havePackage(name: string, isThere: () => boolean): boolean {
+  if (isThere()) return true;
+  installPackage(name);
+  return isThere();
 }
 
 /** All TypeScript examples in those files of `docs` whose names begin with `page`. */

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { engineConformance } from '../../src/testing/index.ts';
-import { TcpProxy } from '../faults/tcp-proxy.ts';
 import { survivesRestart } from './two-clients.ts';
 import { oneReleaseWakesOne } from './wakes.ts';
 import { ensembleOf, haveZooKeeper, MIN_TTL_MS, ZooKeeperStores } from './zookeeper-server.ts';

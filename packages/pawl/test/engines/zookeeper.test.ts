@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { Layout } from '../../src/engines/zookeeper/layout.ts';
 import { checkOptions } from '../../src/engines/zookeeper/options.ts';
-import { TcpProxy } from '../faults/tcp-proxy.ts';
 import { outliveForeignMessages } from './foreign-messages.ts';
 import { runDocumented } from './server-tools.ts';
 import { seeEachOther } from './two-clients.ts';

@@ -1,9 +1,9 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import type { Pawl } from '../../src/client/pawl.ts';
 import { openStore } from '../../src/engines/store-address.ts';
-import { TcpProxy } from './tcp-proxy.ts';
 
 /** A store on this machine, with a primary server and a replica. */
 export interface ReplicatedStore {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { Arena } from './arena.ts';
-import { TcpProxy } from './tcp-proxy.ts';
 
 /** A store whose server can be disturbed. */
 export interface HurtableStore {

@@ -4,11 +4,11 @@ import { Client, Pool, type PoolClient } from 'pg';
 import postgres, { type TransactionSql } from 'postgres';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
+import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { connect, type Lease, type Pawl } from '../../src/index.ts';
 import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { runDocumented } from '../engines/server-tools.ts';
-import { TcpProxy } from '../faults/tcp-proxy.ts';
 import { twoHolders } from './two-holders.ts';
 
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN' });

@@ -1,9 +1,10 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { accessSync, constants, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
+import { endProcess, findProgram } from '../../../lab/src/torture/servers/programs.ts';
 import { installPackage } from '../engines/server-tools.ts';
 import { until } from './setup.ts';
 
@@ -12,10 +13,7 @@ if (installed() === undefined) installPackage('chromium');
 export const CHROMIUM = installed();
 
 function installed(): string | undefined {
-  return (process.env.PATH ?? '')
-    .split(delimiter)
-    .flatMap((folder) => ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(folder, name)))
-    .find(runs);
+  return findProgram('chromium') ?? findProgram('chromium-browser') ?? findProgram('google-chrome');
 }
 
 const FLAGS = [
@@ -46,7 +44,7 @@ export class BrowserPage {
     const folder = mkdtempSync(join(tmpdir(), 'pawl-browser-'));
     const child = spawn(String(CHROMIUM), [...FLAGS, `--user-data-dir=${folder}`, url], { stdio: 'ignore' });
     onTestFinished(async () => {
-      await end(child);
+      await endProcess(child, 'SIGKILL');
       rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
     });
     const told = join(folder, 'DevToolsActivePort');
@@ -133,20 +131,4 @@ export interface Point {
 interface Message {
   readonly id?: number;
   readonly result?: { readonly result?: { readonly value?: unknown }; readonly exceptionDetails?: object };
-}
-
-async function end(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise((resolve) => child.once('exit', resolve));
-  child.kill('SIGKILL');
-  await ended;
-}
-
-function runs(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }

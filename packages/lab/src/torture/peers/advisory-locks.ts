@@ -1,8 +1,15 @@
 import { loadPackage } from '../packages.ts';
 import type { OpenPeer } from './peer.ts';
 
+/** Most connections of the pool. Postgres allows 100 by default, so some stay free. */
+const MOST_CONNECTIONS = 90;
+
 interface Connection {
-  query(query: { readonly text: string; readonly values: readonly string[] }): Promise<unknown>;
+  query(query: {
+    readonly name: string;
+    readonly text: string;
+    readonly values: readonly string[];
+  }): Promise<unknown>;
   on(event: 'error', listener: () => void): unknown;
   off(event: 'error', listener: () => void): unknown;
   /** @param destroy whether to close the connection instead of using it again */
@@ -16,6 +23,7 @@ interface Pg {
       readonly port: number;
       readonly user: string;
       readonly database: string;
+      readonly max: number;
     }) => {
       connect(): Promise<Connection>;
       on(event: 'error', listener: () => void): unknown;
@@ -30,23 +38,29 @@ interface Pg {
  */
 export const advisoryLocks: OpenPeer = async ([port = 0]) => {
   const { Pool } = (await loadPackage<Pg>('pg')).default;
-  const pool = new Pool({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres' });
+  const pool = new Pool({
+    host: '127.0.0.1',
+    port,
+    user: 'postgres',
+    database: 'postgres',
+    max: MOST_CONNECTIONS,
+  });
   pool.on('error', ignore);
   return {
     acquire: async (lock) => {
       const connection = await pool.connect();
-      const call = async (text: string) => {
+      const call = async (name: string) => {
         try {
-          await connection.query({ text, values: [lock] });
+          await connection.query({ name, text: `SELECT ${name}(hashtextextended($1, 0))`, values: [lock] });
         } catch (error) {
           connection.release(true);
           throw error;
         }
       };
       connection.on('error', ignore);
-      await call('SELECT pg_advisory_lock(hashtextextended($1, 0))');
+      await call('pg_advisory_lock');
       return async () => {
-        await call('SELECT pg_advisory_unlock(hashtextextended($1, 0))');
+        await call('pg_advisory_unlock');
         connection.off('error', ignore);
         connection.release();
       };

@@ -1,4 +1,4 @@
-import type { ChildProcess } from 'node:child_process';
+import { type ChildProcess, execFileSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -41,14 +41,28 @@ function isFree(port: number): Promise<boolean> {
 }
 
 /** Ends a process if it still runs, and waits for its end. */
-export async function endProcess(
-  child: ChildProcess | undefined,
-  signal: 'SIGKILL' | 'SIGQUIT',
-): Promise<void> {
+export async function endProcess(child: ChildProcess | undefined, signal: NodeJS.Signals): Promise<void> {
   if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   const ended = new Promise((resolve) => child.once('exit', resolve));
   child.kill(signal);
+  // If the process is paused, it must continue. Otherwise it does not handle the signal.
+  child.kill('SIGCONT');
   await ended;
+}
+
+export function isRoot(): boolean {
+  return process.getuid?.() === 0;
+}
+
+/** The ids of a user. `undefined` if this machine has no such user. */
+export function userIds(user: string): { readonly uid: number; readonly gid: number } | undefined {
+  try {
+    const id = (flag: string) =>
+      Number(execFileSync('id', [flag, user], { encoding: 'utf8', stdio: 'pipe' }));
+    return { uid: id('-u'), gid: id('-g') };
+  } catch {
+    return undefined;
+  }
 }
 
 function isExecutable(path: string): boolean {

@@ -1,20 +1,13 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, realpathSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { nowMs } from '../machine-time.ts';
-import type { DurableServer } from './durable-server.ts';
-import { endProcess, findProgram, freePort } from './programs.ts';
+import { LocalServer } from './local-server.ts';
+import { findProgram, freePort } from './programs.ts';
 
 /** Where Debian's package has ZooKeeper. This file names all libraries that the server needs. */
 const DEBIAN_JAR = '/usr/share/java/zookeeper.jar';
 /** ZooKeeper's unit of time, in ms. A session lasts for at least two units. */
-const TICK_MS = 250;
-/** How long the server may take to start on a loaded machine, in ms. */
-const READY_LIMIT_MS = 60_000;
-const LOOK_EVERY_MS = 50;
+export const TICK_MS = 250;
 
 /** Says what is missing on this machine to run ZooKeeper. `undefined` if nothing is missing. */
 export function lackForZooKeeper(): string | undefined {
@@ -22,49 +15,31 @@ export function lackForZooKeeper(): string | undefined {
   return findProgram('java') === undefined ? 'java is not on PATH' : undefined;
 }
 
-/** A single ZooKeeper server. */
-export class ZooKeeperServer implements DurableServer {
-  port = 0;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'pawl-torture-zookeeper-'));
-  #process: ChildProcess | undefined;
+export class ZooKeeperServer extends LocalServer {
+  constructor() {
+    super('ZooKeeper');
+  }
 
-  async start(): Promise<void> {
-    if (this.port === 0) this.port = await freePort();
-    const dataDir = join(this.#folder, 'data');
-    mkdirSync(dataDir, { recursive: true });
+  /** @param more more settings for ZooKeeper, by name */
+  async start(more: Readonly<Record<string, unknown>> = {}): Promise<void> {
+    this.port ||= await freePort();
     const settings = {
       tickTime: TICK_MS,
-      dataDir,
+      dataDir: this.folder,
       clientPort: this.port,
       clientPortAddress: '127.0.0.1',
       maxClientCnxns: 0,
       'admin.enableServer': false,
       '4lw.commands.whitelist': 'srvr',
+      ...more,
     };
-    const file = join(this.#folder, 'zoo.cfg');
+    const file = join(this.folder, 'zoo.cfg');
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(file, lines.join(''));
     const flags = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
     const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
     const args = [...flags, '-Dzookeeper.preAllocSize=4096', '-cp', classPath() ?? '', main, file];
-    const server = spawn(findProgram('java') ?? 'java', args, { stdio: 'ignore' });
-    this.#process = server;
-    server.on('error', () => {});
-    for (const untilMs = nowMs() + READY_LIMIT_MS; !(await this.#serves()); await sleep(LOOK_EVERY_MS)) {
-      if (server.pid === undefined || server.exitCode !== null || server.signalCode !== null) {
-        throw new Error('ZooKeeper ended before it was ready.');
-      }
-      if (nowMs() > untilMs) throw new Error(`ZooKeeper was not ready within ${READY_LIMIT_MS} ms.`);
-    }
-  }
-
-  async kill(): Promise<void> {
-    await endProcess(this.#process, 'SIGKILL');
-  }
-
-  async stop(): Promise<void> {
-    await this.kill();
-    rmSync(this.#folder, { recursive: true, force: true });
+    await this.run('java', args, () => this.#serves());
   }
 
   #serves(): Promise<boolean> {

@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
  */
 export type Passage = 'pass' | 'cut' | 'stall' | 'mute';
 
-/** A proxy between one node and a server, on one port of this machine. */
+/** A proxy between a client and a server, on one port of this machine. */
 export class TcpProxy {
   #target: number;
   readonly #server: Server;
