@@ -1,21 +1,21 @@
 /**
  * Measures many processes that use one server. Each process has a few locks that no other process uses. The output says how often
- * all processes together acquire and release a lock, and how long this takes. Run nothing else at the same time.
+ * all processes together acquire and release a lock, and how long this takes. Each result is the median of three runs.
+ * Run nothing else at the same time.
  *
  *   node bench/fleet.ts [--processes 50] [--seconds 5] [--only NAME,…]
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createInterface } from 'node:readline';
+import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
 import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { endProcess } from '../packages/pawl/test/engines/server-tools.ts';
-import type { FleetRow } from './fleet-process.ts';
-import { quantiles } from './measure.ts';
+import type { FleetReport, FleetRow } from './fleet-process.ts';
+import { medianRun, quantiles } from './measure.ts';
 import { connectPostgres } from './postgres-pool.ts';
+import { machineTimeUs } from './processor-time.ts';
 
 const PROCESS = fileURLToPath(new URL('./fleet-process.ts', import.meta.url));
 
@@ -28,7 +28,7 @@ interface Store {
 /** The servers to measure. `rows` names an engine of Pawl, and a lock of another project that uses the same server. */
 const STORES: readonly Store[] = [
   {
-    rows: ['postgres', 'advisory-locks'],
+    rows: ['postgres', 'postgres-bare', 'advisory-locks'],
     available: () => postgresPrograms() !== undefined,
     start: async () => {
       const server = new PostgresServer(postgresPrograms() ?? '');
@@ -88,36 +88,41 @@ for (const store of STORES) {
 }
 
 async function measure(row: FleetRow, port: number): Promise<void> {
-  const children: ChildProcess[] = [];
+  const fleet = Array.from({ length: processes }, (_, i) => fork(PROCESS, [row, `${port}`, `${i}`]));
   try {
-    const fleet = await Promise.all(
-      Array.from({ length: processes }, async (_, i) => {
-        const child = spawn(process.execPath, [PROCESS, row, `${port}`, values.seconds, `${i}`], {
-          stdio: ['pipe', 'pipe', 'inherit'],
-        });
-        children.push(child);
-        const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-        if ((await lines.next()).done) throw new Error(`A process of ${row} ended before it was ready.`);
-        return { child, lines };
-      }),
-    );
-    for (const { child } of fleet) child.stdin?.write('go\n');
-    const results = await Promise.all(
-      fleet.map(async ({ child, lines }) => {
-        const { value, done } = await lines.next();
-        if (done) throw new Error(`A process of ${row} ended without a result.`);
-        if (child.exitCode === null) await once(child, 'exit');
-        return JSON.parse(value) as number[];
-      }),
-    );
-    const timesMs = results.flat();
-    const { p50Ms, p99Ms } = quantiles(timesMs);
-    const perSecond = timesMs.length / Number(values.seconds);
-    const slowest = Math.min(...results.map((times) => times.length)) / Number(values.seconds);
+    await Promise.all(fleet.map(nextMessage));
+    // The first run only warms up.
+    await run(fleet);
+    const { perSecond, p50Ms, p99Ms, slowest, clientUs, restUs } = await medianRun(() => run(fleet));
     console.log(
-      `${row.padEnd(15)} ${processes} processes: ${perSecond.toFixed(0).padStart(6)} cycles/s, p50 ${p50Ms.toFixed(1)} ms, p99 ${p99Ms.toFixed(1)} ms; the slowest process ${slowest.toFixed(1)} cycles/s`,
+      `${row.padEnd(15)} ${processes} processes: ${perSecond.toFixed(0).padStart(6)} cycles/s, p50 ${p50Ms.toFixed(1)} ms, p99 ${p99Ms.toFixed(1)} ms; the slowest process ${slowest.toFixed(1)} cycles/s;`,
+      `processor time a cycle: client ${clientUs.toFixed(0)} µs, store and system ${restUs.toFixed(0)} µs`,
     );
   } finally {
-    await Promise.all(children.map((child) => endProcess(child, 'SIGKILL')));
+    await Promise.all(fleet.map((child) => endProcess(child, 'SIGKILL')));
   }
+}
+
+/** Lets all processes acquire and release locks at the same time. */
+async function run(fleet: readonly ChildProcess[]) {
+  const [startedAt, beforeUs] = [performance.now(), machineTimeUs()];
+  for (const child of fleet) child.send(Number(values.seconds) * 1000);
+  const reports = (await Promise.all(fleet.map(nextMessage))) as FleetReport[];
+  const seconds = (performance.now() - startedAt) / 1000;
+  const timesMs = reports.flatMap((report) => report.timesMs);
+  const clientUs = reports.reduce((sum, report) => sum + report.processorUs, 0) / timesMs.length;
+  return {
+    perSecond: timesMs.length / seconds,
+    ...quantiles(timesMs),
+    slowest: Math.min(...reports.map((report) => report.timesMs.length)) / seconds,
+    clientUs,
+    restUs: (machineTimeUs() - beforeUs) / timesMs.length - clientUs,
+  };
+}
+
+function nextMessage(child: ChildProcess): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    child.once('message', resolve);
+    child.once('exit', () => reject(new Error('A process of the fleet ended without an answer.')));
+  });
 }

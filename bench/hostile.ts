@@ -15,8 +15,8 @@ import { parseArgs } from 'node:util';
 import { connect } from '../packages/pawl/src/client/connect.ts';
 import { endProcess } from '../packages/pawl/test/engines/server-tools.ts';
 import { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
-import { type Contestant, TTL_MS } from './contestant.ts';
 import { measureCycles } from './measure.ts';
+import { pawlClient } from './pawl-client.ts';
 
 const { values } = parseArgs({ options: { seconds: { type: 'string', default: '5' } } });
 const forMs = Number(values.seconds) * 1000;
@@ -39,7 +39,7 @@ const folder = mkdtempSync(join(tmpdir(), 'pawl-bench-'));
 const server = new ServerProcess(join(folder, 'pawl.db'));
 try {
   await server.start();
-  const client = await bystander(server.url);
+  const client = pawlClient(await connect(server.url));
   const quiet = await measureCycles(client, AT_ONCE, forMs);
   console.log(`without: ${quiet.perSecond.toFixed(0)} cycles/s, p99 ${quiet.p99Ms.toFixed(1)} ms`);
   for (const way of WAYS) {
@@ -57,15 +57,4 @@ try {
 } finally {
   await server.kill();
   rmSync(folder, { recursive: true, force: true });
-}
-
-async function bystander(url: string): Promise<Awaited<ReturnType<Contestant['connect']>>> {
-  const pawl = await connect(url);
-  return {
-    acquire: async (lock) => {
-      const lease = await pawl.acquire(lock, { ttlMs: TTL_MS });
-      return () => lease.release();
-    },
-    close: () => pawl.close(),
-  };
 }

@@ -29,6 +29,12 @@ export interface HandOver {
   readonly count: number;
 }
 
+/** Measures three times, and returns the run with the middle speed. */
+export async function medianRun<T extends Cycles>(measure: () => Promise<T>): Promise<T> {
+  const runs: [T, T, T] = [await measure(), await measure(), await measure()];
+  return runs.sort((a, b) => a.perSecond - b.perSecond)[1];
+}
+
 /** Measures acquire with release. `atOnce` loops run at the same time, each with its own lock. */
 export async function measureCycles(client: LockClient, atOnce: number, forMs: number): Promise<Cycles> {
   await cycle(client, atOnce, forMs * WARM_UP_SHARE);

@@ -1,6 +1,7 @@
 import { open } from '../packages/pawl/src/client/open.ts';
+import type { Pawl } from '../packages/pawl/src/client/pawl.ts';
 import type { Engine } from '../packages/pawl/src/engines/engine.ts';
-import { type Contestant, TTL_MS } from './contestant.ts';
+import { type Contestant, type LockClient, TTL_MS } from './contestant.ts';
 
 export interface OpenEngine {
   readonly engine: Engine;
@@ -16,17 +17,18 @@ export function onEngine(name: string, openEngine: (clients: number) => Promise<
     waits: 'queue',
     connect: async (clients) => {
       const { engine, close = () => engine.close() } = await openEngine(clients);
-      const pawl = open(engine);
-      return {
-        acquire: async (lock) => {
-          const lease = await pawl.acquire(lock, { ttlMs: TTL_MS });
-          return () => lease.release();
-        },
-        close: async () => {
-          await pawl.close();
-          await close();
-        },
-      };
+      return pawlClient(open(engine, {}, async () => void (await close())));
     },
+  };
+}
+
+/** A client of Pawl, in the form that the benchmarks measure. */
+export function pawlClient(pawl: Pawl): LockClient {
+  return {
+    acquire: async (lock) => {
+      const lease = await pawl.acquire(lock, { ttlMs: TTL_MS });
+      return () => lease.release();
+    },
+    close: () => pawl.close(),
   };
 }

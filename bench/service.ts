@@ -18,8 +18,9 @@ import { connect } from '../packages/pawl/src/client/connect.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
 import { bareService } from './bare-service.ts';
-import { type Contestant, type LockClient, TTL_MS } from './contestant.ts';
-import { type Cycles, cycle, measureHandOver, quantiles } from './measure.ts';
+import type { Contestant, LockClient } from './contestant.ts';
+import { type Cycles, cycle, measureHandOver, medianRun, quantiles } from './measure.ts';
+import { pawlClient } from './pawl-client.ts';
 import { peer } from './peer.ts';
 import { onOneProcessor, processorTimeUs } from './processor-time.ts';
 import { AT_ONCE } from './result.ts';
@@ -29,8 +30,6 @@ const { values } = parseArgs({
   options: { seconds: { type: 'string', default: '3' }, only: { type: 'string' } },
 });
 const forMs = Number(values.seconds) * 1000;
-/** How often each measurement is repeated. The median is the result. */
-const RUNS = 3;
 /**
  * The goals: Pawl's speed divided by the speed of a simple lock on Redis must be at least this number. The keys 1 and 64 say how
  * many acquires run at the same time. With `set-nx-px-flushed`, Redis flushes each write to its disk.
@@ -53,16 +52,7 @@ function service(): Contestant {
     name: 'service',
     kind: 'engine',
     waits: 'queue',
-    connect: async () => {
-      const pawl = await connect(server.url);
-      return {
-        acquire: async (lock) => {
-          const lease = await pawl.acquire(lock, { ttlMs: TTL_MS });
-          return () => lease.release();
-        },
-        close: () => pawl.close(),
-      };
-    },
+    connect: async () => pawlClient(await connect(server.url)),
   };
 }
 
@@ -115,14 +105,9 @@ async function cyclesOf(contestant: Contestant, serverPid?: number): Promise<Map
   const results = new Map<number, Cycles>();
   const client = await contestant.connect(1);
   for (const atOnce of AT_ONCE) {
-    const runs: Measured[] = [];
-    const measure = async () => {
-      while (runs.length < RUNS) runs.push(await measureOnce(client, atOnce, serverPid));
-    };
-    if (atOnce === 1 && serverPid !== undefined) await onOneProcessor([process.pid, serverPid], measure);
-    else await measure();
-    runs.sort((a, b) => a.perSecond - b.perSecond);
-    const median = runs[Math.floor(RUNS / 2)] as Measured;
+    const measure = () => medianRun(() => measureOnce(client, atOnce, serverPid));
+    const isPinned = atOnce === 1 && serverPid !== undefined;
+    const median = await (isPinned ? onOneProcessor([process.pid, serverPid], measure) : measure());
     results.set(atOnce, median);
     const { perSecond, p50Ms, p99Ms, serverUs, clientUs } = median;
     const processor =

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { advisoryLocks } from '../packages/lab/src/torture/peers/advisory-locks.ts';
 import { etcd3Lock } from '../packages/lab/src/torture/peers/etcd3-lock.ts';
 import { RETRY_MS } from '../packages/lab/src/torture/peers/peer.ts';
 import { redisSemaphoreMutex } from '../packages/lab/src/torture/peers/redis-semaphore-mutex.ts';
@@ -17,7 +18,6 @@ import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.
 import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../packages/pawl/test/engines/zookeeper-server.ts';
-import { advisoryLocks } from './advisory-locks.ts';
 import { bareEtcd } from './bare-etcd.ts';
 import type { Contestant, Stage } from './contestant.ts';
 import { onEngine } from './pawl-client.ts';
@@ -65,7 +65,10 @@ const postgres: Stage = {
       const engine = await postgresEngine({ pool });
       return { engine, close: () => engine.close().then(() => pool.end()) };
     });
-    return [engine, advisoryLocks('advisory-locks', server.port)];
+    return [
+      engine,
+      peer('advisory-locks', 'queue, with a connection for each waiter', [server.port], advisoryLocks),
+    ];
   },
 };
 
