@@ -1,3 +1,4 @@
+import { nextTick } from 'node:process';
 import type { Clock, Timer } from '../clock.ts';
 
 interface Pending {
@@ -186,10 +187,9 @@ export class SimulatedClock implements Clock {
   }
 }
 
-/** How many promise callbacks `rest` waits for. No chain of promises in Pawl is longer. */
-const ROUNDS = 200;
-
 /** Waits until all running code has finished or waits for a timer. */
 async function rest(): Promise<void> {
-  for (let i = 0; i < ROUNDS; i += 1) await undefined;
+  // If a promise callback asks for the next tick, Node first runs all other promise callbacks, also new ones.
+  await undefined;
+  await new Promise((resolve) => nextTick(resolve));
 }
