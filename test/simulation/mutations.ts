@@ -186,6 +186,12 @@ export const MUTATIONS: readonly Mutation[] = [
     from: 'this.#ended.set(id, nowMs + CLEAN_UP_MS)',
     to: 'this.#ended.set(id, Infinity)',
   },
+  {
+    defect: 'a node claims a lock again and again, without a pause',
+    file: 'node/lock-node.ts',
+    from: "else if (outcome.kind !== 'queued') this.#waitingRoom",
+    to: "else if (outcome.kind === 'queued') this.#claim(waiter);\n      else this.#waitingRoom",
+  },
 ];
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -197,15 +203,8 @@ export function mutated({ defect, file, from, to }: Mutation): string {
   return text.replace(from, to);
 }
 
-/**
- * @param from the first seed. Default: it depends on the time.
- * @returns what the simulation printed when it found the defect, or `undefined` if it did not.
- */
-export async function findMutation(
-  mutation: Mutation,
-  seconds: number,
-  from?: number,
-): Promise<string | undefined> {
+/** @returns what the simulation printed when it found the defect, or `undefined` if it did not. */
+async function findMutation(mutation: Mutation): Promise<string | undefined> {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-mutation-'));
   try {
     cpSync(join(ROOT, 'packages/pawl/src'), join(folder, 'packages/pawl/src'), { recursive: true });
@@ -214,7 +213,8 @@ export async function findMutation(
     cpSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
     symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
     writeFileSync(join(folder, 'packages/pawl/src', mutation.file), mutated(mutation));
-    const options = ['--seconds', String(seconds), ...(from === undefined ? [] : ['--from', String(from)])];
+    // The seeds are always the same, so that the result does not depend on luck.
+    const options = ['--seconds', '60', '--from', '1'];
     return await played(join(folder, 'test/simulation/main.ts'), options);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -222,7 +222,7 @@ export async function findMutation(
 }
 
 function played(main: string, options: readonly string[]): Promise<string | undefined> {
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [main, ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -237,7 +237,8 @@ function played(main: string, options: readonly string[]): Promise<string | unde
     });
     child.on('close', (code) => {
       if (code === 0) resolve(undefined);
-      else resolve(said.split('\n').slice(0, 2).join(' '));
+      else if (said.includes('breaks a promise')) resolve(said.split('\n').slice(0, 2).join(' '));
+      else reject(new Error(`The simulation crashed: ${said}`));
     });
   });
 }
@@ -247,7 +248,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const wanted = process.argv[2] ?? '';
   for (const mutation of MUTATIONS.filter(({ defect }) => defect.includes(wanted))) {
     const startedAt = performance.now();
-    const found = await findMutation(mutation, 60);
+    const found = await findMutation(mutation);
     const took = ((performance.now() - startedAt) / 1000).toFixed(1);
     console.log(`${found === undefined ? 'MISSED' : 'found '} ${took.padStart(6)} s  ${mutation.defect}`);
     if (found === undefined) missed += 1;

@@ -140,6 +140,7 @@ class Run {
     this.#healings = this.#healings.filter((each) => !due.includes(each));
     for (const { heal } of due) heal();
     await this.#time.advance(ms);
+    this.#store.endStep();
     this.#watcher.check();
     this.#workload.check();
     if (this.#rejection !== undefined) throw new Violation(`C6: an unhandled rejection: ${this.#rejection}`);

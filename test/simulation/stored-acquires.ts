@@ -2,6 +2,10 @@ import { nameOfKey, requestKey, waitPrefix } from '../../packages/pawl/src/core/
 import { decodeLock, decodeWaiter, type Owner } from '../../packages/pawl/src/core/records.ts';
 import { MemoryStore } from '../../packages/pawl/src/testing/index.ts';
 import { ClosedTimes } from './closed-times.ts';
+import { Violation } from './timeline.ts';
+
+/** Most writes in one step of the simulation. Correct nodes need far fewer. */
+const MOST_WRITES = 10_000;
 
 /** A granted lock. */
 export interface Granted {
@@ -61,8 +65,22 @@ export class WatchedStore extends MemoryStore {
   readonly #known = new Set<string>();
   /** Requests that joined a queue and gave up in the same commit, with each lock of that commit. */
   readonly passages: Passage[] = [];
+  #writesInStep = 0;
+
+  /** Call this after each step. @throws Violation if the nodes wrote in an endless loop. */
+  endStep(): void {
+    this.#checkWrites();
+    this.#writesInStep = 0;
+  }
+
+  #checkWrites(): void {
+    if (this.#writesInStep > MOST_WRITES) throw new Violation('L1: the nodes write in an endless loop');
+  }
 
   override commit(write: Write, nowMs: number): ReturnType<MemoryStore['commit']> {
+    this.#writesInStep += 1;
+    // The error ends the loop. Otherwise the step would never end.
+    this.#checkWrites();
     const result = super.commit(write, nowMs);
     if (result.kind === 'committed') this.#note(write, result.version, nowMs);
     return result;
