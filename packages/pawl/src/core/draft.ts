@@ -66,7 +66,7 @@ export interface DraftLock {
 /** The maximum number of other clients' sessions that one write checks. Stores limit the number of such checks in a write. */
 export const MAX_OTHER_SESSIONS = 32;
 
-const IDLE: LockRecord = { permits: null, holders: [], nextTicket: 0, waiting: 0, nextShared: 0 };
+export const IDLE: LockRecord = { permits: null, holders: [], nextTicket: 0, waiting: 0, nextShared: 0 };
 const NOTHING: LoadedLock = { version: null, record: null, head: [] };
 
 /** Collects the changes that commands make to locks and requests. {@link Draft.toWrite} then makes one write of all changes. */

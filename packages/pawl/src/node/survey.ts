@@ -1,4 +1,5 @@
 import { type Clock, turn } from '../clock.ts';
+import { IDLE } from '../core/draft.ts';
 import { withoutExpired } from '../core/holders.ts';
 import { LOCK_PREFIX, lockKey, lostPrefix, nameOfKey, waitPrefix } from '../core/names.ts';
 import {
@@ -106,8 +107,6 @@ export async function lookClosely(engine: Engine, name: string): Promise<CloseLo
     lost,
   };
 }
-
-const IDLE: LockRecord = { permits: null, holders: [], nextTicket: 0, waiting: 0, nextShared: 0 };
 
 interface Leases {
   readonly ended: ReadonlySet<string>;
