@@ -9,6 +9,11 @@ const MESSAGES_PER_TURN = 256;
 /** The minimum number of messages that one connection may have handled in one turn of the event loop. */
 const LEAST_SHARE = 4;
 
+/** Each of these calls needs its own reads of the store, while many acquires and releases share one commit. */
+const READS: ReadonlySet<Method> = new Set(['inspect', 'list', 'position', 'breakHold']);
+/** In a connection's share of a turn, one call of {@link READS} counts as this many messages. */
+const READ_COST = 16;
+
 /** These calls keep or release locks, so an overloaded server accepts more of them. */
 const PRECEDENCE: ReadonlySet<Method> = new Set(['keepAlive', 'release', 'cancel', 'closeSession']);
 
@@ -89,6 +94,7 @@ export class Inlet<M> {
   begin(method: Method): void {
     this.#intake.begin(method);
     this.#underWay += 1;
+    if (READS.has(method)) this.#handled += READ_COST - 1;
   }
 
   end(): void {

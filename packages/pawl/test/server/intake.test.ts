@@ -69,6 +69,24 @@ it('many that send much at once have small shares', () => {
   expect(handled.length - before).toBeLessThanOrEqual(20 * 13);
 });
 
+it.each([
+  ['inspect', 16],
+  ['list', 16],
+  ['position', 16],
+  ['breakHold', 16],
+  ['acquire', 256],
+  ['keepAlive', 256],
+] as const)('a flood of %s lets other connections wait for only %i calls', (method, most) => {
+  const { handled, share, nextTurn } = setup((inlet) => {
+    inlet.begin(method);
+    inlet.end();
+  });
+  share('greedy').add(messages('g', 1000));
+  expect(handled).toHaveLength(most);
+  nextTurn();
+  expect(handled).toEqual(messages('g', 2 * most));
+});
+
 it('what is added later comes later, and reading stays forbidden where something else forbids it', () => {
   const { handled, paused, share, nextTurn, forbidReading } = setup();
   const connection = share('x');
