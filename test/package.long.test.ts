@@ -3,11 +3,14 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
 import { followReadme } from './newcomer.ts';
 
-/* These tests use the packages as users get them. The packages are built, packed, and installed in an empty folder. */
+/*
+ * These tests use the packages as users get them. The packages are built, packed, and installed in an empty folder. No other test
+ * file may build them, because two builds at the same time delete each other's files.
+ */
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const tsc = join(root, 'node_modules/.bin/tsc');
@@ -123,22 +126,31 @@ process.exit();`;
   });
 });
 
-describe('the README, followed in an empty project', () => {
-  const postgres = new PostgresServer(postgresPrograms() ?? '');
-  let project: string;
-  beforeAll(async () => {
-    project = mkdtempSync(join(tmpdir(), 'pawl-newcomer-'));
-    await postgres.start();
-  });
-  afterAll(async () => {
-    await postgres.stop();
-    rmSync(project, { recursive: true, force: true });
-  });
+/** Installs Node 22 in a folder. @returns the path of the program */
+function installNode22(prefix: string): string {
+  const name = `node-${process.platform}-${process.arch}`;
+  run('npm', ['install', '--prefix', prefix, `${name}@22`]);
+  return join(prefix, 'node_modules', name, 'bin/node');
+}
 
-  it.skipIf(postgresPrograms() === undefined)('gives a lock, and a safe write', () => {
-    const said = followReadme({ project, packages: folder, postgres, node: process.execPath });
-    expect(said).toEqual(['I have the lock, with token 1\n', 'The total is 100, written with token 1\n']);
-  });
+describe('the README, followed in an empty project', () => {
+  it.skipIf(postgresPrograms() === undefined).each([22, 24])(
+    'gives a lock, and a safe write, with Node %i',
+    async (version) => {
+      const postgres = new PostgresServer();
+      const project = mkdtempSync(join(tmpdir(), 'pawl-newcomer-'));
+      onTestFinished(async () => {
+        await postgres.stop();
+        rmSync(project, { recursive: true, force: true });
+      });
+      await postgres.start();
+      const node = version === 22 ? installNode22(join(folder, 'node-22')) : process.execPath;
+      expect(run(node, ['--version'])).toContain(`v${version}.`);
+      const said = followReadme({ project, packages: folder, postgres, node });
+      expect(said).toEqual(['I have the lock, with token 1\n', 'The total is 100, written with token 1\n']);
+    },
+    300_000,
+  );
 
   it('has its pages in the package, and every link in them leads somewhere', () => {
     const installed = join(folder, 'node_modules/pawl');
