@@ -30,9 +30,11 @@ export async function oneReleaseWakesOne(openEngine: () => Promise<Engine>): Pro
   const held = await holder.acquire('x', settings);
   const acquires = Array.from({ length: WAITERS }, (_, i) => pawls[i % NODES]?.acquire('x', settings));
   const waiting = acquires.map((acquire) => acquire?.catch(() => undefined));
-  await expect
-    .poll(async () => (await holder.inspect('x')).waiting, { timeout: 60_000, interval: 100 })
-    .toBe(WAITERS);
+  const untilWaiting = (count: number) =>
+    expect
+      .poll(async () => (await holder.inspect('x')).waiting, { timeout: 60_000, interval: 100 })
+      .toBe(count);
+  await untilWaiting(WAITERS);
   // The store already has the last waiters, but their clients have no answers yet. Wait until these writes are over, because the
   // test counts only the writes after this line.
   await new Promise((resolve) => setTimeout(resolve, 500));
@@ -47,6 +49,8 @@ export async function oneReleaseWakesOne(openEngine: () => Promise<Engine>): Pro
   expect(puts).toBeLessThanOrEqual(3);
   giveUp.abort();
   await Promise.all(waiting);
+  // The cancels continue in the background. On a slow machine, a release behind all of them would time out.
+  await untilWaiting(0);
   await next?.release();
   for (const each of [...pawls, ...engines]) await each.close();
 }
