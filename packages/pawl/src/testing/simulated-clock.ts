@@ -59,7 +59,8 @@ export class SimulatedTime {
       next.clock.fireNext();
       await rest();
     }
-    this.#nowMs = untilMs;
+    // Another call may have advanced the time further in the meantime.
+    this.#nowMs = Math.max(this.#nowMs, untilMs);
     await rest();
   }
 }

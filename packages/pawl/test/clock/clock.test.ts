@@ -92,3 +92,9 @@ describe('simulated time', () => {
     expect([clock.bootId() === boot, clock.sinceBootMs()]).toEqual([false, 0]);
   });
 });
+
+it('simulated time never goes back, also if several callers advance it at once', async () => {
+  const time = new SimulatedTime();
+  await Promise.all([time.advance(1000), time.advance(5)]);
+  expect(time.nowMs).toBe(1000);
+});
