@@ -19,6 +19,7 @@ export default defineConfig({
       { test: { name: 'short', include: TESTS, exclude: LONG } },
       { test: { name: 'long', include: LONG } },
     ],
+    globalSetup: 'test/global-setup.ts',
     pool: 'forks',
     // Test files share the process of their worker. A new process for each file would make the run much slower.
     isolate: false,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -13,15 +13,15 @@ const programs = [
 ].map(([, program = '']) => program);
 const [table = ''] = /^CREATE TABLE .*$/m.exec(readFileSync(join(root, 'docs/jobs.md'), 'utf8')) ?? [];
 
-describe.skipIf(postgresPrograms() === undefined)('docs/jobs.md, each program on three replicas', () => {
-  const server = new PostgresServer(postgresPrograms() ?? '');
+describe.skipIf(!havePostgres)('docs/jobs.md, each program on three replicas', () => {
+  const database = new PostgresDatabase();
   const replicas: ChildProcess[] = [];
   const folder = mkdtempSync(join(root, 'test', '.snippets-'));
   let address: string;
   let pool: Pool;
   beforeAll(async () => {
-    await server.start();
-    address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+    await database.create();
+    address = database.url;
     pool = new Pool({ connectionString: address });
   });
   afterEach(() => {
@@ -29,7 +29,6 @@ describe.skipIf(postgresPrograms() === undefined)('docs/jobs.md, each program on
   });
   afterAll(async () => {
     await pool.end();
-    await server.stop();
     rmSync(folder, { recursive: true, force: true });
   });
 

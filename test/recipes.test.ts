@@ -6,7 +6,7 @@ import { transform } from 'esbuild';
 import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -20,18 +20,18 @@ function recipe(heading: string): string {
   return text;
 }
 
-describe.skipIf(postgresPrograms() === undefined)('docs/recipes.md', () => {
-  const server = new PostgresServer(postgresPrograms() ?? '');
+describe.skipIf(!havePostgres)('docs/recipes.md', () => {
+  const database = new PostgresDatabase();
   const started: Started[] = [];
   let folder: string;
   let environment: NodeJS.ProcessEnv;
   let pool: Pool;
   let pawl: Pawl;
   beforeAll(async () => {
-    await server.start();
+    await database.create();
     // The folder is inside the project, so that the programs find the packages.
     folder = mkdtempSync(join(root, 'test', '.snippets-'));
-    const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+    const address = database.url;
     environment = { ...process.env, DATABASE_URL: address };
     pool = new Pool({ connectionString: address });
     pawl = await connect(pool);
@@ -43,7 +43,6 @@ describe.skipIf(postgresPrograms() === undefined)('docs/recipes.md', () => {
     for (const { child } of started) child.kill('SIGKILL');
     await pawl.close();
     await pool.end();
-    await server.stop();
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -162,7 +161,8 @@ for (const invoice of [1, 1]) {
 }`,
       'platform.ts',
     );
-    const open = "SELECT count(*)::int AS count FROM pg_stat_activity WHERE application_name = 'function'";
+    const open =
+      "SELECT count(*)::int AS count FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'function'";
     for (const call of [1, 2]) {
       await until(() => platform.said.split('\n').length === call + 1);
       await until(async () => (await pool.query(open)).rows[0].count === 0);

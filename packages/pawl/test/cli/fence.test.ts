@@ -1,15 +1,14 @@
 import { DatabaseSync } from 'node:sqlite';
 import { Pool } from 'pg';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
-const bin = postgresPrograms();
-const server = new PostgresServer(bin ?? '');
+const database = new PostgresDatabase();
 
 interface Ledger {
   readonly address: string;
@@ -25,7 +24,7 @@ async function inSqlite(): Promise<Ledger> {
 }
 
 async function inPostgres(): Promise<Ledger> {
-  const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+  const address = database.url;
   const pool = new Pool({ connectionString: address, max: 1, application_name: 'nightly-job' });
   pool.on('error', () => {});
   return { address, table: 'public.invoices', exec: (sql) => pool.query(sql), close: () => pool.end() };
@@ -33,14 +32,11 @@ async function inPostgres(): Promise<Ledger> {
 
 describe.each([
   ['sqlite', true, inSqlite],
-  ['postgres', bin !== undefined, inPostgres],
+  ['postgres', havePostgres, inPostgres],
 ] as const)('pawl fence with %s', (name, have, make) => {
   beforeAll(async () => {
-    if (name === 'postgres' && have) await server.start();
+    if (name === 'postgres' && have) await database.create();
   }, 60_000);
-  afterAll(async () => {
-    if (name === 'postgres' && have) await server.stop();
-  });
 
   it.skipIf(!have)('a table is moved over: audited, reported, enforced, removed', async () => {
     const ledger = await make();

@@ -8,6 +8,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, type Where } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { poolFor } from '../../src/engines/postgres/postgres-js.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
 import { running } from '../server/setup.ts';
 
@@ -42,11 +43,10 @@ describe('connect', () => {
     await engineOf(engine);
     await expect(engine.read({ keys: [], ranges: [] })).rejects.toMatchObject({ code: 'PAWL_CLOSED' });
 
-    const server = new PostgresServer(postgresPrograms() ?? '');
-    await server.start();
-    const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
-    const pool = new Pool({ connectionString: address });
-    const sql = postgres(address);
+    const database = new PostgresDatabase();
+    await database.create();
+    const pool = new Pool({ connectionString: database.url });
+    const sql = postgres(database.url);
     try {
       for (const client of [pool, sql]) expect(await engineOf(client)).toBe('postgres');
       expect((await pool.query('SELECT 1 AS one')).rows).toEqual([{ one: 1 }]);
@@ -54,7 +54,6 @@ describe('connect', () => {
     } finally {
       await pool.end();
       await sql.end();
-      await server.stop();
     }
   }, 60_000);
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, onTestFinished } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { running } from '../server/setup.ts';
 import { waitsAndEnds } from './forgetful.ts';
 
@@ -13,10 +13,9 @@ const STORES: Readonly<Record<string, () => Promise<string>>> = {
     return join(folder, 'locks.db');
   },
   postgres: async () => {
-    const server = new PostgresServer(postgresPrograms() ?? '');
-    onTestFinished(() => server.stop());
-    await server.start();
-    return `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+    const database = new PostgresDatabase();
+    await database.create();
+    return database.url;
   },
   'a server': async () => (await running()).server.url,
 };

@@ -4,8 +4,8 @@ import type { ConditionalWrite, Entry } from '../../src/engines/engine.ts';
 import { Batch } from '../../src/engines/postgres/commit.ts';
 import { functionName } from '../../src/engines/postgres/functions.ts';
 import { FORMAT } from '../../src/engines/postgres/schema.ts';
+import { havePostgres, PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
-import { postgresPrograms } from './postgres-server.ts';
 
 const randomRow = fc.record({
   key: fc.constantFrom('a', 'NULL', '{"\\,}', 'ü\0😀'),
@@ -34,9 +34,10 @@ async function afterCommit({ admin, schema }: Store, write: ConditionalWrite, sq
   }
 }
 
-describe.skipIf(postgresPrograms() === undefined)('a commit in Postgres', () => {
-  const postgres = new PostgresFixture();
-  beforeAll(() => postgres.server.start(), 60_000);
+describe.skipIf(!havePostgres)('a commit in Postgres', () => {
+  const database = new PostgresDatabase();
+  const postgres = new PostgresFixture(database);
+  beforeAll(() => database.create());
   afterAll(() => postgres.stop());
 
   it('S1, S2, S3: a random batch has the same effect as its writes one after another', async () => {

@@ -2,23 +2,32 @@ import { Pool, type PoolConfig } from 'pg';
 import type { Clock } from '../../src/clock.ts';
 import type { ConditionalWrite, Engine } from '../../src/engines/engine.ts';
 import { postgresEngine } from '../../src/engines/postgres/index.ts';
-import { PostgresServer, postgresPrograms } from './postgres-server.ts';
 
-/** A Postgres server that gives each test its own store. At the end, it closes everything that the tests opened. */
+/** A `PostgresDatabase`, or a `PostgresServer` with its default database. */
+interface Database {
+  readonly port: number;
+  readonly name?: string;
+}
+
+/** Gives each test its own store in Postgres. At the end, it closes everything that the tests opened. */
 export class PostgresFixture {
-  readonly server = new PostgresServer(postgresPrograms() ?? '');
+  readonly #database: Database;
   readonly #pools: Pool[] = [];
   readonly #engines: Engine[] = [];
   #stores = 0;
 
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
   async stop(): Promise<void> {
     for (const engine of this.#engines) await engine.close();
     for (const pool of this.#pools) await pool.end();
-    await this.server.stop();
   }
 
   connect(settings: PoolConfig = {}): Pool {
-    const address = { host: '127.0.0.1', port: this.server.port, user: 'postgres', database: 'postgres' };
+    const { port, name = 'postgres' } = this.#database;
+    const address = { host: '127.0.0.1', port, user: 'postgres', database: name };
     const pool = new Pool({ ...address, ...settings });
     pool.on('error', () => {});
     this.#pools.push(pool);

@@ -16,10 +16,19 @@ export function postgresPrograms(): string | undefined {
   return findPostgres();
 }
 
-/** A Postgres server for one test. It can also use TLS, or be a standby. */
+/** A Postgres server for tests. It can also use TLS, or be a standby. */
 export class PostgresServer extends PlainPostgres {
+  readonly #settings: readonly string[];
+
+  /** @param settings additional lines for `postgresql.conf` */
+  constructor(bin?: string, settings: readonly string[] = []) {
+    super(bin);
+    this.#settings = settings;
+  }
+
   protected override createData(): void {
     madeOnce(`postgres${this.bin}${this.spawnOptions.uid ?? ''}`, this.data, () => super.createData());
+    for (const line of this.#settings) appendFileSync(join(this.data, 'postgresql.conf'), `${line}\n`);
   }
 
   /** Restarts the server so that it accepts connections with and without TLS. */

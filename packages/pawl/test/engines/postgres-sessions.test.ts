@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { havePostgres, PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
-import { postgresPrograms } from './postgres-server.ts';
 import {
   CALLS_AFTER_JUMP,
   clockBut,
@@ -15,9 +15,10 @@ import {
   shareEndings,
 } from './shared-endings.ts';
 
-describe.skipIf(postgresPrograms() === undefined)('sessions in Postgres', () => {
-  const postgres = new PostgresFixture();
-  beforeAll(() => postgres.server.start(), 60_000);
+describe.skipIf(!havePostgres)('sessions in Postgres', () => {
+  const database = new PostgresDatabase();
+  const postgres = new PostgresFixture(database);
+  beforeAll(() => database.create());
   afterAll(() => postgres.stop());
 
   /**

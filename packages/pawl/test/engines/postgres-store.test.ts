@@ -4,14 +4,15 @@ import { open } from '../../src/client/open.ts';
 import { encodeLock } from '../../src/core/records.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { prepareSchema, STEPS } from '../../src/engines/postgres/schema.ts';
+import { havePostgres, PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put } from './postgres-fixture.ts';
-import { postgresPrograms } from './postgres-server.ts';
 
 const PATIENT = { timeout: 30_000 };
 
-describe.skipIf(postgresPrograms() === undefined)('a store in Postgres', () => {
-  const postgres = new PostgresFixture();
-  beforeAll(() => postgres.server.start(), 60_000);
+describe.skipIf(!havePostgres)('a store in Postgres', () => {
+  const database = new PostgresDatabase();
+  const postgres = new PostgresFixture(database);
+  beforeAll(() => database.create());
   afterAll(() => postgres.stop());
 
   it('L4: a commit waits for others of the same keys, and for no others', async () => {
@@ -97,14 +98,15 @@ describe.skipIf(postgresPrograms() === undefined)('a store in Postgres', () => {
   it('an account that may not make tables is told to have them made, and can use them then', async () => {
     const store = postgres.newStore('pawl');
     const { admin } = store;
-    await admin.query('CREATE ROLE app LOGIN');
-    const pool = postgres.connect({ user: 'app' });
+    const user = `app_in_${database.name}`;
+    await admin.query(`CREATE ROLE ${user} LOGIN`);
+    const pool = postgres.connect({ user });
     const refusal = { code: 'PAWL_STORE_UNUSABLE', message: expect.stringContaining('pawl migrate') };
     await expect(store.open(undefined, pool)).rejects.toMatchObject(refusal);
     await store.open();
     const page = readFileSync(new URL('../../../../docs/engines.md', import.meta.url), 'utf8');
     const [, documented = ''] = /^```sql\n(GRANT .*?)^```/ms.exec(page) ?? [];
-    await admin.query(documented);
+    await admin.query(documented.replaceAll('TO app', `TO ${user}`));
     const engine = await store.open(undefined, pool);
     await engine.raiseVersion(1000n);
     expect(await engine.commit([put('x')])).toEqual([{ kind: 'committed', version: 1001n }]);

@@ -2,14 +2,15 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { engineConformance } from '../../src/testing/index.ts';
 import { PostgresFixture } from './postgres-fixture.ts';
-import { postgresPrograms } from './postgres-server.ts';
+import { PostgresServer, postgresPrograms } from './postgres-server.ts';
 import { survivesRestart } from './two-clients.ts';
 import { oneReleaseWakesOne } from './wakes.ts';
 
 describe.skipIf(postgresPrograms() === undefined)('with a Postgres server', () => {
-  const postgres = new PostgresFixture();
-  beforeAll(() => postgres.server.start(), 60_000);
-  afterAll(() => postgres.stop());
+  const server = new PostgresServer();
+  const postgres = new PostgresFixture(server);
+  beforeAll(() => server.start(), 60_000);
+  afterAll(() => postgres.stop().finally(() => server.stop()));
 
   engineConformance({
     engine: 'postgres',
@@ -42,11 +43,11 @@ describe.skipIf(postgresPrograms() === undefined)('with a Postgres server', () =
     const engine = await postgres.newStore().open();
     const pawl = open(engine);
     const lease = await pawl.acquire('x', { ttlMs: 60_000 });
-    await postgres.server.kill();
+    await server.kill();
     await expect(pawl.tryAcquire('y')).rejects.toMatchObject({
       code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_OUTCOME_UNKNOWN/),
     });
-    await postgres.server.start();
+    await server.start();
     await survivesRestart(pawl, lease);
     await pawl.close();
   }, 60_000);

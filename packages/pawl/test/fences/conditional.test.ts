@@ -17,7 +17,7 @@ import {
   updateIfUnchanged,
   type Versioned,
 } from '../../src/fences/conditional/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 
 const CREATE =
@@ -28,7 +28,6 @@ afterAll(async () => {
   for (const close of closers.reverse()) await close();
 });
 
-const programs = postgresPrograms();
 const databases: [string, boolean, () => Promise<SqlRunner>][] = [
   [
     'SQLite',
@@ -41,16 +40,15 @@ const databases: [string, boolean, () => Promise<SqlRunner>][] = [
   ],
   [
     'Postgres',
-    programs !== undefined,
+    havePostgres,
     async () => {
-      const server = new PostgresServer(programs ?? '');
-      closers.push(() => server.stop());
-      await server.start();
+      const database = new PostgresDatabase();
+      await database.create();
       const pool = new pg.Pool({
-        port: server.port,
+        port: database.port,
         host: '127.0.0.1',
         user: 'postgres',
-        database: 'postgres',
+        database: database.name,
       });
       closers.push(() => pool.end());
       await pool.query(CREATE);

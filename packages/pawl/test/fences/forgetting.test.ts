@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { forgettingFence } from './forgetting-fence.ts';
 import { withRedis } from './with-redis.ts';
@@ -51,18 +51,16 @@ describe('a fence in SQLite forgets', () => {
   });
 });
 
-const bin = postgresPrograms();
-describe.skipIf(bin === undefined)('a fence in Postgres forgets', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres)('a fence in Postgres forgets', () => {
+  const database = new PostgresDatabase();
   let pool: Pool;
   beforeAll(async () => {
-    await server.start();
-    pool = new Pool({ connectionString: `postgres://postgres@127.0.0.1:${server.port}/postgres` });
+    await database.create();
+    pool = new Pool({ connectionString: database.url });
     await pool.query('CREATE TABLE log (seq bigserial, run int, resource text, token bigint)');
   }, 60_000);
   afterAll(async () => {
     await pool.end();
-    await server.stop();
   });
 
   const own = async () => {

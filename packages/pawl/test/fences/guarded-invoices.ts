@@ -1,25 +1,20 @@
 import { Pool, type PoolClient } from 'pg';
 import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { installGuard, type PostgresGuardOptions, postgresFence } from '../../src/fences/postgres/index.ts';
-import { PostgresServer } from '../engines/postgres-server.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
 
-/** A Postgres server with a fence and a table `invoices`. Each test has a new table. */
+/** A Postgres database with a fence and a table `invoices`. Each test has a new table. */
 export class GuardedInvoices {
   readonly fence = postgresFence();
   pool!: Pool;
-  readonly #server: PostgresServer;
+  readonly database = new PostgresDatabase();
 
-  /** @param bin folder of the server's programs */
-  constructor(bin: string) {
-    this.#server = new PostgresServer(bin);
+  constructor() {
     beforeAll(async () => {
-      await this.#server.start();
+      await this.database.create();
       this.pool = this.connect('operator');
     }, 60_000);
-    afterAll(async () => {
-      await this.pool.end();
-      await this.#server.stop();
-    });
+    afterAll(() => this.pool.end());
     beforeEach(async () => {
       await this.pool.query('DROP TABLE IF EXISTS invoices CASCADE');
       await this.pool.query(
@@ -33,8 +28,8 @@ export class GuardedInvoices {
 
   /** A pool with this `application_name`. */
   connect(application_name: string, user = 'postgres'): Pool {
-    const { port } = this.#server;
-    const pool = new Pool({ host: '127.0.0.1', port, user, database: 'postgres', max: 4, application_name });
+    const { port, name } = this.database;
+    const pool = new Pool({ host: '127.0.0.1', port, user, database: name, max: 4, application_name });
     pool.on('error', () => {});
     return pool;
   }

@@ -17,11 +17,9 @@ import {
   postgresOnceStore,
   sqliteOnceStore,
 } from '../../src/fences/once/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-once-'));
-const programs = postgresPrograms();
-let postgres: PostgresServer | undefined;
 let pool: pg.Pool | undefined;
 let made = 0;
 const next = () => {
@@ -30,25 +28,20 @@ const next = () => {
 };
 
 beforeAll(async () => {
-  if (programs === undefined) return;
-  postgres = new PostgresServer(programs);
-  await postgres.start();
-  pool = new pg.Pool({ port: postgres.port, host: '127.0.0.1', user: 'postgres', database: 'postgres' });
+  if (!havePostgres) return;
+  const database = new PostgresDatabase();
+  await database.create();
+  pool = new pg.Pool({ connectionString: database.url });
 }, 90_000);
 afterAll(async () => {
   await pool?.end();
-  await postgres?.stop();
   rmSync(folder, { recursive: true, force: true });
 });
 
 const stores: [string, boolean, () => OnceStore][] = [
   ['in memory', true, () => memoryOnceStore(systemClock)],
   ['in SQLite', true, () => sqliteOnceStore(new DatabaseSync(join(folder, `${next()}.db`)))],
-  [
-    'in Postgres',
-    programs !== undefined,
-    () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` }),
-  ],
+  ['in Postgres', havePostgres, () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` })],
 ];
 
 const REPEAT: OnceOptions = { onCrash: 'repeat' };
@@ -320,7 +313,7 @@ describe('once', () => {
     );
   });
 
-  it.skipIf(programs === undefined)('many make the same table in Postgres at once', async () => {
+  it.skipIf(!havePostgres)('many make the same table in Postgres at once', async () => {
     const makers = Array.from({ length: 6 }, () =>
       postgresOnceStore(pool as pg.Pool, { table: 'made_by_many' }),
     );

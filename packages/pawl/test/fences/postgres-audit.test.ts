@@ -1,12 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport } from '../../src/fences/postgres/index.ts';
-import { postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres } from '../engines/postgres-database.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
-const bin = postgresPrograms();
-
-describe.skipIf(bin === undefined)('the guard in Postgres, in audit', () => {
-  const invoices = new GuardedInvoices(bin ?? '');
+describe.skipIf(!havePostgres)('the guard in Postgres, in audit', () => {
+  const invoices = new GuardedInvoices();
 
   it('lists the programs and statements that write unfenced, with how often and why', async () => {
     await invoices.guard({ mode: 'audit', resource: 'ledger' });

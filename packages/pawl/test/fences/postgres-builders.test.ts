@@ -5,30 +5,28 @@ import { Kysely, PostgresDialect, sql } from 'kysely';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { columnFence, installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 
-const bin = postgresPrograms();
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN', resource: 'account:1', highest: 7n });
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 
-describe.skipIf(bin === undefined)('the fence in Postgres, by other ways', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres)('the fence in Postgres, by other ways', () => {
+  const database = new PostgresDatabase();
   let pool: Pool;
   const address = () => ({
     host: '127.0.0.1',
-    port: server.port,
+    port: database.port,
     user: 'postgres',
-    database: 'postgres',
+    database: database.name,
     max: 4,
   });
   beforeAll(async () => {
-    await server.start();
+    await database.create();
     pool = new Pool(address());
     pool.on('error', () => {});
   }, 60_000);
   afterAll(async () => {
     await pool.end();
-    await server.stop();
   });
   beforeEach(async () => {
     await pool.query('DROP SCHEMA IF EXISTS pawl_fence CASCADE; DROP TABLE IF EXISTS account');

@@ -5,29 +5,26 @@ import { Pool, type PoolClient } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MAX_TOKEN } from '../../src/fences/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 
-const bin = postgresPrograms();
-
-describe.skipIf(bin === undefined)('fenced transactions in Postgres that end before their effect', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres)('fenced transactions in Postgres that end before their effect', () => {
+  const database = new PostgresDatabase();
   const fence = postgresFence();
   let pool: Pool;
   beforeAll(async () => {
-    await server.start();
-    pool = new Pool({ host: '127.0.0.1', port: server.port, user: 'postgres', database: 'postgres' });
+    await database.create();
+    pool = new Pool({ host: '127.0.0.1', port: database.port, user: 'postgres', database: database.name });
     await pool.query('CREATE TABLE written (by text)');
     await fence.migrate(pool);
   }, 60_000);
   afterAll(async () => {
     await pool.end();
-    await server.stop();
   });
 
   it.each(['transaction', 'begin', 'fenced'])(
     'L1: a holder that is stopped inside its transaction (%s) does not keep the next one out',
     async (form) => {
-      const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+      const address = database.url;
       const child = fork(join(import.meta.dirname, 'stopped-in-transaction.ts'), [address, form, form], {
         execArgv: ['--disable-warning=ExperimentalWarning', '--conditions=pawl-source'],
       });
@@ -109,9 +106,9 @@ describe.skipIf(bin === undefined)('fenced transactions in Postgres that end bef
     // The pool handles errors of idle connections only. So the fence must handle the errors of the connection that it uses.
     const own = new Pool({
       host: '127.0.0.1',
-      port: server.port,
+      port: database.port,
       user: 'postgres',
-      database: 'postgres',
+      database: database.name,
       max: 1,
     });
     own.on('error', () => {});

@@ -1,16 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, removeGuard } from '../../src/fences/postgres/index.ts';
-import { postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres } from '../engines/postgres-database.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
-const bin = postgresPrograms();
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 /** The error codes of Postgres: PW002 for a write without a token, PW001 for a write with a stale token. */
 const missing = expect.objectContaining({ code: 'PW002' });
 const stale = expect.objectContaining({ code: 'PW001' });
 
-describe.skipIf(bin === undefined)('the guard in Postgres', () => {
-  const invoices = new GuardedInvoices(bin ?? '');
+describe.skipIf(!havePostgres)('the guard in Postgres', () => {
+  const invoices = new GuardedInvoices();
 
   describe('enforced', () => {
     it.each([
@@ -220,15 +219,14 @@ describe.skipIf(bin === undefined)('the guard in Postgres', () => {
 
     it('S7: it holds for a role that has no right on the fence’s tables', async () => {
       await invoices.guard();
-      await invoices.pool.query('CREATE ROLE stranger LOGIN; GRANT ALL ON invoices TO stranger');
-      const own = invoices.connect('stranger', 'stranger');
+      const role = `stranger_in_${invoices.database.name}`;
+      await invoices.pool.query(`CREATE ROLE ${role} LOGIN; GRANT ALL ON invoices TO ${role}`);
+      const own = invoices.connect('stranger', role);
       await expect(pay(own, 1)).rejects.toThrow(missing);
       await invoices.guard({ mode: 'audit' });
       await pay(own, 1);
       await own.end();
-      expect((await guardReport(invoices.pool)).unfenced).toMatchObject([
-        { role: 'stranger', application: 'stranger' },
-      ]);
+      expect((await guardReport(invoices.pool)).unfenced).toMatchObject([{ role, application: 'stranger' }]);
     });
   });
 

@@ -2,28 +2,26 @@ import { randomBytes } from 'node:crypto';
 import { Pool, type PoolClient } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { guardReport, installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 
-const bin = postgresPrograms();
 const PATIENCE = { timeout: 10_000 };
 
-describe.skipIf(bin === undefined)('transactions that wait for each other at a fence in Postgres', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres)('transactions that wait for each other at a fence in Postgres', () => {
+  const database = new PostgresDatabase();
   let pool: Pool;
   let schemas = 0;
   beforeAll(async () => {
-    await server.start();
+    await database.create();
     pool = new Pool({
       host: '127.0.0.1',
-      port: server.port,
+      port: database.port,
       user: 'postgres',
-      database: 'postgres',
+      database: database.name,
       max: 12,
     });
   }, 60_000);
   afterAll(async () => {
     await pool.end();
-    await server.stop();
   });
 
   const newFence = () => {
@@ -35,7 +33,9 @@ describe.skipIf(bin === undefined)('transactions that wait for each other at a f
   const untilWaiting = (count: number) =>
     expect
       .poll(async () => {
-        const { rows } = await pool.query("SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'");
+        const { rows } = await pool.query(
+          "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'",
+        );
         return rows.length;
       }, PATIENCE)
       .toBe(count);

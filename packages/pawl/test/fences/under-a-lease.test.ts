@@ -6,7 +6,7 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
 import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { connect, type Lease, type Pawl } from '../../src/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { runDocumented } from '../engines/server-tools.ts';
 import { twoHolders } from './two-holders.ts';
@@ -17,16 +17,15 @@ const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 const { pawl, stopped, addsUp } = await twoHolders();
 const ttlMs = 60_000;
 
-const bin = postgresPrograms();
-describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres)('a transaction under a lease, in Postgres', () => {
+  const database = new PostgresDatabase();
   let pool: Pool;
   let client: Client;
   let sql: ReturnType<typeof postgres>;
 
   beforeAll(async () => {
-    await server.start();
-    const connectionString = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+    await database.create();
+    const connectionString = database.url;
     pool = new Pool({ connectionString });
     client = new Client({ connectionString });
     sql = postgres(connectionString, { onnotice: () => {} });
@@ -35,7 +34,6 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
   }, 60_000);
   afterAll(async () => {
     await Promise.all([pool.end(), client.end(), sql.end()]);
-    await server.stop();
   });
 
   const update = 'UPDATE account SET balance = balance + 50 WHERE id = 1 RETURNING balance';
@@ -102,14 +100,12 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
   it.each(drivers)(
     'C5: says that nothing was written if the connection ended before the commit: %s',
     async (_driver, open) => {
-      const own = open(
-        `postgres://postgres@127.0.0.1:${server.port}/postgres?application_name=ended`,
-      ) as Pool;
+      const own = open(`${database.url}?application_name=ended`) as Pool;
       const before = (await pool.query('SELECT balance FROM account')).rows;
       const write = pawl.transaction('x', own, async (tx) => {
         await run(tx, update);
         await pool.query(
-          "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'ended'",
+          "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'ended'",
         );
         await run(tx, 'SELECT 1');
       });
@@ -120,8 +116,9 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
   );
 
   it('a pool whose idle connection breaks does not end the process', async () => {
-    const connectionString = `postgres://postgres@127.0.0.1:${server.port}/postgres?application_name=idle`;
-    const cut = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'idle'";
+    const connectionString = `${database.url}?application_name=idle`;
+    const cut =
+      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'idle'";
     for (const use of [
       (own: Pool) => pawl.transaction('x', own, () => {}),
       async (own: Pool) => {
@@ -149,8 +146,8 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
   it.each(drivers)(
     'C5: says that the write may have happened if the answer to COMMIT was lost: %s',
     async (_driver, open) => {
-      const proxy = new TcpProxy(server.port);
-      const own = open(`postgres://postgres@127.0.0.1:${await proxy.listen()}/postgres`);
+      const proxy = new TcpProxy(database.port);
+      const own = open(`postgres://postgres@127.0.0.1:${await proxy.listen()}/${database.name}`);
       const before = (await pool.query('SELECT balance FROM account')).rows[0].balance;
       const write = pawl.transaction('x', own as Pool, async (tx) => {
         await run(tx, update);
@@ -189,14 +186,15 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
     'S8: the next holder reads the last write of the late one, also if REPEATABLE READ is the default of %s',
     async (driver, read) => {
       const options = encodeURIComponent('-c default_transaction_isolation=repeatable\\ read');
-      const address = `postgres://postgres@127.0.0.1:${server.port}/postgres?options=${options}`;
+      const address = `${database.url}?options=${options}`;
       const late = await stopped.acquire(driver, { ttlMs });
       // From now on, the late holder only reads its token. So Postgres finds no conflict with the next holder.
       await late.transaction(pool, () => {});
       const { seen, written } = await late.transaction(pool, async (tx) => {
         await pawl.breakLock(driver, { token: late.token, reason: 'test' });
         const seen = read(await pawl.acquire(driver), address);
-        const waiting = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
+        const waiting =
+          "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
         await expect.poll(async () => (await pool.query(waiting)).rowCount).toBe(1);
         return { seen, written: (await tx.query(update)).rows };
       });
@@ -207,9 +205,9 @@ describe.skipIf(bin === undefined)('a transaction under a lease, in Postgres', (
   it('the first program of the documentation runs', async () => {
     const env = {
       PGHOST: '127.0.0.1',
-      PGPORT: String(server.port),
+      PGPORT: String(database.port),
       PGUSER: 'postgres',
-      PGDATABASE: 'postgres',
+      PGDATABASE: database.name,
     };
     expect(runDocumented('pg', env, 'fences', 'lease.transaction')).toBe('[ { total: 151 } ]\n');
   }, 60_000);
