@@ -16,7 +16,8 @@ export default defineConfig({
   test: {
     // `npm test` runs the project "short". `npm run test:long` runs the project "long".
     projects: [
-      { test: { name: 'short', include: TESTS, exclude: LONG } },
+      // The short tests connect only to this machine. So their processes need not load its additional certificates.
+      { test: { name: 'short', include: TESTS, exclude: LONG, env: { NODE_EXTRA_CA_CERTS: '' } } },
       { test: { name: 'long', include: LONG } },
     ],
     globalSetup: 'test/global-setup.ts',

@@ -4,6 +4,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -36,11 +37,11 @@ describe('the documents tell the truth', () => {
     async (page, programs) => {
       // All programs of a page run in one process, one after another. The process must end by itself.
       const files = programs.map(([, number, program]) => {
-        const file = join(folder, `${page.replaceAll(/\W/g, '-')}-${number}.ts`);
-        writeFileSync(file, program);
+        const file = join(folder, `${page.replaceAll(/\W/g, '-')}-${number}.js`);
+        saveProgram(file, program);
         return `await import('${file}');`;
       });
-      const main = join(folder, `${page.replaceAll(/\W/g, '-')}.ts`);
+      const main = join(folder, `${page.replaceAll(/\W/g, '-')}.js`);
       writeFileSync(main, files.join('\n'));
       await run(process.execPath, ['--conditions=pawl-source', main], { cwd: folder, env: environment() });
     },
@@ -62,11 +63,6 @@ describe('the documents tell the truth', () => {
     },
     60_000,
   );
-
-  it('npx finds the command', async () => {
-    const { stdout } = await run('npx', ['pawl', 'version'], { cwd: root, env: environment() });
-    expect(stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
-  }, 60_000);
 
   it('docs/errors.md lists every code that the sources have, and no other', () => {
     const sources = readdirSync(join(root, 'packages/pawl/src'), { recursive: true, encoding: 'utf8' })

@@ -1,10 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -38,14 +39,14 @@ describe.skipIf(!havePostgres)('docs/jobs.md, each program on three replicas', (
    * @returns their output, line by line
    */
   function start(program = ''): string[] {
-    const file = join(folder, `${replicas.length}.ts`);
+    const file = join(folder, `${replicas.length}.js`);
     const text = program
       .replace('postgres://localhost/app', address)
       .replace('0 3 * * *', '* * * * * *')
       .replace('everyMs = 2000', 'everyMs = 500');
     expect(text).toContain(address);
     expect(text).toMatch(/\* \* \* \* \* \*|everyMs = 500/);
-    writeFileSync(file, text);
+    saveProgram(file, text);
     const lines: string[] = [];
     for (const _ of [1, 2, 3]) {
       const replica = spawn(process.execPath, ['--conditions=pawl-source', file], { stdio: 'pipe' });

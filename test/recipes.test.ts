@@ -7,6 +7,7 @@ import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -46,8 +47,8 @@ describe.skipIf(!havePostgres)('docs/recipes.md', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  function start(program: string, name = 'recipe.ts'): Started {
-    writeFileSync(join(folder, name), program);
+  function start(program: string, name = 'recipe.js'): Started {
+    saveProgram(join(folder, name), program);
     return follow(spawn(process.execPath, ['--conditions=pawl-source', name], options()));
   }
   function follow(child: ChildProcess): Started {
@@ -66,7 +67,7 @@ describe.skipIf(!havePostgres)('docs/recipes.md', () => {
     const [holder] = (await pawl.inspect('invoice:42')).holders;
     await pawl.breakLock('invoice:42', { token: holder?.token ?? 0n, reason: 'the test does not wait' });
 
-    const next = start(program.replace('50 * 8', '50 * 9'), 'next.ts');
+    const next = start(program.replace('50 * 8', '50 * 9'), 'next.js');
     expect(await next.ended()).toBe(0);
     expect(next.said).toContain('\nwritten');
     late.child.kill('SIGCONT');
@@ -151,15 +152,15 @@ const { Client } = require('pg');
   });
 
   it('a serverless function leaves no connection while it is frozen, and works again', async () => {
-    writeFileSync(join(folder, 'handler.ts'), recipe('A serverless function'));
+    saveProgram(join(folder, 'handler.js'), recipe('A serverless function'));
     const platform = start(
-      `import { handler } from './handler.ts';
+      `import { handler } from './handler.js';
 process.env.DATABASE_URL += '?application_name=function';
 for (const invoice of [1, 1]) {
   console.log(JSON.stringify(await handler({ invoice })));
   process.kill(process.pid, 'SIGSTOP');
 }`,
-      'platform.ts',
+      'platform.js',
     );
     const open =
       "SELECT count(*)::int AS count FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'function'";

@@ -5,8 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, vi } from 'vitest';
 import { main } from '../../src/cli/main.ts';
-import { isCommandName } from '../../src/cli/options.ts';
-import { parseCommand } from '../../src/cli/parse.ts';
 import { open } from '../../src/client/open.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 
@@ -85,9 +83,18 @@ export class Bench {
     );
   }
 
-  /** Runs a command. Most commands run within this process, because it takes long to start a new one. */
+  /**
+   * Runs a command that ends by itself. Most commands run within this process, because it takes long to start a new one. To check
+   * that a process ends, use {@link start}.
+   */
   run(...args: string[]): Promise<Result> {
-    return needsProcess(args) ? this.start(args).ended : runHere(this.#main, args, this.db);
+    return this.runWith({}, ...args);
+  }
+
+  /** Like {@link run}, with additional environment variables. */
+  runWith(env: NodeJS.ProcessEnv, ...args: string[]): Promise<Result> {
+    if (needsProcess(args)) return this.start(args, env).ended;
+    return runHere(this.#main, args, { PAWL_DB: this.db, ...env });
   }
 
   /** Waits until the lock has a waiter. */
@@ -107,24 +114,19 @@ export class Bench {
   }
 }
 
-/** These commands need a separate process. They read standard input, handle signals, or start other processes. */
-const IN_A_PROCESS = ['run', 'serve', 'top', 'fence-write', 'demo'];
-
-function needsProcess([command = '', ...args]: readonly string[]): boolean {
-  if (!isCommandName(command) || !IN_A_PROCESS.includes(command)) return false;
-  try {
-    parseCommand(command, args);
-    return true;
-  } catch {
-    // The arguments are wrong, so the command ends at once. This needs no separate process.
-    return false;
-  }
+/**
+ * Whether a command needs its own standard streams. The program that `pawl run` starts writes to them directly. But `true` writes
+ * nothing.
+ */
+function needsProcess([command, ...args]: readonly string[]): boolean {
+  if (command === 'run') return args.includes('--') && args.at(-1) !== 'true';
+  return command === 'fence-write' || command === 'demo';
 }
 
 let turn: Promise<unknown> = Promise.resolve();
 
 /** Runs a command in this process. Calls run one after another, because all of them write to the same streams. */
-function runHere(program: typeof main, args: readonly string[], db: string): Promise<Result> {
+function runHere(program: typeof main, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Result> {
   const result = turn.then(async () => {
     const streams = [process.stdout, process.stderr];
     const texts = ['', ''];
@@ -140,7 +142,7 @@ function runHere(program: typeof main, args: readonly string[], db: string): Pro
           if (!listeners.includes(each)) stream.off('error', each as () => void);
       };
     });
-    vi.stubEnv('PAWL_DB', db);
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
     try {
       const code = await program(args);
       return { code, stdout: texts[0] ?? '', stderr: texts[1] ?? '' };

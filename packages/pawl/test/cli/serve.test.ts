@@ -40,10 +40,8 @@ describe('pawl serve', () => {
     expect(top.stdout).toMatch(/1 lock in use, 1 held, 0 waiting in http:\S+\n\nLOCK.*\ndeploy/);
     // `--db` has priority over the variable PAWL_SERVER.
     const env = { PAWL_SERVER: url };
-    expect((await bench.start(['ls'], env).ended).stdout).toContain('deploy');
-    expect((await bench.start(['ls', '--db', bench.path('other.db')], env).ended).stdout).toContain(
-      'No lock',
-    );
+    expect((await bench.runWith(env, 'ls')).stdout).toContain('deploy');
+    expect((await bench.runWith(env, 'ls', '--db', bench.path('other.db'))).stdout).toContain('No lock');
     expect(await bench.run('ls', '--server', url, '--db', bench.path('other.db'))).toMatchObject({
       code: 64,
     });
@@ -106,7 +104,7 @@ describe('pawl serve', () => {
     ]) {
       const { server, url } = await serve(...args);
       const attempt = (lock: string, secret: string) =>
-        bench.start(['run', lock, '--server', url, '--', 'true'], { PAWL_SERVER_TOKEN: secret }).ended;
+        bench.runWith({ PAWL_SERVER_TOKEN: secret }, 'run', lock, '--server', url, '--', 'true');
       expect(await attempt('deploy:web', made.stdout.trim())).toMatchObject({ code: 0 });
       expect(await attempt('other', made.stdout.trim())).toMatchObject({
         code: 77,

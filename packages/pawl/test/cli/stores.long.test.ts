@@ -23,7 +23,7 @@ describe.skipIf(!haveEtcd())('the place of the locks in etcd', () => {
       const lease = await pawl.acquire('x');
       for (const path of ['locks/a', 'locks/a/', '/locks/a']) {
         const db = `etcd://127.0.0.1:${server.port(0)}/${path}`;
-        expect(await bench.run('run', 'x', '--wait', '0', '--db', db, '--', 'true')).toMatchObject({
+        expect(await bench.start(['run', 'x', '--wait', '0', '--db', db, '--', 'true']).ended).toMatchObject({
           code: 75,
         });
       }
@@ -64,7 +64,7 @@ it.each(['etcd://127.0.0.1:PORT', 'zookeeper://127.0.0.1:PORT'])(
   'L5: where nobody listens at %s it says so and does not hang',
   async (form) => {
     const address = form.replace('PORT', String(await freePort()));
-    const result = await bench.run('run', 'x', '--wait', '0', '--db', address, '--', 'true');
+    const result = await bench.start(['run', 'x', '--wait', '0', '--db', address, '--', 'true']).ended;
     expect(result).toMatchObject({ code: 69 });
   },
 );

@@ -39,7 +39,7 @@ it.each(['postgres://postgres@127.0.0.1:PORT/x', 'redis://127.0.0.1:PORT'])(
   'L5: where nobody listens at %s it says so and does not hang',
   async (form) => {
     const address = form.replace('PORT', String(await freePort()));
-    const result = await bench.run('run', 'x', '--wait', '0', '--db', address, '--', 'true');
+    const result = await bench.start(['run', 'x', '--wait', '0', '--db', address, '--', 'true']).ended;
     expect(result).toMatchObject({ code: 69 });
     const engines = await bench.run('engines', '--db', address);
     expect(engines).toMatchObject({ code: 69, stderr: expect.stringMatching(/^pawl: .+\n$/) });

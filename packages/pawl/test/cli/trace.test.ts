@@ -11,7 +11,7 @@ describe('pawl serve --trace', () => {
     expect(await bench.run('serve', '--port', '0', '--trace')).toMatchObject(refused);
     expect(await bench.run('serve', '--config', bench.path('config.json'))).toMatchObject(refused);
     for (const value of ['1', 'true'])
-      expect(await bench.start(['serve', '--port', '0'], { PAWL_TRACE: value }).ended).toMatchObject(refused);
+      expect(await bench.runWith({ PAWL_TRACE: value }, 'serve', '--port', '0')).toMatchObject(refused);
   });
 
   it('refuses what is neither on nor unset', async () => {

@@ -75,7 +75,7 @@ describe('what cannot be used is said with its name, and is no defect of pawl', 
     await new Promise((resolve) => other.once('listening', resolve));
     const address = other.address();
     const port = typeof address === 'object' ? String(address?.port) : '';
-    const { code, stderr } = await bench.run('serve', '--port', port);
+    const { code, stderr } = await bench.start(['serve', '--port', port]).ended;
     expect(code, stderr).toBe(69);
     expect(stderr).toMatch(/^pawl: The address to listen on cannot be used: .*EADDRINUSE.*--port\.\n$/m);
   });

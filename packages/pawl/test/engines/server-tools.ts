@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -60,14 +61,22 @@ export function runDocumented(
   return runProgram(program, environment);
 }
 
+/**
+ * Saves a program from the documentation as JavaScript. Node can run TypeScript too, but then each new process must load Node's
+ * tool that removes types. This takes longer than most programs.
+ */
+export function saveProgram(path: string, typescript: string): void {
+  writeFileSync(path, stripTypeScriptTypes(typescript));
+}
+
 /** Runs a program from the documentation. @returns its output */
 export function runProgram(program: string, environment: Readonly<Record<string, string>>): string {
   // The folder is inside the project. So the program finds the package `pawl` and the database driver.
   const folder = mkdtempSync(join(root, 'test', '.snippets-'));
   try {
-    writeFileSync(join(folder, 'program.ts'), program);
+    saveProgram(join(folder, 'program.js'), program);
     const env = { ...process.env, ...environment };
-    return execFileSync(process.execPath, ['--conditions=pawl-source', join(folder, 'program.ts')], {
+    return execFileSync(process.execPath, ['--conditions=pawl-source', join(folder, 'program.js')], {
       env,
       encoding: 'utf8',
       timeout: 60_000,
