@@ -102,6 +102,12 @@ process.exit();`;
     expect(run(process.execPath, ['dashboard.mjs'])).toBe('200\n200\n200\n');
   });
 
+  it('has all files of the dashboard', () => {
+    const filesOf = (pawl: string) => readdirSync(join(pawl, 'dashboard'), { recursive: true }).sort();
+    const sources = filesOf(join(root, 'packages/pawl')).filter((file) => file !== 'tsconfig.json');
+    expect(filesOf(join(folder, 'node_modules/pawl'))).toEqual(sources);
+  });
+
   it('has the command', () => {
     expect(run('npx', ['pawl', 'version'])).toBe('0.1.0\n');
   });

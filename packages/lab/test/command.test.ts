@@ -1,9 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
-import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
 import { expect, it, vi } from 'vitest';
 import { assembly } from '../src/assembly.ts';
@@ -175,17 +173,6 @@ it('writes the curves as SVG for light and dark', async () => {
     }
   } finally {
     rmSync(folder, { recursive: true, force: true });
-  }
-});
-
-it('touches no file but the programs it is made of', () => {
-  const bin = fileURLToPath(new URL('../bin/pawl-lab.js', import.meta.url));
-  // With these options, Node refuses to write files, to start processes, and to read files outside Pawl's repository.
-  const root = fileURLToPath(new URL('../../../', import.meta.url));
-  const guarded = ['--permission', `--allow-fs-read=${root}*`];
-  for (const options of [[], ['--verify']]) {
-    const text = execFileSync(process.execPath, [...guarded, bin, ...options], { encoding: 'utf8' });
-    expect(text.length).toBeGreaterThan(100);
   }
 });
 

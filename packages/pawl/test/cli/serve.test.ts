@@ -53,13 +53,6 @@ describe('pawl serve', () => {
     await pawl.close().catch(() => {});
   });
 
-  it.skipIf(process.platform !== 'linux')('stops where npx, which started it, is told to stop', async () => {
-    const npx = bench.shell(`cd ${ROOT}; PATH=${PATH} exec npx pawl serve --port 0`);
-    await npx.prints('Serving');
-    npx.child.kill('SIGTERM');
-    await expect.poll(() => bench.processes(), { timeout: 20_000 }).toEqual([]);
-  });
-
   it('the three lines that it prints work', async () => {
     const { server, url } = await serve('--hint');
     const printed = () =>

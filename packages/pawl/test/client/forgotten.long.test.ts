@@ -1,16 +1,65 @@
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { connect } from '../../src/client/connect.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { haveZooKeeper, MIN_TTL_MS, ZooKeeperServer } from '../engines/zookeeper-server.ts';
-import { waitsAndEnds } from './forgetful.ts';
+import { running } from '../server/setup.ts';
+
+const program = fileURLToPath(new URL('./forgetful-child.ts', import.meta.url));
+/** How long the program may run, in ms. If its client kept the process alive, the program would run forever. */
+const LIMIT_MS = 30_000;
+
+/**
+ * Runs a program that forgets to close its client, while this test holds the lock. The program must wait for the lock, and then
+ * end by itself.
+ *
+ * @param own a database driver, such as `pg`. The program then passes its own database client to Pawl.
+ */
+async function waitsAndEnds(address: string, own?: string): Promise<void> {
+  await using pawl = await connect(address);
+  const lease = await pawl.acquire('x');
+  const child = spawn(process.execPath, [program, address, ...(own === undefined ? [] : [own])], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: LIMIT_MS,
+    killSignal: 'SIGKILL',
+  });
+  let text = '';
+  const ended = new Promise<number | null>((resolve) => child.once('close', resolve));
+  await new Promise<void>((resolve) => {
+    child.once('close', () => resolve());
+    child.stdout.on('data', (chunk) => {
+      text += chunk;
+      resolve();
+    });
+  });
+  // Time enough for a process to end if nothing keeps it running.
+  await new Promise((resolve) => setTimeout(resolve, 1500));
+  expect({ text, exitCode: child.exitCode }).toEqual({ text: 'waits\n', exitCode: null });
+  await lease.release();
+  const code = await ended;
+  expect({ said: text.trim().split('\n'), code }).toEqual({
+    said: ['waits', expect.stringMatching(/^\d+$/), 'ended'],
+    code: 0,
+  });
+}
 
 const STORES: Readonly<Record<string, () => Promise<string>>> = {
-  postgres: async () => {
-    const server = new PostgresServer(postgresPrograms() ?? '');
-    onTestFinished(() => server.stop());
-    await server.start();
-    return `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+  sqlite: async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'pawl-forgotten-'));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    return join(folder, 'locks.db');
   },
+  postgres: async () => {
+    const database = new PostgresDatabase();
+    await database.create();
+    return database.url;
+  },
+  'a server': async () => (await running()).server.url,
   redis: async () => {
     expect(haveRedis()).toBe(true);
     const server = new RedisServer();
@@ -29,7 +78,10 @@ const STORES: Readonly<Record<string, () => Promise<string>>> = {
 
 describe('a program that forgets to close its client waits for its lock, and then ends', () => {
   it.each([
+    ['sqlite', undefined],
+    ['a server', undefined],
     ['postgres', undefined],
+    ['postgres', 'pg'],
     ['redis', undefined],
     ['redis', 'ioredis'],
     ['redis', 'redis'],

@@ -1,10 +1,11 @@
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { open } from '../../src/client/open.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';
 import { freePort } from './server-tools.ts';
-import { seeEachOther } from './two-clients.ts';
+import { seeEachOther, survivesRestart } from './two-clients.ts';
 import { oneReleaseWakesOne } from './wakes.ts';
 
 const have = haveRedis();
@@ -23,6 +24,20 @@ describe.skipIf(!have)('with a Redis server', () => {
     const prefix = redis.newPrefix();
     await oneReleaseWakesOne(async () => redisEngine({ client: redis.connect(), prefix }));
   }, 90_000);
+
+  it('S1, S9, L5: a Redis that is killed and restarted keeps what it flushed, and is never reported as held', async () => {
+    const engine = redisEngine({ client: redis.connect(), prefix: redis.newPrefix() });
+    const pawl = open(engine);
+    const lease = await pawl.acquire('x', { ttlMs: 60_000 });
+    await redis.server.kill();
+    await expect(pawl.tryAcquire('y')).rejects.toMatchObject({
+      code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_OUTCOME_UNKNOWN/),
+    });
+    await redis.server.start(true);
+    await survivesRestart(pawl, lease);
+    await pawl.close();
+    await engine.close();
+  }, 60_000);
 });
 
 describe.skipIf(!have)('on a cluster of three Redis', () => {

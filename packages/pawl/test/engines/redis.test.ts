@@ -1,11 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { open } from '../../src/client/open.ts';
 import { type NodeRedisClient, type RedisConnection, redisEngine } from '../../src/engines/redis/index.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { outliveForeignMessages } from './foreign-messages.ts';
 import { type RedisClient, RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
-import { seeEachOther, survivesRestart } from './two-clients.ts';
+import { seeEachOther } from './two-clients.ts';
 
 const have = haveRedis();
 const redis = new RedisFixture();
@@ -40,20 +39,6 @@ describe.skipIf(!have)('with a Redis server', () => {
       });
     }
   });
-
-  it('S1, S9, L5: a Redis that is killed and restarted keeps what it flushed, and is never reported as held', async () => {
-    const engine = redisEngine({ client: connect(), prefix: newPrefix() });
-    const pawl = open(engine);
-    const lease = await pawl.acquire('x', { ttlMs: 60_000 });
-    await server.kill();
-    await expect(pawl.tryAcquire('y')).rejects.toMatchObject({
-      code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_OUTCOME_UNKNOWN/),
-    });
-    await server.start(true);
-    await survivesRestart(pawl, lease);
-    await pawl.close();
-    await engine.close();
-  }, 60_000);
 
   it('C5: a commit that a driver sends twice, since its connection was lost before the answer, is answered as it was', async () => {
     const [client, prefix] = [connect({ maxRetriesPerRequest: null }), newPrefix()];

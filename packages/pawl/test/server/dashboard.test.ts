@@ -88,14 +88,6 @@ describe('the files of the dashboard', () => {
     expect(answer).toMatchObject({ status: 200, body: engine.guarantees });
   });
 
-  it('are all in the package', async () => {
-    const cwd = join(folder, '..');
-    const { stdout } = await run('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd });
-    const packed = new Set([...stdout.matchAll(/"path": "([^"]+)"/g)].map(([, path]) => path));
-    for (const file of files) expect(packed).toContain(`dashboard/${file}`);
-    expect(packed).not.toContain('dashboard/tsconfig.json');
-  });
-
   it('have the types of a browser', async () => {
     await expect(run(tsc, ['-p', folder])).resolves.toMatchObject({ stdout: '' });
   }, 60_000);

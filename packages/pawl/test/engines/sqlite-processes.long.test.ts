@@ -2,7 +2,9 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engines/engine.ts';
+import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { newPath, open, put, startChild, startLimitedChild, until } from './sqlite-fixture.ts';
+import { oneReleaseWakesOne } from './wakes.ts';
 
 /** The confirmed writes that a child printed: each key with its version. */
 function acknowledged(lines: readonly string[]): { key: string; version: bigint }[] {
@@ -126,3 +128,8 @@ describe('processes on one SQLite file', () => {
     expect(child.lines).toHaveLength(1);
   });
 });
+
+it('L3: with 1,000 waiters on four nodes one release wakes one of them', async () => {
+  const path = newPath();
+  await oneReleaseWakesOne(() => sqliteEngine({ path }));
+}, 90_000);
