@@ -1,9 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 
-/** With this condition, tests import the sources of the package `pawl`, not the built files. */
-const conditions = ['pawl-source'];
-
 /** Tests must run nearly every branch of the code in these layers. `npm run coverage` checks this. */
 const PROVED = ['core', 'node', 'client', 'fences'].map((layer) => `packages/pawl/src/${layer}/**`);
 
@@ -11,8 +8,6 @@ const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
 
 export default defineConfig({
-  resolve: { conditions },
-  ssr: { resolve: { conditions: [...conditions, 'node'], externalConditions: conditions } },
   test: {
     // `npm test` runs the project "short". `npm run test:long` runs the project "long".
     projects: [
@@ -22,6 +17,10 @@ export default defineConfig({
     ],
     globalSetup: 'test/global-setup.ts',
     pool: 'forks',
+    // Node loads the files itself, as it does for users. This is faster than Vite's loader, but `vi.mock` does not work.
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    // With this condition, tests import the sources of the package `pawl`, not the built files.
+    execArgv: ['--conditions=pawl-source', '--disable-warning=ExperimentalWarning'],
     // Test files share the process of their worker. A new process for each file would make the run much slower.
     isolate: false,
     // Tests wait for much of their time, for servers or until a session ends. So several can run at once.

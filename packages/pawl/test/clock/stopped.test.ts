@@ -1,9 +1,13 @@
-import { uptime } from 'node:os';
-import { expect, it, vi } from 'vitest';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { SystemClock } from '../../src/clock.ts';
 
 /** How long the process stops before its next read of the uptime, and how long after it, in ms. */
-const stops = vi.hoisted(() => [0, 0]);
+const stops: number[] = [];
+const { readFileSync } = fs;
+const { uptime } = os;
 
 /** Blocks this process for some time, as if it was stopped. */
 function stand(ms: number): void {
@@ -19,17 +23,17 @@ function stopped<T>(read: () => T): T {
 }
 
 // On Linux, the clock reads the uptime from a file. On other systems, it calls `uptime()` of Node.
-vi.mock('node:fs', async (original) => {
-  const fs = await original<typeof import('node:fs')>();
-  const readFileSync = (path: string, encoding: 'utf8') => {
-    const read = () => fs.readFileSync(path, encoding);
+beforeEach(() => {
+  vi.spyOn(fs, 'readFileSync').mockImplementation((path, options) => {
+    const read = () => readFileSync(path, options);
     return path === '/proc/uptime' ? stopped(read) : read();
-  };
-  return { ...fs, readFileSync };
+  });
+  vi.spyOn(os, 'uptime').mockImplementation(() => stopped(uptime));
+  syncBuiltinESMExports();
 });
-vi.mock('node:os', async (original) => {
-  const os = await original<typeof import('node:os')>();
-  return { ...os, uptime: () => stopped(os.uptime) };
+afterEach(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
 });
 
 it.each([
@@ -43,6 +47,7 @@ it.each([
     for (let i = 0; i < 2; i += 1) {
       stops.push(beforeMs, afterMs);
       clock.sinceBootMs();
+      if (process.platform === 'linux') expect(stops, 'the process was stopped').toEqual([]);
       const fromMs = uptime() * 1000;
       const nowMs = clock.sinceBootMs();
       expect(nowMs).toBeGreaterThan(fromMs - 100);
