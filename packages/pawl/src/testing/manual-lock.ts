@@ -95,12 +95,14 @@ export class ManualLock {
 
   /** The clients that hold the lock now. */
   holders(nowMs: number, name = 'lock'): readonly string[] {
-    const { after } = this.#decide([{ kind: 'promote', name }], nowMs);
+    const cleanUps = this.#cleanUps(nowMs).filter((each) => namesOf(each).includes(name));
+    const { after } = this.#decide([...cleanUps, { kind: 'promote', name }], nowMs);
     return (new Map(after(0n).locks).get(name)?.record?.holders ?? []).map((holder) => holder.session);
   }
 
   #run<C extends Command>(command: C, nowMs: number): { outcome: OutcomeOf<C>; version: Version } {
-    const { write, outcomes } = this.#decide([command], nowMs);
+    // Each write uses up a token. So the clean-ups and the command are one write, and the tokens are 1, 2, 3.
+    const { write, outcomes } = this.#decide([...this.#cleanUps(nowMs), command], nowMs);
     const result = write === null ? undefined : this.#store.commit(write, nowMs);
     this.wakesSent += write?.messages.length ?? 0;
     const version = result?.kind === 'committed' ? result.version : 0n;
@@ -108,20 +110,16 @@ export class ManualLock {
     return { outcome: outcomes.at(-1) as OutcomeOf<C>, version };
   }
 
-  /**
-   * Decides the commands, and removes the requests of ended sessions. Each write uses up a token. So both are one write, and the
-   * tokens are 1, 2, 3.
-   */
   #decide(commands: readonly Command[], nowMs: number): Decision {
-    for (const session of this.#store.takeEnded(nowMs)) this.#ended.add(session);
-    const all = [...this.#cleanUps(), ...commands];
-    const locks = new Map(all.flatMap(namesOf).map((name) => [name, this.#lock(name)]));
-    const keys = all.flatMap(requestsOf).map((id) => requestKey(id.session, id.request));
+    const locks = new Map(commands.flatMap(namesOf).map((name) => [name, this.#lock(name)]));
+    const keys = commands.flatMap(requestsOf).map((id) => requestKey(id.session, id.request));
     const requests = new Map(keys.map((key) => [key, this.#request(key)]));
-    return decide({ locks, requests }, all, { ended: this.#ended, maxWaiters: 1000, wallMs: nowMs });
+    return decide({ locks, requests }, commands, { ended: this.#ended, maxWaiters: 1000, wallMs: nowMs });
   }
 
-  #cleanUps(): Command[] {
+  /** The commands that remove the requests of ended sessions. */
+  #cleanUps(nowMs: number): Command[] {
+    for (const session of this.#store.takeEnded(nowMs)) this.#ended.add(session);
     return [...this.#ended].flatMap((session) =>
       this.#store.list(requestPrefix(session), 1000).map(({ key, value, version }) => {
         const names = decodeRequest(key, value, version).locks.map((lock) => lock.name);
