@@ -75,6 +75,14 @@ export class Bench {
     );
   }
 
+  /** Starts `pawl serve` on a free port, and waits until it accepts clients. */
+  async serve(...args: string[]): Promise<{ server: Running; url: string }> {
+    const server = this.start(['serve', '--port', '0', ...args]);
+    await server.prints('Serving');
+    const [, url = ''] = /Serving \w+ at (\S+)/.exec(server.stdout) ?? [];
+    return { server, url };
+  }
+
   /** Starts a shell with the path of `pawl` in `$PAWL`. */
   shell(script: string): Running {
     const pawl = `${process.execPath} ${PAWL}`;

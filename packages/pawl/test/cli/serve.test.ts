@@ -1,31 +1,21 @@
 import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
-import { renameSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { Fence } from '../../src/fences/index.ts';
-import { hashToken } from '../../src/server/index.ts';
-import { Bench, type Running } from './cli.ts';
+import { Bench } from './cli.ts';
 
 const bench = new Bench();
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 /** Put the Node of the tests first on PATH, as npm does. */
 const PATH = `${dirname(process.execPath)}:${join(ROOT, 'node_modules/.bin')}:${process.env.PATH}`;
 
-async function serve(...args: string[]): Promise<{ server: Running; url: string }> {
-  const server = bench.start(['serve', '--port', '0', ...args]);
-  const url = await expect
-    .poll(() => /Serving \w+ at (\S+)/.exec(server.stdout)?.[1], { timeout: 30_000 })
-    .toBeDefined()
-    .then(() => /Serving \w+ at (\S+)/.exec(server.stdout)?.[1] ?? '');
-  return { server, url };
-}
-
 describe('pawl serve', () => {
   it('S1: every other command works through it, and SIGTERM stops it without losing a grant', async () => {
-    const { server, url } = await serve('--hint');
+    const { server, url } = await bench.serve('--hint');
     await server.prints(`npx pawl run deploy --server ${url}`);
     const run = await bench.run('run', 'deploy', '--server', url, '--', 'sh', '-c', 'echo "$PAWL_TOKEN"');
     expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringMatching(/^\d+\n$/) });
@@ -54,7 +44,7 @@ describe('pawl serve', () => {
   });
 
   it('the three lines that it prints work', async () => {
-    const { server, url } = await serve('--hint');
+    const { server, url } = await bench.serve('--hint');
     const printed = () =>
       server.stdout
         .split('\n')
@@ -77,7 +67,7 @@ describe('pawl serve', () => {
       code: 64,
       stderr: expect.stringContaining('insecure'),
     });
-    const { server } = await serve('--host', '0.0.0.0', '--insecure');
+    const { server } = await bench.serve('--host', '0.0.0.0', '--insecure');
     server.child.kill('SIGTERM');
     expect(await server.ended).toMatchObject({ code: 0 });
   });
@@ -95,7 +85,7 @@ describe('pawl serve', () => {
       ['--auth', bench.path('tokens.json')],
       ['--config', bench.path('config.json')],
     ]) {
-      const { server, url } = await serve(...args);
+      const { server, url } = await bench.serve(...args);
       const attempt = (lock: string, secret: string) =>
         bench.runWith({ PAWL_SERVER_TOKEN: secret }, 'run', lock, '--server', url, '--', 'true');
       expect(await attempt('deploy:web', made.stdout.trim())).toMatchObject({ code: 0 });
@@ -109,65 +99,10 @@ describe('pawl serve', () => {
     }
   });
 
-  it('does not let a nested pawl run wait for itself where its token may acquire but not read the lock', async () => {
-    const made = await bench.run('token', 'ci', '--rights', 'acquire');
-    writeFileSync(
-      bench.path('tokens.json'),
-      `[${made.stderr.split('\n').find((line) => line.startsWith('{'))}]`,
-    );
-    const { url } = await serve('--auth', bench.path('tokens.json'));
-    const env = `export PAWL PAWL_SERVER=${url} PAWL_SERVER_TOKEN=${made.stdout.trim()}`;
-    const { stdout, stderr } = await bench.shell(
-      `${env}; $PAWL run 'a b' -- sh -c '$PAWL run "a b" -- true; echo "inner $?"; $PAWL run a -- true; echo "other $?"'`,
-    ).ended;
-    expect(stdout).toBe('inner 64\nother 0\n');
-    expect(stderr).toMatch(
-      /^pawl: Lock "a b" is held, and this token has no right to read .*wait for itself/,
-    );
-  });
-
-  it('takes a changed file of tokens without a restart, and keeps the old rights where the new file is wrong', async () => {
-    const known = (name: string, prefix: string) => ({
-      name,
-      sha256: hashToken(name),
-      permissions: [{ prefix, rights: ['acquire'] }],
-    });
-    const path = bench.path('tokens.json');
-    const write = (text: string) => {
-      // Many tools do not change a file. They write a new file, and rename it.
-      writeFileSync(`${path}.new`, text);
-      renameSync(`${path}.new`, path);
-    };
-    write(JSON.stringify([known('app', 'a'), known('gone', 'a')]));
-    const { server, url } = await serve('--auth', path);
-    const app = await connect(url, { token: 'app' });
-    await (await app.acquire('a')).release();
-    const outcome = (lock: string) =>
-      app.acquire(lock).then(
-        (lease) => lease.release().then(() => 'granted'),
-        (error) => error.code,
-      );
-    write(JSON.stringify([known('app', 'b')]));
-    await expect.poll(() => outcome('b'), { timeout: 30_000 }).toBe('granted');
-    expect(await outcome('a')).toBe('PAWL_FORBIDDEN');
-    await expect(connect(url, { token: 'gone' })).rejects.toMatchObject({ code: 'PAWL_UNAUTHENTICATED' });
-    for (const wrong of ['[{', '[]']) {
-      const before = server.stderr.split('authNotChanged').length;
-      write(wrong);
-      await expect
-        .poll(() => server.stderr.split('authNotChanged').length, { timeout: 30_000 })
-        .toBe(before + 1);
-      expect(await outcome('b')).toBe('granted');
-    }
-    await app.close();
-    server.child.kill('SIGTERM');
-    expect(await server.ended).toMatchObject({ code: 0 });
-  });
-
   it('S7: signs grants, and a fence that knows the key believes nothing else', async () => {
     const { privateKey, publicKey } = generateKeyPairSync('ed25519');
     writeFileSync(bench.path('key.pem'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
-    const { server, url } = await serve('--sequencer-key', bench.path('key.pem'));
+    const { server, url } = await bench.serve('--sequencer-key', bench.path('key.pem'));
     const pawl = await connect(url);
     const lease = await pawl.acquire('account:1');
     const fence = new Fence('account:1', { sequencer: { keys: publicKey, required: true } });

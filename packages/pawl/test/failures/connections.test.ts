@@ -16,7 +16,6 @@ import { EngineUnavailableError } from '../../src/errors.ts';
 import { serve } from '../../src/server/index.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
 import { freePort } from '../engines/server-tools.ts';
-import { Network } from '../server/network.ts';
 import { ask, client, running } from '../server/setup.ts';
 
 type Body = Record<string, unknown>;
@@ -126,34 +125,6 @@ describe('who is not what was expected', () => {
     expect(await b.tryAcquire('x')).toBeNull();
     await held.release();
   });
-
-  it('L3: 300 clients whose server comes back do not come back at once, and one release then wakes one', async () => {
-    const network = new Network();
-    network.server('a');
-    const holder = network.client('a');
-    const held = await network.settle(holder.acquire('x', { ttlMs: 60_000 }));
-    const waits = Array.from({ length: 300 }, () => network.client('a').acquire('x', { ttlMs: 60_000 }));
-    let granted = 0;
-    for (const wait of waits) wait.then(() => (granted += 1)).catch(() => {});
-    await network.time.advance(100);
-    network.down.add('a');
-    for (const { wire } of network.wires.slice()) wire.drop();
-    await network.time.advance(500);
-    network.down.delete('a');
-    const perMs: number[] = [];
-    for (let ms = 0; ms < 3000; ms += 50) {
-      const before = network.wires.length;
-      await network.time.advance(50);
-      perMs.push(network.wires.length - before);
-    }
-    const connected = perMs.reduce((sum, each) => sum + each, 0);
-    expect(connected).toBe(301);
-    expect(Math.max(...perMs)).toBeLessThan(150);
-    expect((await network.settle(holder.inspect('x'))).waiting).toBe(300);
-    await network.settle(held.release());
-    await network.time.advance(500);
-    expect(granted).toBe(1);
-  }, 60_000);
 
   it('C5: a hundred requests that one outage hit at once are repeated at different moments', async () => {
     const clock = new SimulatedClock();

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import type { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe } from 'vitest';
@@ -13,6 +14,25 @@ import { tellPauses } from './pauses.ts';
 import { withRedis } from './with-redis.ts';
 
 /* Tests in which a process is paused. The tests for MySQL, S3 and DynamoDB are in the test files of those fences. */
+
+describe('an account in SQLite', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'pawl-paused-sqlite-'));
+  const address = join(folder, 'data.db');
+  const db = new DatabaseSync(address, { timeout: 30_000 });
+  db.exec('PRAGMA journal_mode = WAL; CREATE TABLE account (id INTEGER PRIMARY KEY, value INTEGER NOT NULL)');
+  afterAll(() => {
+    db.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  tellPauses('sqlite', () => ({
+    address,
+    balance: async () => Number(db.prepare('SELECT value FROM account WHERE id = 0').get()?.value),
+    reset: async () => {
+      db.exec('DROP TABLE IF EXISTS pawl_fence; INSERT OR REPLACE INTO account VALUES (0, 100)');
+    },
+  }));
+});
 
 describe.skipIf(!haveRedis())('an account in Redis', () => {
   let redis: Redis;
