@@ -1,11 +1,23 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Tests must run nearly every branch of the code in these layers. `npm run coverage` checks this. */
 const PROVED = ['core', 'node', 'client', 'fences'].map((layer) => `packages/pawl/src/${layer}/**`);
 
 const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
+
+/** Small files that take long. */
+const SLOW = /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|cli\/[\w-]+)\.test\.ts$/;
+
+/** In a fresh clone, Vitest starts the largest files first. Then a small, slow file would run alone at the end. */
+class SlowFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification) => (SLOW.test(moduleId) ? 0 : 1);
+    return (await super.sort(files)).toSorted((one, other) => rank(one) - rank(other));
+  }
+}
 
 export default defineConfig({
   test: {
@@ -25,6 +37,7 @@ export default defineConfig({
     isolate: false,
     // Tests wait for much of their time, for servers or until a session ends. So several can run at once.
     maxWorkers: 6,
+    sequence: { sequencer: SlowFirst },
     // The tests start hundreds of processes from the sources. This cache keeps the compiled code for all of them.
     env: { NODE_COMPILE_CACHE: fileURLToPath(new URL('node_modules/.cache/compile', import.meta.url)) },
     // Much longer than a test needs, in ms, because the machine may be busy.
