@@ -7,6 +7,7 @@ const tests = [
   'fence-errors',
   'file-names',
   'files',
+  'files.long',
   'gate',
   'http',
   'http-answered',

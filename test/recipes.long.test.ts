@@ -7,7 +7,7 @@ import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
-import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
+import { npmInstall, saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -141,6 +141,12 @@ const { Client } = require('pg');
   });
 
   it('a Nest application gets the locks, and closes them', async () => {
+    npmInstall(folder, [
+      '@nestjs/common@12.6.3',
+      '@nestjs/core@12.7.0',
+      'reflect-metadata@0.2.2',
+      'rxjs@7.8.2',
+    ]);
     const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
     const { code } = await transform(recipe('A Nest provider').replace('total(42)', 'total(43)'), {
       loader: 'ts',
@@ -149,7 +155,7 @@ const { Client } = require('pg');
     const app = start(code, 'nest.mjs');
     expect(await app.ended()).toBe(0);
     expect(app.said).toBe('total 400\n');
-  });
+  }, 300_000);
 
   it('a serverless function leaves no connection while it is frozen, and works again', async () => {
     saveProgram(join(folder, 'handler.js'), recipe('A serverless function'));

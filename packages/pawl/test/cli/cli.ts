@@ -78,9 +78,7 @@ export class Bench {
   /** Starts `pawl serve` on a free port, and waits until it accepts clients. */
   async serve(...args: string[]): Promise<{ server: Running; url: string }> {
     const server = this.start(['serve', '--port', '0', ...args]);
-    await server.prints('Serving');
-    const [, url = ''] = /Serving \w+ at (\S+)/.exec(server.stdout) ?? [];
-    return { server, url };
+    return { server, url: await server.url() };
   }
 
   /** Starts a shell with the path of `pawl` in `$PAWL`. */
@@ -180,6 +178,12 @@ export class Running {
     this.ended = new Promise((resolve) => {
       child.once('close', (code) => resolve({ code, stdout: this.stdout, stderr: this.stderr }));
     });
+  }
+
+  /** Waits until `pawl serve` has printed its address. */
+  async url(): Promise<string> {
+    await this.prints('Serving');
+    return /Serving \w+ at (\S+)/.exec(this.stdout)?.[1] ?? '';
   }
 
   /** Waits until the process has printed `text`. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { works } from '../engines/server-tools.ts';
+import { npmInstall } from '../engines/server-tools.ts';
 import { Bench, type Running } from './cli.ts';
 
 const bench = new Bench();
@@ -35,26 +35,21 @@ trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors }));
 
 /** The project of a user who has installed OpenTelemetry. */
 const project = mkdtempSync(join(tmpdir(), 'pawl-trace-'));
-let installed = false;
 
 beforeAll(() => {
-  writeFileSync(join(project, 'package.json'), '{"private": true}');
+  npmInstall(project, PACKAGES);
   writeFileSync(join(project, 'sdk.mjs'), SDK);
-  const flags = ['--prefix', project, '--ignore-scripts', '--no-audit', '--no-fund', '--silent'];
-  installed = works('npm', ['install', ...flags, ...PACKAGES]);
 }, 300_000);
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 /** Starts a Pawl server in the user's project. */
 async function serve(env: string): Promise<{ server: Running; url: string }> {
   const server = bench.shell(`cd '${project}' && ${env} exec $PAWL serve --port 0 --trace`);
-  await server.prints('Serving');
-  return { server, url: /Serving \w+ at (\S+)/.exec(server.stdout)?.[1] ?? '' };
+  return { server, url: await server.url() };
 }
 
 describe('pawl serve --trace', () => {
-  it('makes its spans with the tracer of an SDK that was loaded before it, also the last ones', async (test) => {
-    test.skip(!installed, 'The packages of OpenTelemetry cannot be installed here.');
+  it('makes its spans with the tracer of an SDK that was loaded before it, also the last ones', async () => {
     const file = join(project, 'spans.jsonl');
     const sdk = pathToFileURL(join(project, 'sdk.mjs')).href;
     const { server, url } = await serve(`SPANS='${file}' NODE_OPTIONS='--import=${sdk}'`);
@@ -83,8 +78,7 @@ describe('pawl serve --trace', () => {
     expect(opened.traceId).not.toBe(TRACE);
   });
 
-  it('works as docs/service.md shows it', async (test) => {
-    test.skip(!installed, 'The packages of OpenTelemetry cannot be installed here.');
+  it('works as docs/service.md shows it', async () => {
     const page = readFileSync(new URL('../../../../docs/service.md', import.meta.url), 'utf8');
     writeFileSync(join(project, 'tracing.mjs'), /^```js\n(.*?)^```/ms.exec(page)?.[1] ?? '');
     const [, variable = ''] = /^(NODE_OPTIONS=\S+) npx pawl serve --trace$/m.exec(page) ?? [];
@@ -97,8 +91,7 @@ describe('pawl serve --trace', () => {
     for (const name of ['pawl/acquire', 'pawl/release']) expect(stdout).toContain(`name: '${name}'`);
   });
 
-  it('says where no SDK is registered, and serves', async (test) => {
-    test.skip(!installed, 'The packages of OpenTelemetry cannot be installed here.');
+  it('says where no SDK is registered, and serves', async () => {
     const { server, url } = await serve('');
     const pawl = await connect(url);
     await (await pawl.acquire('x')).release();

@@ -36,6 +36,18 @@ export function havePackage(name: string, isThere: () => boolean): boolean {
   return isThere();
 }
 
+/**
+ * Makes a user's project in `folder`, with these packages. Use this for large packages that only one long test needs. They would
+ * make each `npm ci` slower.
+ *
+ * @param packages names with exact versions
+ */
+export function npmInstall(folder: string, packages: readonly string[]): void {
+  writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }');
+  const flags = ['--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund'];
+  execFileSync('npm', ['install', ...flags, ...packages], { stdio: 'pipe' });
+}
+
 /** All TypeScript examples in those files of `docs` whose names begin with `page`. */
 export function documentedPrograms(page: string): string[] {
   const pages = readdirSync(join(root, 'docs')).filter((name) => name.startsWith(page));

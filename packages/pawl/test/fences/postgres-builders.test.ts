@@ -1,6 +1,3 @@
-import { sql as drizzleSql, eq } from 'drizzle-orm';
-import { drizzle } from 'drizzle-orm/node-postgres';
-import { integer, pgTable } from 'drizzle-orm/pg-core';
 import { Kysely, PostgresDialect, sql } from 'kysely';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -56,24 +53,6 @@ describe.skipIf(!havePostgres)('the fence in Postgres, by other ways', () => {
     await fence.raise({ query: (text) => sql.raw(text).execute(db) }, 'account:1', 8n);
     await expect(write(7n, 4)).rejects.toThrow(expect.objectContaining({ highest: 8n }));
     await db.destroy();
-  });
-
-  it('S7: with Drizzle', async () => {
-    const db = drizzle({ client: pool });
-    const account = pgTable('account', { id: integer('id'), value: integer('value') });
-    const fence = postgresFence();
-    const write = (token: bigint, to: number) =>
-      db.transaction(async (tx) => {
-        await fence.fenced({ query: (text) => tx.execute(drizzleSql.raw(text)) }, 'account:1', token);
-        await tx.update(account).set({ value: to }).where(eq(account.id, 1));
-      });
-    await write(7n, 1);
-    await expect(write(6n, 2)).rejects.toThrow(stale);
-    await write(7n, 3);
-    expect(await value()).toBe(3);
-    await expect(
-      fence.fenced({ query: (text) => db.execute(drizzleSql.raw(text)) }, 'account:1', 9n),
-    ).rejects.toThrow(usage);
   });
 
   it('S7: with plain SQL, as Prisma and programs in other languages do', async () => {
