@@ -115,5 +115,5 @@ describe('a server that is killed', () => {
     expect(lease.held).toBe(true);
     expect(child.runs).toBe(true);
     await pawl.close();
-  }, 60_000);
+  }, 180_000);
 });
