@@ -4,12 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, Pool } from 'pg';
 import postgres from 'postgres';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Where } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { poolFor } from '../../src/engines/postgres/postgres-js.ts';
+import { hashToken } from '../../src/server/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { RedisFixture } from '../engines/redis-fixture.ts';
+import { haveRedis } from '../engines/redis-server.ts';
 import { running } from '../server/setup.ts';
 
 let folder: string;
@@ -104,6 +107,7 @@ describe('connect', () => {
     ['ftp://x'],
     ['localhost:7295'],
     [['redis://x']],
+    [['no address']],
   ])('refuses %s with words on what it takes', async (where) => {
     const error = await connect(where as unknown as Where).catch((refused: unknown) => refused);
     expect(error).toMatchObject({
@@ -117,5 +121,25 @@ describe('connect', () => {
     const args = ['--conditions=pawl-source', '--no-experimental-sqlite', '-e', program];
     const { stdout } = spawnSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' });
     expect(stdout).toMatch(/^PAWL_STORE_UNUSABLE .*needs Node 22\.13 or newer, and this is Node \d/);
+  });
+
+  it('takes the access token from PAWL_SERVER_TOKEN', async () => {
+    const { server } = await running({
+      auth: [
+        { name: 'app', sha256: hashToken('secret'), permissions: [{ prefix: '', rights: ['acquire'] }] },
+      ],
+    });
+    vi.stubEnv('PAWL_SERVER', server.url);
+    await expect(connect()).rejects.toMatchObject({ code: 'PAWL_UNAUTHENTICATED' });
+    vi.stubEnv('PAWL_SERVER_TOKEN', 'secret');
+    expect(await engineOf()).toBe('memory');
+  });
+
+  it.skipIf(!haveRedis())('takes a client of either Redis driver', async () => {
+    const redis = new RedisFixture();
+    onTestFinished(() => redis.stop());
+    await redis.server.start(true);
+    for (const client of [redis.connect(), await redis.connectNodeRedis()])
+      expect(await engineOf(client)).toBe('redis');
   });
 });

@@ -5,8 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/connect.ts';
 import type { Lease } from '../../src/client/lease.ts';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { memoryFence, nodeFence } from '../../src/fences/http/index.ts';
+import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import type { FencedDatabase } from '../../src/fences/transaction.ts';
 import { World } from './world.ts';
 
@@ -221,3 +224,17 @@ describe('what else a lease writes', () => {
     expect((await late.fetch(new Request(url, { method: 'PUT' }))).status).toBe(409);
   });
 });
+
+it.each([[['a', 'b']], [['b', 'a']]])(
+  'checks the tokens of %j in the order of the names, against deadlocks',
+  async (names) => {
+    await using pawl = await connect(memoryEngine());
+    using db = new DatabaseSync(':memory:');
+    for (const name of names) sqliteFence(db).raise(name, 1000n);
+    const leases = await pawl.acquireAll(names);
+    await expect(leases.transaction(db, () => {})).rejects.toMatchObject({
+      code: 'PAWL_STALE_TOKEN',
+      resource: 'a',
+    });
+  },
+);

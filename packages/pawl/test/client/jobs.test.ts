@@ -16,6 +16,22 @@ function work(clock: Clock, ms: number, starts: string[] = [], name = '') {
 }
 
 describe('oncePer', () => {
+  it('waits no longer than waitMs in all, also if it loses its place in the queue', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    await world.settle(a.pawl.acquire('job'));
+    const settings = { takeOver: true, ttlMs: 600, waitMs: 5000 };
+    const result = b.pawl.oncePer('job', new Date(1000), () => {}, settings).catch((error) => error.code);
+    await world.advance(10);
+    b.faults.onCall = (method) => (method === 'keepAlive' ? { kind: 'never' } : undefined);
+    await world.advance(590);
+    b.faults.onCall = undefined;
+    expect(await world.settle(result)).toEqual(BUSY);
+    expect(b.faults.calls.get('openSession')).toBe(2);
+    expect(world.time.nowMs).toBeGreaterThanOrEqual(5000);
+    expect(world.time.nowMs).toBeLessThan(5400);
+  });
+
   it('J1: one replica runs the tick and says what it came to; the others skip it, also hours later', async () => {
     const world = new World();
     const replicas = [world.process(), world.process(), world.process()];

@@ -76,4 +76,20 @@ describe('what acquire refuses', () => {
     for await (const { name } of pawl.list('a')) some.push(name);
     expect(some.sort()).toEqual(names.filter((name) => name.startsWith('a')).sort());
   });
+
+  it('withLock refuses a value of `fenced` that is not true or false', async () => {
+    const world = new World();
+    // @ts-expect-error The value is wrong on purpose.
+    const error = await world.failure(world.process().pawl.withLock('x', { fenced: 'no' }, () => {}));
+    expect(error).toMatchObject({ code: 'PAWL_INVALID_ARGUMENT', parameter: 'fenced' });
+  });
+
+  it('a refused attempt with lockDelayMs ends its second session at once', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    await world.settle(a.pawl.acquire('x'));
+    expect(await world.settle(b.pawl.tryAcquire('x', { lockDelayMs: 60_000 }))).toBeNull();
+    await world.advance(1);
+    expect([b.faults.calls.get('openSession'), b.faults.calls.get('endSession')]).toEqual([2, 1]);
+  });
 });

@@ -15,6 +15,7 @@ import {
   StaleTokenError,
   TokenJumpError,
   UnexpectedResponseError,
+  WriteUnknownError,
 } from '../../src/fences/errors.ts';
 
 /** C5: each error, with its code, its outcome, whether a retry can help, and parts of its message. */
@@ -139,4 +140,10 @@ describe('C5: an error of a fence says what happened and what to do', () => {
       3, 2,
     ]);
   });
+});
+
+it('a cause without a message is named by its code, or by its class', () => {
+  const refused = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' });
+  expect(new WriteUnknownError('x', refused).message).toContain('(ECONNREFUSED)');
+  expect(new WriteUnknownError('x', new RangeError()).message).toContain('(RangeError)');
 });

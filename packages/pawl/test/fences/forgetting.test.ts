@@ -34,6 +34,16 @@ describe('a fence in SQLite forgets', () => {
     };
   });
 
+  it('changes nothing if it cannot delete', () => {
+    const db = new DatabaseSync(':memory:');
+    const fence = sqliteFence(db);
+    fence.raise('a', 1n);
+    db.exec("CREATE TRIGGER kept BEFORE DELETE ON pawl_fence BEGIN SELECT RAISE(ABORT, 'kept'); END");
+    expect(() => fence.forget(100n)).toThrow('kept');
+    expect(db.isTransaction).toBe(false);
+    expect(() => fence.raise('b', 2n)).not.toThrow();
+  });
+
   it('S7: with maxJump, what was forgotten counts as the highest honoured', () => {
     const fence = sqliteFence(new DatabaseSync(':memory:'), { maxJump: 10n });
     fence.forget(100n);

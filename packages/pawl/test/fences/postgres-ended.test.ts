@@ -131,4 +131,21 @@ describe.skipIf(!havePostgres)('fenced transactions in Postgres that end before 
     expect(new Set(seen).size).toBe(1);
     await own.end();
   });
+
+  it('C5: if Postgres refuses the COMMIT, the caller gets that error, and not "unknown"', async () => {
+    await pool.query('CREATE TABLE checked_late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)');
+    const write = fence.transaction(pool, 'late', 1n, (tx) =>
+      tx.query('INSERT INTO checked_late VALUES (1), (1)'),
+    );
+    await expect(write).rejects.toMatchObject({ code: '23505' });
+  });
+
+  it('if the tables of the fence were dropped, one transaction fails, and the next one makes them again', async () => {
+    const own = postgresFence({ schema: 'dropped' });
+    const write = () => own.transaction(pool, 'x', 1n, () => 'written');
+    for (const _ of [1, 2]) await write();
+    await pool.query('DROP SCHEMA dropped CASCADE');
+    await expect(write()).rejects.toThrow(/does not exist/);
+    expect(await write()).toBe('written');
+  });
 });

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { lookClosely } from '../../src/node/survey.ts';
 import { granted, NodeSetup, newRequest } from './setup.ts';
 
 const EXCLUSIVE = { mode: 'exclusive', permits: null } as const;
@@ -65,5 +67,13 @@ describe('the position in a queue', () => {
       [0, 999, 1000, 1002].map((i) => setup.node.position(waiters[i] ?? newRequest(session), 'x')),
     );
     expect(places).toEqual([0, 999, 1000, 1002]);
+  });
+});
+
+it('a close look at a lock that nobody uses shows that it is free', async () => {
+  expect(await lookClosely(memoryEngine(), 'x')).toMatchObject({
+    lock: { name: 'x', holders: [], waiting: 0 },
+    waiters: [],
+    lost: [],
   });
 });
