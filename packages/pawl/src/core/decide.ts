@@ -15,8 +15,8 @@ export interface Decision {
   readonly outcomes: readonly Outcome[];
   /** Locks with more waiters or ended holders than this write can serve. After the commit, each needs a `promote` command. */
   readonly unfinished: readonly string[];
-  /** Ended sessions whose requests are still first in a queue. Remove these requests, so that the next waiters get the lock. */
-  readonly inTheWay: readonly string[];
+  /** Ended sessions that held a lock, or are still first in a queue. After the commit, remove their requests. */
+  readonly toCleanUp: readonly string[];
   /** Returns all locks and requests as they are after the write. `version` is the version of that write. */
   readonly after: (version: Version) => Known;
   /** Names of locks that the commands also need. If there are any, load them, and decide again instead of using this decision. */
@@ -39,7 +39,7 @@ export function decide(loaded: Loaded, commands: readonly Command[], surrounding
     write: draft.toWrite(),
     outcomes,
     unfinished: draft.unfinished,
-    inTheWay: draft.inTheWay,
+    toCleanUp: draft.toCleanUp,
     after: (version) => draft.after(version),
     missing: draft.missing,
   };

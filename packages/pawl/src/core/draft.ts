@@ -75,7 +75,7 @@ export class Draft {
   /** The number of other clients' sessions that the write checks. At most {@link MAX_OTHER_SESSIONS}. */
   otherSessions = 0;
   readonly unfinished: string[] = [];
-  readonly inTheWay: string[] = [];
+  readonly toCleanUp: string[] = [];
   readonly missing: string[] = [];
   readonly #loaded: Loaded;
   readonly #locks = new Map<string, DraftLock>();
@@ -165,9 +165,9 @@ export class Draft {
     if (!this.unfinished.includes(name)) this.unfinished.push(name);
   }
 
-  /** Notes a session that has ended but is still first in a queue. */
-  noteInTheWay(session: string): void {
-    if (!this.inTheWay.includes(session)) this.inTheWay.push(session);
+  /** Notes a session that has ended, but may still have requests in the store. */
+  cleanUpLater(session: string): void {
+    if (!this.toCleanUp.includes(session)) this.toCleanUp.push(session);
   }
 
   requireAlive(session: string): void {

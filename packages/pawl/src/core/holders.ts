@@ -136,7 +136,7 @@ export function admit(draft: Draft, lock: DraftLock): void {
     }
     if (!hasRoom(lock, first.mode)) return;
     if (hasEnded) {
-      draft.noteInTheWay(first.session);
+      draft.cleanUpLater(first.session);
       return;
     }
     if (first.barging || first.several) {
@@ -206,6 +206,8 @@ function replaceExpired(draft: Draft, lock: DraftLock): void {
     }
     draft.otherSessions += left.length;
     noteLoss(draft, name, holder);
+    // A failover can bring a session back after its clean-up. Its client notices the loss only if its request is removed too.
+    draft.cleanUpLater(holder.session);
     for (const lost of left) {
       // The lock stays closed until the holder's second session ends. This record then tells Pawl which lock to open.
       const { mode, inbox } = lost;

@@ -285,7 +285,7 @@ export class Committer {
       else if (outcome !== undefined) item.decided(outcome, version);
     }
     if (undecided.length > 0) this.#again(undecided);
-    if (decision.inTheWay.length > 0) this.#sessionsEnded(decision.inTheWay);
+    if (decision.toCleanUp.length > 0) this.#sessionsEnded(decision.toCleanUp);
     for (const name of decision.unfinished) this.submit({ kind: 'promote', name }).catch(leaveToThePoll);
   }
 

@@ -73,6 +73,38 @@ describe('a client and a store that disagree', () => {
     expect((await one.pawl.inspect('x')).holders).toEqual([]);
   });
 
+  it.each([
+    ['one lock', ['x'], {}],
+    ['several locks', ['x', 'y'], {}],
+    ['a shared lock', ['x'], { mode: 'shared' }],
+    ['a lock-delay', ['x'], { lockDelayMs: TTL }],
+  ] as const)(
+    'C1: a holder that was removed hears of it, also if a failover brought its session back: %s',
+    async (_, names, settings) => {
+      const world = new World();
+      const [one, other] = [world.process(), world.process()];
+      await other.pawl.acquire('leader', { ttlMs: TTL });
+      const without = world.store.snapshot();
+      const leases = await one.pawl.acquireAll(names, { ttlMs: TTL, ...settings });
+      const withSession = world.store.snapshot();
+      // The store loses the session just before the other node checks it. That node remembers that the session has ended.
+      expect(await other.pawl.tryAcquire('x', { ttlMs: TTL })).toBeNull();
+      other.faults.onCall = (method) => {
+        if (method !== 'commit') return;
+        other.faults.onCall = undefined;
+        world.store.loseWritesSince(without);
+      };
+      await (await other.pawl.acquire('x', { ttlMs: TTL })).release();
+      await world.advance(10);
+      // A second failover goes to a replica that still has the session.
+      world.store.loseWritesSince(withSession);
+      await other.pawl.tryAcquire('x', { ttlMs: TTL });
+      await world.advance(RENEWAL);
+      expect(leases.state).toBe('lost');
+      expect((await one.pawl.inspect('y')).holders).toEqual([]);
+    },
+  );
+
   it('S2: no lease begins with a grant that the store lost before the session was renewed', async () => {
     const world = new World();
     const [one, other] = [world.process(), world.process()];

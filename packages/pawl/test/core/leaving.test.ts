@@ -114,10 +114,10 @@ describe('a clean-up', () => {
     for (const session of 'abc') world.run(acquire(session, 'r', session === 'b' ? ['x', 'y'] : 'x'));
     const own = release(world, 'a', 'r');
     const decision = decided(world, own, ['b']);
-    expect(decision.inTheWay).toEqual(['b']);
+    expect(decision.toCleanUp).toEqual(['b']);
     expect(decision.outcomes).toEqual([{ kind: 'released' }]);
     expect(decision.write?.puts.some(({ key }) => key === requestKey('b', 'r'))).toBe(false);
-    expect(decided(world, own).inTheWay).toEqual([]);
+    expect(decided(world, own).toCleanUp).toEqual([]);
   });
 });
 

@@ -81,7 +81,7 @@ export class World {
       interference = undefined;
       const version = this.#commit(decision);
       if (version === undefined) continue;
-      for (const session of decision.inTheWay) this.cleanUp(session);
+      for (const session of decision.toCleanUp) this.cleanUp(session);
       for (const name of decision.unfinished) this.run({ kind: 'promote', name });
       return decision.outcomes.map((outcome) => withTokens(outcome, version));
     }
