@@ -85,7 +85,8 @@ export function highestToken(grants: readonly { readonly token: Token | undefine
 
 /** Replaces the holder that has this request id, or removes it if there are no `replacements`. */
 export function replaceHolder(lock: DraftLock, id: RequestId, replacements: readonly Holder[] = []): void {
-  lock.holders = lock.holders.flatMap((holder) => (isOf(holder, id) ? replacements : [holder]));
+  const index = lock.holders.findIndex((holder) => isOf(holder, id));
+  if (index >= 0) lock.holders = lock.holders.toSpliced(index, 1, ...replacements);
   if (lock.holders.length === 0) lock.nextShared = 0;
   lock.changed = true;
 }

@@ -18,8 +18,8 @@ export class Entries {
   readonly #range: StatementSync;
   readonly #put: StatementSync;
   readonly #delete: StatementSync;
-  /** A cache of the versions of keys. `null` means that the key does not exist. */
-  readonly #known = new TransientMap<string, Version | null>();
+  /** The versions of the keys that this engine has written, and has not deleted since. */
+  readonly #known = new TransientMap<string, Version>();
 
   constructor(db: DatabaseSync) {
     this.#get = db.prepare(`SELECT value, version FROM entry WHERE key = ${BYTES}`);
@@ -72,30 +72,24 @@ export class Entries {
     const known = this.#known.get(key);
     if (known !== undefined) return known;
     const row = this.#version.get(key) as { version: bigint } | undefined;
-    const version = row?.version ?? null;
-    this.#remember(key, version);
-    return version;
+    return row?.version ?? null;
   }
 
   put(key: string, value: string, version: Version): void {
     // `get` has the same effect as `run` here. It is faster, because it does not create an object that counts the changes.
     this.#put.get(key, value, version);
-    this.#remember(key, version);
+    if (this.#known.size >= KNOWN_LIMIT) this.#known.clear();
+    this.#known.set(key, version);
   }
 
   delete(key: string): void {
     this.#delete.get(key);
-    this.#remember(key, null);
+    this.#known.delete(key);
   }
 
   /** Clears the cache. Call this after a rollback, or if another process has written to the database. */
   forget(): void {
     this.#known.clear();
-  }
-
-  #remember(key: string, version: Version | null): void {
-    if (this.#known.size >= KNOWN_LIMIT) this.#known.clear();
-    this.#known.set(key, version);
   }
 }
 
