@@ -81,7 +81,8 @@ export class World {
       interference = undefined;
       const version = this.#commit(decision);
       if (version === undefined) continue;
-      for (const session of decision.toCleanUp) this.cleanUp(session);
+      // A test cleans up after removed holders itself. So it also sees the state before that clean-up.
+      for (const session of decision.toCleanUp) if (this.#waits(session)) this.cleanUp(session);
       for (const name of decision.unfinished) this.run({ kind: 'promote', name });
       return decision.outcomes.map((outcome) => withTokens(outcome, version));
     }
@@ -150,6 +151,12 @@ export class World {
     const key = requestKey(id.session, id.request);
     const entry = this.store.read({ keys: [key], ranges: [] }).entries.get(key);
     return entry === undefined ? undefined : decodeRequest(key, entry.value, entry.version);
+  }
+
+  #waits(session: string): boolean {
+    return this.store
+      .list(requestPrefix(session), 10_000)
+      .some(({ key, value, version }) => decodeRequest(key, value, version).state === 'waiting');
   }
 
   /** Decodes a waiter. Most waiters are the same as in the previous step, so the last result is kept. */
