@@ -2,8 +2,8 @@
  * A server without locks, to compare Pawl's server with. Its speed is the upper limit for Pawl's server.
  *
  * The server receives JSON frames over WebSocket. For each acquire, it writes the same two rows as Pawl. Requests that arrive
- * together share one transaction, and one flush to the disk. There are no queues, sessions or permissions, and every request
- * succeeds.
+ * together share one transaction, and one flush to the disk. Releases alone need no flush, as in Pawl. There are no queues,
+ * sessions or permissions, and every request succeeds.
  *
  *   node bench/bare-server.ts FILE
  */
@@ -19,7 +19,7 @@ const LOCK_ROW = 'x'.repeat(330);
 const REQUEST_ROW = 'x'.repeat(165);
 
 const db = new DatabaseSync(process.argv[2] ?? ':memory:');
-db.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 4096');
+db.exec('PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 4096');
 db.exec('CREATE TABLE entry (key TEXT PRIMARY KEY, value TEXT, version INTEGER) STRICT, WITHOUT ROWID');
 const begin = db.prepare('BEGIN IMMEDIATE');
 const commit = db.prepare('COMMIT');
@@ -42,6 +42,8 @@ function answer([id, method, lock, request]: BareRequest): BareAnswer {
 function answerAll(): void {
   const all = gathered;
   gathered = [];
+  const grants = all.some(({ requests }) => requests.some(([, method]) => method === 'acquire'));
+  db.exec(`PRAGMA synchronous = ${grants ? 'FULL' : 'NORMAL'}`);
   begin.get();
   const answers = all.map(({ socket, requests }) => ({ socket, frame: requests.map(answer) }));
   commit.get();

@@ -1,41 +1,28 @@
 import { spawn } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
+import { newRequestId } from '../packages/pawl/src/client/request.ts';
 import type { BareAnswer, BareRequest } from './bare-server.ts';
-import type { Contestant, LockClient } from './contestant.ts';
+import type { LockClient } from './contestant.ts';
 
 const PROGRAM = fileURLToPath(new URL('bare-server.ts', import.meta.url));
 
-/**
- * Measures `bare-server.ts`, a server without locks. It only handles frames and writes rows. The result is the upper limit for
- * the speed of a lock server like Pawl's.
- */
-export function bareService(folder: string): Contestant {
-  return {
-    name: 'bare',
-    kind: 'peer',
-    waits: 'for nothing',
-    connect: async () => {
-      const server = spawn(process.execPath, [PROGRAM, join(folder, 'bare.db')], {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      });
-      const [port] = await once(server.stdout, 'data');
-      const socket = new WebSocket(`ws://127.0.0.1:${Number(port)}`, { perMessageDeflate: false });
-      await once(socket, 'open');
-      const client = bareClient(socket);
-      return {
-        ...client,
-        close: async () => {
-          socket.terminate();
-          server.kill('SIGKILL');
-          await once(server, 'exit');
-        },
-      };
-    },
+/** Starts `bare-server.ts`, a server without locks, and connects to it. Closing the client also ends the server. */
+export async function startBare(folder: string): Promise<{ client: LockClient; serverPid: number }> {
+  const server = spawn(process.execPath, [PROGRAM, join(folder, 'bare.db')], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const [port] = await once(server.stdout, 'data');
+  const socket = new WebSocket(`ws://127.0.0.1:${Number(port)}`, { perMessageDeflate: false });
+  await once(socket, 'open');
+  const close = async () => {
+    socket.terminate();
+    server.kill('SIGKILL');
+    await once(server, 'exit');
   };
+  return { client: { ...bareClient(socket), close }, serverPid: server.pid ?? 0 };
 }
 
 function bareClient(socket: WebSocket): Pick<LockClient, 'acquire'> {
@@ -60,7 +47,7 @@ function bareClient(socket: WebSocket): Pick<LockClient, 'acquire'> {
   });
   return {
     acquire: async (lock) => {
-      const request = randomUUID();
+      const request = newRequestId();
       await ask('acquire', lock, request);
       return () => ask('release', lock, request);
     },

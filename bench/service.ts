@@ -17,9 +17,9 @@ import { setNxPx } from '../packages/lab/src/torture/peers/set-nx-px.ts';
 import { connect } from '../packages/pawl/src/client/connect.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
-import { bareService } from './bare-service.ts';
+import { startBare } from './bare-service.ts';
 import type { Contestant, LockClient } from './contestant.ts';
-import { type Cycles, cycle, measureHandOver, medianRun, quantiles } from './measure.ts';
+import { cycle, measureHandOver, quantiles } from './measure.ts';
 import { pawlClient } from './pawl-client.ts';
 import { peer } from './peer.ts';
 import { onOneProcessor, processorTimeUs } from './processor-time.ts';
@@ -30,11 +30,19 @@ const { values } = parseArgs({
   options: { seconds: { type: 'string', default: '3' }, only: { type: 'string' } },
 });
 const forMs = Number(values.seconds) * 1000;
-/**
- * The goals: Pawl's speed divided by the speed of a simple lock on Redis must be at least this number. The keys 1 and 64 say how
- * many acquires run at the same time. With `set-nx-px-flushed`, Redis flushes each write to its disk.
- */
-const GOALS = { 'set-nx-px': {}, 'set-nx-px-flushed': { 1: 0.7, 64: 0.7 } } as const;
+/** How long one server is measured before the next server gets its turn, in ms. */
+const TURN_MS = 500;
+/** The name of the row in which Redis flushes each write to its disk. */
+const FLUSHED = 'set-nx-px-flushed';
+/** Pawl's speed divided by the speed of that Redis must be at least this. The keys say how many acquires run at the same time. */
+const GOALS: Partial<Record<number, number>> = { 1: 0.7, 64: 0.7 };
+
+/** A running server, and a client that is connected to it. */
+interface Row {
+  readonly name: string;
+  readonly client: LockClient;
+  readonly serverPid: number;
+}
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-bench-'));
 const server = new ServerProcess(join(folder, 'pawl.db'));
@@ -57,85 +65,74 @@ function service(): Contestant {
 }
 
 async function measureSpeed(): Promise<void> {
-  const own = await cyclesOf(service(), server.pid);
-  await handOvers(service());
-  const bare = await cyclesOf(bareService(folder));
-  printRatios('service', own, 'bare', bare, {});
-  if (!haveRedis()) return console.log('skipped: no Redis to compare with');
-  for (const [name, flushed] of [
-    ['set-nx-px', false],
-    ['set-nx-px-flushed', true],
-  ] as const) {
+  await using running = new AsyncDisposableStack();
+  const rows: Row[] = [];
+  const add = (row: Row) => rows.push(running.adopt(row, ({ client }) => client.close()));
+  const contestants = [service()];
+  add({ name: 'service', client: await service().connect(1), serverPid: server.pid });
+  add({ name: 'bare', ...(await startBare(folder)) });
+  if (!haveRedis()) console.log('skipped: no Redis to compare with');
+  for (const name of haveRedis() ? ['set-nx-px', FLUSHED] : []) {
     const redis = new RedisServer();
-    await redis.start(flushed);
-    try {
-      const redisRow = peer(name, 'retries', [redis.port], setNxPx);
-      const theirs = await cyclesOf(redisRow, redis.pid);
-      printRatios('service', own, name, theirs, GOALS[name]);
-      printRatios('bare', bare, name, theirs, {});
-      await handOvers(redisRow);
-    } finally {
-      await redis.stop();
-    }
+    await redis.start(name === FLUSHED);
+    running.defer(() => redis.stop());
+    const contestant = peer(name, 'retries', [redis.port], setNxPx);
+    contestants.push(contestant);
+    add({ name, client: await contestant.connect(1), serverPid: redis.pid });
   }
+  // Node optimizes code only after many calls. So the measurement with the fewest calls comes last.
+  for (const atOnce of AT_ONCE.toReversed()) {
+    for (const { client } of rows) await cycle(client, atOnce, 2 * forMs);
+    const pids = [process.pid, ...rows.map((row) => row.serverPid)];
+    await (atOnce === 1 ? onOneProcessor(pids, () => compare(rows, 1)) : compare(rows, atOnce));
+  }
+  for (const contestant of contestants) await handOvers(contestant);
 }
 
-function printRatios(
-  ours: string,
-  own: ReadonlyMap<number, Cycles>,
-  name: string,
-  theirs: ReadonlyMap<number, Cycles>,
-  goals: Partial<Record<number, number>>,
-): void {
-  for (const atOnce of AT_ONCE) {
-    const ratio = (own.get(atOnce)?.perSecond ?? 0) / (theirs.get(atOnce)?.perSecond ?? 1);
-    const goal = goals[atOnce];
-    const verdict = goal === undefined ? '' : `   goal >= ${goal}: ${ratio >= goal ? 'reached' : 'missed'}`;
-    console.log(`${ours} / ${name}, ${atOnce} at once: ${ratio.toFixed(2)}${verdict}`);
-  }
-}
-
-/**
- * Measures acquire with release, for each number of acquires in `AT_ONCE`.
- *
- * @param serverPid if given, the processor time of client and server is measured too. If only one acquire runs at a time, client
- * and server then share one processor.
- */
-async function cyclesOf(contestant: Contestant, serverPid?: number): Promise<Map<number, Cycles>> {
-  const results = new Map<number, Cycles>();
-  const client = await contestant.connect(1);
-  for (const atOnce of AT_ONCE) {
-    const measure = () => medianRun(() => measureOnce(client, atOnce, serverPid));
-    const isPinned = atOnce === 1 && serverPid !== undefined;
-    const median = await (isPinned ? onOneProcessor([process.pid, serverPid], measure) : measure());
-    results.set(atOnce, median);
-    const { perSecond, p50Ms, p99Ms, serverUs, clientUs } = median;
-    const processor =
-      serverPid === undefined
-        ? ''
-        : `, processor time a cycle: server ${serverUs.toFixed(0)} µs, client ${clientUs.toFixed(0)} µs`;
+/** Prints the median of three runs for each row, and its speed divided by the speed of Redis in the same run. */
+async function compare(rows: readonly Row[], atOnce: number): Promise<void> {
+  const runs = [...(await run(rows, atOnce)), ...(await run(rows, atOnce)), ...(await run(rows, atOnce))];
+  for (const [name, three] of Map.groupBy(runs, (each) => each.name)) {
+    const median = (field: Exclude<keyof (typeof runs)[number], 'name'>) =>
+      three.map((each) => each[field]).sort((a, b) => a - b)[1] ?? Number.NaN;
+    const ratio = median('ratio');
+    const goal = name === 'service' ? GOALS[atOnce] : undefined;
+    const verdict = goal === undefined ? '' : ` (goal ${goal}: ${ratio >= goal ? 'reached' : 'missed'})`;
     console.log(
-      `${contestant.name.padEnd(18)} ${String(atOnce).padStart(4)} at once: ${perSecond.toFixed(0).padStart(7)} cycles/s, p50 ${p50Ms.toFixed(2)} ms, p99 ${p99Ms.toFixed(2)} ms${processor}`,
+      `${name.padEnd(18)} ${String(atOnce).padStart(4)} at once: ${median('perSecond').toFixed(0).padStart(7)} cycles/s,`,
+      `p50 ${median('p50Ms').toFixed(2)} ms, p99 ${median('p99Ms').toFixed(2)} ms,`,
+      `processor time a cycle: server ${median('serverUs').toFixed(0)} µs, client ${median('clientUs').toFixed(0)} µs${Number.isNaN(ratio) ? '' : `; ${ratio.toFixed(2)} of ${FLUSHED}${verdict}`}`,
     );
   }
-  await client.close();
-  return results;
 }
 
-interface Measured extends Cycles {
-  readonly serverUs: number;
-  readonly clientUs: number;
-}
-
-async function measureOnce(client: LockClient, atOnce: number, serverPid = process.pid): Promise<Measured> {
-  await cycle(client, atOnce, forMs / 2);
-  const before = [processorTimeUs(serverPid), processorTimeUs(process.pid)] as const;
-  const startedAt = performance.now();
-  const timesMs = await cycle(client, atOnce, forMs);
-  const perSecond = (timesMs.length * 1000) / (performance.now() - startedAt);
-  const serverUs = (processorTimeUs(serverPid) - before[0]) / timesMs.length;
-  const clientUs = (processorTimeUs(process.pid) - before[1]) / timesMs.length;
-  return { perSecond, ...quantiles(timesMs), serverUs, clientUs };
+/** Measures acquire with release. The rows take short turns, because the speed of a shared machine changes within seconds. */
+async function run(rows: readonly Row[], atOnce: number) {
+  const sums = rows.map((row) => ({ ...row, turns: [] as number[][], tookMs: 0, serverUs: 0, clientUs: 0 }));
+  for (let doneMs = 0; doneMs < forMs; doneMs += TURN_MS) {
+    for (const sum of sums) {
+      const [serverUs, clientUs] = [processorTimeUs(sum.serverPid), processorTimeUs(process.pid)];
+      const startedAt = performance.now();
+      sum.turns.push(await cycle(sum.client, atOnce, TURN_MS));
+      sum.tookMs += performance.now() - startedAt;
+      sum.serverUs += processorTimeUs(sum.serverPid) - serverUs;
+      sum.clientUs += processorTimeUs(process.pid) - clientUs;
+    }
+  }
+  const results = sums.map(({ name, turns, tookMs, serverUs, clientUs }) => {
+    const timesMs = turns.flat();
+    const cycles = timesMs.length;
+    const perSecond = (cycles * 1000) / tookMs;
+    return {
+      name,
+      perSecond,
+      ...quantiles(timesMs),
+      serverUs: serverUs / cycles,
+      clientUs: clientUs / cycles,
+    };
+  });
+  const redisPerSecond = results.find(({ name }) => name === FLUSHED)?.perSecond ?? Number.NaN;
+  return results.map((result) => ({ ...result, ratio: result.perSecond / redisPerSecond }));
 }
 
 async function handOvers(contestant: Contestant): Promise<void> {
