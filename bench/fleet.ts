@@ -3,7 +3,7 @@
  * all processes together acquire and release a lock, and how long this takes. Each result is the median of three runs.
  * Run nothing else at the same time.
  *
- *   node bench/fleet.ts [--processes 50] [--seconds 5] [--only NAME,…]
+ *   node bench/fleet.ts [--processes 50] [--seconds 15] [--only NAME,…]
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -65,7 +65,8 @@ const STORES: readonly Store[] = [
 const { values } = parseArgs({
   options: {
     processes: { type: 'string', default: '50' },
-    seconds: { type: 'string', default: '5' },
+    // In 5 s, each process makes too few calls for Node to optimize its code.
+    seconds: { type: 'string', default: '15' },
     only: { type: 'string' },
   },
 });
