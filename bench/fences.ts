@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util';
 import { Pool, type PoolClient } from 'pg';
 import { columnFence, postgresFence } from '../packages/pawl/src/fences/postgres/index.ts';
 import { sqliteFence } from '../packages/pawl/src/fences/sqlite/index.ts';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 import { compare, report } from './fences/compare.ts';
 import { dynamodb, file, http, mysql, redis, s3 } from './fences/resources.ts';
 
@@ -62,9 +62,8 @@ async function sqlite(): Promise<void> {
 }
 
 async function postgres(): Promise<void> {
-  const bin = postgresPrograms();
-  if (bin === undefined) return console.log('skipped: no Postgres');
-  const server = new PostgresServer(bin);
+  if (!havePostgres()) return console.log('skipped: no Postgres');
+  const server = new PostgresServer();
   await server.start();
   const pool = new Pool({
     host: '127.0.0.1',

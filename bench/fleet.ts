@@ -9,7 +9,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { endProcess } from '../packages/pawl/test/engines/server-tools.ts';
 import type { FleetReport, FleetRow } from './fleet-process.ts';
@@ -29,9 +29,9 @@ interface Store {
 const STORES: readonly Store[] = [
   {
     rows: ['postgres', 'postgres-bare', 'advisory-locks'],
-    available: () => postgresPrograms() !== undefined,
+    available: havePostgres,
     start: async () => {
-      const server = new PostgresServer(postgresPrograms() ?? '');
+      const server = new PostgresServer();
       await server.start();
       // An advisory lock needs its own connection for as long as it is held. So allow more connections.
       const pool = connectPostgres(server.port, 1);

@@ -15,7 +15,7 @@ import { redisEngine } from '../packages/pawl/src/engines/redis/index.ts';
 import { sqliteEngine } from '../packages/pawl/src/engines/sqlite/index.ts';
 import { zookeeperEngine } from '../packages/pawl/src/engines/zookeeper/index.ts';
 import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../packages/pawl/test/engines/zookeeper-server.ts';
 import { bareEtcd } from './bare-etcd.ts';
@@ -55,9 +55,9 @@ function memory(): Contestant {
 const postgres: Stage = {
   server: 'postgres',
   names: ['postgres', 'advisory-locks'],
-  available: () => postgresPrograms() !== undefined,
+  available: havePostgres,
   start: async (onStop) => {
-    const server = new PostgresServer(postgresPrograms() ?? '');
+    const server = new PostgresServer();
     onStop(() => server.stop());
     await server.start();
     const engine = onEngine('postgres', async (clients) => {

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../packages/pawl/src/engines/memory/index.ts';
 import { type PawlServer, serve } from '../packages/pawl/src/server/index.ts';
-import { installPackage, works } from '../packages/pawl/test/engines/server-tools.ts';
+import { havePackage, works } from '../packages/pawl/test/engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -89,10 +89,6 @@ describe('the files in deploy/', () => {
       expect(metrics).toContain(`reason="${reason}"`);
     for (const [code] of rules.matchAll(/PAWL_\w+/g)) expect(read('docs/errors.md')).toContain(`\`${code}\``);
   });
-
-  it.skipIf(!works('promtool', ['--version']))('Prometheus takes alerts.yaml', () => {
-    execFileSync('promtool', ['check', 'rules', join(root, 'deploy/alerts.yaml')]);
-  });
 });
 
 interface Manifest {
@@ -106,10 +102,7 @@ interface Container {
 }
 
 function haveYaml(): boolean {
-  const imports = () => works('python3', ['-c', 'import yaml']);
-  if (imports()) return true;
-  installPackage('python3-yaml');
-  return imports();
+  return havePackage('python3-yaml', () => works('python3', ['-c', 'import yaml']));
 }
 
 /** The YAML documents in a file. Python reads them, because Node cannot read YAML. */

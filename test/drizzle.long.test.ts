@@ -2,7 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
 import { npmInstall } from '../packages/pawl/test/engines/server-tools.ts';
 
 const PROGRAM = `
@@ -34,7 +35,7 @@ await withoutTransaction.catch((error) => console.log(error.code));
 await pool.end();
 `;
 
-it.skipIf(!havePostgres)(
+it.skipIf(!havePostgres())(
   'S7: the fence in Postgres works with Drizzle, and fits its types',
   async () => {
     // The folder is inside the project, so that the program finds `pawl` and `pg`.

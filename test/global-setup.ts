@@ -2,14 +2,13 @@ import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { TestProject } from 'vitest/node';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 
 /** Starts the Postgres server that test files share. See `PostgresDatabase`. @returns a function that stops the server */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const compiled = compileSources(project);
-  const bin = postgresPrograms();
-  const server = new PostgresServer(bin, ['max_connections = 400']);
-  if (bin !== undefined) await server.start();
+  const server = new PostgresServer(['max_connections = 400']);
+  if (havePostgres()) await server.start();
   project.provide('postgresPort', server.port);
   await compiled;
   return () => server.stop();

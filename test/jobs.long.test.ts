@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
 import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
@@ -14,7 +15,7 @@ const programs = [
 ].map(([, program = '']) => program);
 const [table = ''] = /^CREATE TABLE .*$/m.exec(readFileSync(join(root, 'docs/jobs.md'), 'utf8')) ?? [];
 
-describe.skipIf(!havePostgres)('docs/jobs.md, each program on three replicas', () => {
+describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas', () => {
   const database = new PostgresDatabase();
   const replicas: ChildProcess[] = [];
   const folder = mkdtempSync(join(root, 'test', '.snippets-'));

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 import { followReadme } from './newcomer.ts';
 
 /*
@@ -140,7 +140,7 @@ function installNode22(prefix: string): string {
 }
 
 describe('the README, followed in an empty project', () => {
-  it.skipIf(postgresPrograms() === undefined).each([22, 24])(
+  it.skipIf(!havePostgres()).each([22, 24])(
     'gives a lock, and a safe write, with Node %i',
     async (version) => {
       const postgres = new PostgresServer();

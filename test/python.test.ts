@@ -2,17 +2,11 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { installPackage, works } from '../packages/pawl/test/engines/server-tools.ts';
+import { haveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 
 const folder = fileURLToPath(new URL('../clients/python', import.meta.url));
 
-function havePython(): boolean {
-  if (works('python3', ['--version'])) return true;
-  installPackage('python3');
-  return works('python3', ['--version']);
-}
-
-it.skipIf(!havePython())(
+it.skipIf(!haveProgram('python3'))(
   'the tests of the Python client pass',
   async () => {
     const env = { ...process.env, NODE: process.execPath, PYTHONDONTWRITEBYTECODE: '1' };

@@ -6,7 +6,8 @@ import { transform } from 'esbuild';
 import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { havePostgres, PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
+import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
 import { npmInstall, saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 import { until } from '../packages/pawl/test/server/setup.ts';
 
@@ -21,7 +22,7 @@ function recipe(heading: string): string {
   return text;
 }
 
-describe.skipIf(!havePostgres)('docs/recipes.md', () => {
+describe.skipIf(!havePostgres())('docs/recipes.md', () => {
   const database = new PostgresDatabase();
   const started: Started[] = [];
   let folder: string;

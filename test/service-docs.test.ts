@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../packages/pawl/src/engines/memory/index.ts';
 import { type PawlServer, serve } from '../packages/pawl/src/server/index.ts';
-import { installPackage, works } from '../packages/pawl/test/engines/server-tools.ts';
+import { haveProgram } from '../packages/pawl/test/engines/server-tools.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -38,19 +38,19 @@ describe('docs/service.md', () => {
     return (await run(command, [...args], { cwd: folder, env })).stdout;
   }
 
-  it.skipIf(!have('curl'))('a lock with curl, in two calls', async () => {
+  it.skipIf(!haveProgram('curl'))('a lock with curl, in two calls', async () => {
     const said = await play('sh', ['-c', snippet('bash')]);
     expect(said).toMatch(/^\{"name":"deploy",.*"endsAtMs":\d+\}\n\{"released":true\}$/);
   });
 
-  it.skipIf(!have('curl'))('a lock with curl and renewals', async () => {
+  it.skipIf(!haveProgram('curl'))('a lock with curl and renewals', async () => {
     const said = await play('sh', ['-ec', snippet('bash', page, 1)]);
     expect(said).toMatch(/^granted with token \d+\n\{"alive":true,/);
     expect(said).toContain('{"released":true}');
     expect(said).toMatch(/\{"closed":true\}\s*$/);
   });
 
-  it.skipIf(!have('python3'))('the programs of the Python client', async () => {
+  it.skipIf(!haveProgram('python3'))('the programs of the Python client', async () => {
     const readme = readFileSync(join(root, 'clients/python/README.md'), 'utf8');
     const first = await play('python3', ['-c', snippet('python', readme)]);
     expect(first).toMatch(/^token \d+ for \d+\.\d+ seconds unless renewed\n$/);
@@ -69,9 +69,3 @@ describe('docs/service.md', () => {
     await using _ = await serve({ engine, port: 0, auth });
   });
 });
-
-function have(program: string): boolean {
-  if (works(program, ['--version'])) return true;
-  installPackage(program);
-  return works(program, ['--version']);
-}

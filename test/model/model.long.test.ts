@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { installPackage, works } from '../../packages/pawl/test/engines/server-tools.ts';
+import { havePackage, works } from '../../packages/pawl/test/engines/server-tools.ts';
 import { search, VARIANTS } from './model.ts';
 
 describe.skipIf(!haveSpin())('the model of the lock, all states of all variants but the longest', () => {
@@ -26,7 +26,5 @@ describe.skipIf(!haveSpin())('the model of the lock, all states of all variants 
 });
 
 function haveSpin(): boolean {
-  const have = () => works('spin', ['-V']) && works('gcc', ['--version']);
-  if (!have()) for (const name of ['spin', 'gcc', 'libc6-dev']) installPackage(name);
-  return have();
+  return havePackage('spin gcc libc6-dev', () => works('spin', ['-V']) && works('gcc', ['--version']));
 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { EtcdServer } from '../../../packages/pawl/test/engines/etcd-server.ts';
-import { PostgresServer, postgresPrograms } from '../../../packages/pawl/test/engines/postgres-server.ts';
+import { PostgresServer } from '../../../packages/pawl/test/engines/postgres-server.ts';
 import { RedisServer } from '../../../packages/pawl/test/engines/redis-server.ts';
 import { pause } from './cage.ts';
 
@@ -66,9 +66,7 @@ async function redis(): Promise<ChaosStore> {
 }
 
 async function postgres(): Promise<ChaosStore> {
-  const programs = postgresPrograms();
-  if (programs === undefined) throw new Error('Postgres is not installed.');
-  const server = new PostgresServer(programs);
+  const server = new PostgresServer();
   await server.start();
   return {
     ports: [server.port],

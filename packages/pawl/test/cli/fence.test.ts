@@ -4,7 +4,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -32,7 +33,7 @@ async function inPostgres(): Promise<Ledger> {
 
 describe.each([
   ['sqlite', true, inSqlite],
-  ['postgres', havePostgres, inPostgres],
+  ['postgres', havePostgres(), inPostgres],
 ] as const)('pawl fence with %s', (name, have, make) => {
   beforeAll(async () => {
     if (name === 'postgres' && have) await database.create();

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { open } from '../../src/client/open.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
 import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { freePort } from '../engines/server-tools.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../engines/zookeeper-server.ts';
 import { Bench } from './cli.ts';
@@ -35,8 +35,8 @@ describe.skipIf(!haveEtcd())('the place of the locks in etcd', () => {
 });
 
 describe('every command works', () => {
-  it.skipIf(postgresPrograms() === undefined)('on Postgres', async () => {
-    const server = new PostgresServer(postgresPrograms() ?? '');
+  it.skipIf(!havePostgres())('on Postgres', async () => {
+    const server = new PostgresServer();
     onTestFinished(() => server.stop());
     await server.start();
     const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;

@@ -10,7 +10,7 @@ import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { poolFor } from '../../src/engines/postgres/postgres-js.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { RedisFixture } from '../engines/redis-fixture.ts';
 import { haveRedis } from '../engines/redis-server.ts';
 import { running } from '../server/setup.ts';
@@ -41,24 +41,30 @@ describe('connect', () => {
     expect(await engineOf()).toBe('memory');
   });
 
-  it('closes the engine that it was given, and leaves a pool of the program open', async () => {
+  it('closes the engine that it was given', async () => {
     const engine = memoryEngine();
     await engineOf(engine);
     await expect(engine.read({ keys: [], ranges: [] })).rejects.toMatchObject({ code: 'PAWL_CLOSED' });
+  });
 
-    const database = new PostgresDatabase();
-    await database.create();
-    const pool = new Pool({ connectionString: database.url });
-    const sql = postgres(database.url);
-    try {
-      for (const client of [pool, sql]) expect(await engineOf(client)).toBe('postgres');
-      expect((await pool.query('SELECT 1 AS one')).rows).toEqual([{ one: 1 }]);
-      expect([...(await sql`SELECT 1 AS one`)]).toEqual([{ one: 1 }]);
-    } finally {
-      await pool.end();
-      await sql.end();
-    }
-  }, 60_000);
+  it.skipIf(!havePostgres())(
+    'leaves a pool of the program open',
+    async () => {
+      const database = new PostgresDatabase();
+      await database.create();
+      const pool = new Pool({ connectionString: database.url });
+      const sql = postgres(database.url);
+      try {
+        for (const client of [pool, sql]) expect(await engineOf(client)).toBe('postgres');
+        expect((await pool.query('SELECT 1 AS one')).rows).toEqual([{ one: 1 }]);
+        expect([...(await sql`SELECT 1 AS one`)]).toEqual([{ one: 1 }]);
+      } finally {
+        await pool.end();
+        await sql.end();
+      }
+    },
+    60_000,
+  );
 
   it('connects to where a client of postgres.js does', async () => {
     const pool = async (address: string, options = {}) => (await poolFor(postgres(address, options))).options;
@@ -72,29 +78,33 @@ describe('connect', () => {
     await expect(pool('postgres://a,b/app')).rejects.toThrow(/^where must be a client with one host/);
   });
 
-  it('uses TLS exactly where a client of postgres.js does that leaves this to the server', async () => {
-    const server = new PostgresServer(postgresPrograms() ?? '');
-    await server.start();
-    const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
-    const usesTls = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()';
-    const expectTls = async (expected: boolean) => {
-      for (const ssl of ['prefer', 'allow'] as const) {
-        const sql = postgres(address, { ssl });
-        const pool = (await poolFor(sql)) as Pool;
-        expect([...(await sql.unsafe(usesTls))]).toEqual([{ ssl: expected }]);
-        expect((await pool.query(usesTls)).rows).toEqual([{ ssl: expected }]);
-        await pool.end();
-        await sql.end();
+  it.skipIf(!havePostgres())(
+    'uses TLS exactly where a client of postgres.js does that leaves this to the server',
+    async () => {
+      const server = new PostgresServer();
+      await server.start();
+      const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+      const usesTls = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()';
+      const expectTls = async (expected: boolean) => {
+        for (const ssl of ['prefer', 'allow'] as const) {
+          const sql = postgres(address, { ssl });
+          const pool = (await poolFor(sql)) as Pool;
+          expect([...(await sql.unsafe(usesTls))]).toEqual([{ ssl: expected }]);
+          expect((await pool.query(usesTls)).rows).toEqual([{ ssl: expected }]);
+          await pool.end();
+          await sql.end();
+        }
+      };
+      try {
+        await expectTls(false);
+        await server.useTls();
+        await expectTls(true);
+      } finally {
+        await server.stop();
       }
-    };
-    try {
-      await expectTls(false);
-      await server.useTls();
-      await expectTls(true);
-    } finally {
-      await server.stop();
-    }
-  }, 60_000);
+    },
+    60_000,
+  );
 
   it.each([
     [null],

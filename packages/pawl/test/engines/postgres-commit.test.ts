@@ -4,8 +4,9 @@ import type { ConditionalWrite, Entry } from '../../src/engines/engine.ts';
 import { Batch } from '../../src/engines/postgres/commit.ts';
 import { functionName } from '../../src/engines/postgres/functions.ts';
 import { FORMAT } from '../../src/engines/postgres/schema.ts';
-import { havePostgres, PostgresDatabase } from './postgres-database.ts';
+import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
 
 const randomRow = fc.record({
   key: fc.constantFrom('a', 'NULL', '{"\\,}', 'ü\0😀'),
@@ -34,7 +35,7 @@ async function afterCommit({ admin, schema }: Store, write: ConditionalWrite, sq
   }
 }
 
-describe.skipIf(!havePostgres)('a commit in Postgres', () => {
+describe.skipIf(!havePostgres())('a commit in Postgres', () => {
   const database = new PostgresDatabase();
   const postgres = new PostgresFixture(database);
   beforeAll(() => database.create());

@@ -4,12 +4,10 @@ import { inject } from 'vitest';
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** The port of the shared Postgres server. It is 0 if this machine has no Postgres. */
+    /** The port of the shared Postgres server. */
     postgresPort: number;
   }
 }
-
-export const havePostgres = inject('postgresPort') !== 0;
 
 /**
  * An empty database on the Postgres server that all test files share. The server is removed after the last test.

@@ -3,7 +3,7 @@ import type { CommitResult, Engine, Version } from '../../src/engines/engine.ts'
 import { openStore } from '../../src/engines/store-address.ts';
 import { sufferFailovers } from '../faults/failovers.ts';
 import { PostgresPair } from './postgres-pair.ts';
-import { PostgresServer, postgresPrograms } from './postgres-server.ts';
+import { havePostgres, PostgresServer } from './postgres-server.ts';
 
 async function startPair(): Promise<PostgresPair> {
   const pair = new PostgresPair();
@@ -32,7 +32,7 @@ async function versionOf(written: Promise<CommitResult>): Promise<Version> {
   return result.version;
 }
 
-describe.skipIf(postgresPrograms() === undefined)('Postgres after a failover', () => {
+describe.skipIf(!havePostgres())('Postgres after a failover', () => {
   it('S1: a promoted standby that lost the last writes uses no version again, and versions jump only once', async () => {
     const pair = await startPair();
     const before = await openEngine(pair);
@@ -52,8 +52,7 @@ describe.skipIf(postgresPrograms() === undefined)('Postgres after a failover', (
   }, 60_000);
 
   it('S1: where a server jumped and is lost before anybody heard of it, the next one jumps further', async () => {
-    const bin = postgresPrograms() ?? '';
-    const [primary, standby] = [new PostgresServer(bin), new PostgresServer(bin)];
+    const [primary, standby] = [new PostgresServer(), new PostgresServer()];
     onTestFinished(async () => {
       await primary.stop();
       await standby.stop();

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
 import type { ReplicatedStore } from '../faults/failovers.ts';
-import { PostgresServer, postgresPrograms } from './postgres-server.ts';
+import { PostgresServer } from './postgres-server.ts';
 
 /** A primary and an asynchronous standby, for repeated failovers. */
 export class PostgresPair implements ReplicatedStore {
-  #primary = newServer();
+  #primary = new PostgresServer();
   #standby: PostgresServer | undefined;
 
   get port(): number {
@@ -22,7 +22,7 @@ export class PostgresPair implements ReplicatedStore {
 
   async replicate(): Promise<void> {
     if (this.#standby === undefined) {
-      this.#standby = newServer();
+      this.#standby = new PostgresServer();
       await this.#standby.startAsStandby(this.port);
     }
     const [written] = await ask(this.port, 'SELECT pg_current_wal_lsn() AS lsn');
@@ -47,10 +47,6 @@ export class PostgresPair implements ReplicatedStore {
     await this.#primary.stop();
     await this.#standby?.stop();
   }
-}
-
-function newServer(): PostgresServer {
-  return new PostgresServer(postgresPrograms() ?? '');
 }
 
 async function ask(port: number, text: string): Promise<Record<string, unknown>[]> {

@@ -2,18 +2,16 @@ import { execFile } from 'node:child_process';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findPostgres, PostgresServer as PlainPostgres } from '../../../lab/src/torture/servers/postgres.ts';
+import {
+  lackForPostgres,
+  PostgresServer as PlainPostgres,
+} from '../../../lab/src/torture/servers/postgres.ts';
 import { madeOnce } from './made-once.ts';
-import { freePort, installPackage } from './server-tools.ts';
+import { freePort, havePackage } from './server-tools.ts';
 
-/**
- * The folder with the programs of Postgres. If they are missing, this function tries to install Debian's package first.
- *
- * @returns `undefined` if this machine has no Postgres
- */
-export function postgresPrograms(): string | undefined {
-  if (findPostgres() === undefined) installPackage('postgresql');
-  return findPostgres();
+/** Whether this machine has Postgres. If it is missing, this function tries to install Debian's package first. */
+export function havePostgres(): boolean {
+  return havePackage('postgresql', () => lackForPostgres() === undefined);
 }
 
 /** A Postgres server for tests. It can also use TLS, or be a standby. */
@@ -21,12 +19,13 @@ export class PostgresServer extends PlainPostgres {
   readonly #settings: readonly string[];
 
   /** @param settings additional lines for `postgresql.conf` */
-  constructor(bin?: string, settings: readonly string[] = []) {
-    super(bin);
+  constructor(settings: readonly string[] = []) {
+    super();
     this.#settings = settings;
   }
 
   protected override createData(): void {
+    if (!havePostgres()) throw new Error('Postgres is not installed.');
     madeOnce(`postgres${this.bin}${this.spawnOptions.uid ?? ''}`, this.data, () => super.createData());
     for (const line of this.#settings) appendFileSync(join(this.data, 'postgresql.conf'), `${line}\n`);
   }

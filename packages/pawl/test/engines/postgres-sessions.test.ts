@@ -2,8 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
-import { havePostgres, PostgresDatabase } from './postgres-database.ts';
+import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
 import {
   CALLS_AFTER_JUMP,
   clockBut,
@@ -15,7 +16,7 @@ import {
   shareEndings,
 } from './shared-endings.ts';
 
-describe.skipIf(!havePostgres)('sessions in Postgres', () => {
+describe.skipIf(!havePostgres())('sessions in Postgres', () => {
   const database = new PostgresDatabase();
   const postgres = new PostgresFixture(database);
   beforeAll(() => database.create());

@@ -4,12 +4,13 @@ import { open } from '../../src/client/open.ts';
 import { encodeLock } from '../../src/core/records.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { prepareSchema, STEPS } from '../../src/engines/postgres/schema.ts';
-import { havePostgres, PostgresDatabase } from './postgres-database.ts';
+import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
 
 const PATIENT = { timeout: 30_000 };
 
-describe.skipIf(!havePostgres)('a store in Postgres', () => {
+describe.skipIf(!havePostgres())('a store in Postgres', () => {
   const database = new PostgresDatabase();
   const postgres = new PostgresFixture(database);
   beforeAll(() => database.create());

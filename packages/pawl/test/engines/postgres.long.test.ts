@@ -2,11 +2,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { engineConformance } from '../../src/testing/index.ts';
 import { PostgresFixture } from './postgres-fixture.ts';
-import { PostgresServer, postgresPrograms } from './postgres-server.ts';
+import { havePostgres, PostgresServer } from './postgres-server.ts';
 import { survivesRestart } from './two-clients.ts';
 import { oneReleaseWakesOne } from './wakes.ts';
 
-describe.skipIf(postgresPrograms() === undefined)('with a Postgres server', () => {
+describe.skipIf(!havePostgres())('with a Postgres server', () => {
   const server = new PostgresServer();
   const postgres = new PostgresFixture(server);
   beforeAll(() => server.start(), 60_000);

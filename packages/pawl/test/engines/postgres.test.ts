@@ -4,11 +4,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { type PostgresPool, postgresEngine } from '../../src/engines/postgres/index.ts';
 import { outliveForeignMessages } from './foreign-messages.ts';
-import { PostgresServer, postgresPrograms } from './postgres-server.ts';
+import { havePostgres, PostgresServer } from './postgres-server.ts';
 import { seeEachOther } from './two-clients.ts';
 
 const TERMINATE = 'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1';
-const bin = postgresPrograms();
 let server: PostgresServer;
 const pools: Pool[] = [];
 let stores = 0;
@@ -32,9 +31,9 @@ function connect(settings: PoolConfig = {}): Pool {
   return pool;
 }
 
-describe.skipIf(bin === undefined)('with a Postgres server', () => {
+describe.skipIf(!havePostgres())('with a Postgres server', () => {
   beforeAll(async () => {
-    server = new PostgresServer(bin ?? '');
+    server = new PostgresServer();
     await server.start();
   }, 60_000);
   afterAll(async () => {

@@ -4,6 +4,7 @@ import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isRoot } from '../../../lab/src/torture/servers/programs.ts';
 
 export { endProcess, freePort } from '../../../lab/src/torture/servers/programs.ts';
 
@@ -19,21 +20,23 @@ export function works(command: string, args: readonly string[]): boolean {
 }
 
 /**
- * Installs a Debian package if this process runs as root. Only one installation runs at a time, because test files run in
- * parallel.
+ * Whether this machine has a program. If `isThere` says no, and this process runs as root, it installs Debian's packages first.
+ *
+ * @param packages their names, with spaces between them. Name the smallest packages that work, because the tests wait for them.
  */
-export function installPackage(name: string): void {
-  if (process.getuid?.() !== 0) return;
-  const install = `apt-get install -y -qq ${name}`;
+export function havePackage(packages: string, isThere: () => boolean): boolean {
+  if (isThere()) return true;
+  if (!isRoot()) return false;
+  const install = `apt-get install -y -qq --no-install-recommends ${packages}`;
+  // Test files run in parallel, but only one installation can run at a time.
   const lock = join(tmpdir(), 'pawl-test-install.lock');
   works('flock', [lock, 'sh', '-c', `${install} || (apt-get update -qq && ${install})`]);
+  return isThere();
 }
 
-/** Whether this machine has a server. If `isThere` says no, this function tries to install Debian's package first. */
-export function havePackage(name: string, isThere: () => boolean): boolean {
-  if (isThere()) return true;
-  installPackage(name);
-  return isThere();
+/** Like {@link havePackage}, for a program that has the name of its package. */
+export function haveProgram(name: string): boolean {
+  return havePackage(name, () => works(name, ['--version']));
 }
 
 /**

@@ -19,7 +19,7 @@ export const MAX_TTL_MS = 4_000_000;
 
 /** Whether this machine has ZooKeeper. If it is missing, this function tries to install Debian's package first. */
 export function haveZooKeeper(): boolean {
-  return havePackage('zookeeper', () => lackForZooKeeper() === undefined);
+  return havePackage('libzookeeper-java default-jre-headless', () => lackForZooKeeper() === undefined);
 }
 
 /** One server of an ensemble (a ZooKeeper cluster). */

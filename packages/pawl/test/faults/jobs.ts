@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'pg';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { PostgresServer } from '../engines/postgres-server.ts';
 
 /** The task of a replica. */
 export interface ReplicaTask {
@@ -39,7 +39,7 @@ const REPLICA = fileURLToPath(new URL('./job-replica.ts', import.meta.url));
  */
 export async function sufferJobs(plan: JobPlan, onTick = (_begun: number) => {}): Promise<JobReport> {
   const { troubleEvery, ...work } = plan;
-  const server = new PostgresServer(postgresPrograms() ?? '');
+  const server = new PostgresServer();
   await server.start();
   const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
   const pool = new Pool({ connectionString: address });

@@ -1,13 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, it } from 'vitest';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { sufferFaults } from './faults.ts';
 
-const bin = postgresPrograms();
-
-describe.skipIf(bin === undefined)('faults around a Postgres', () => {
+describe.skipIf(!havePostgres())('faults around a Postgres', () => {
   it('S1–S8: hold while nodes are paused, networks cut and the server killed', async () => {
-    const server = new PostgresServer(bin ?? '');
+    const server = new PostgresServer();
     await server.start();
     try {
       await sufferFaults({

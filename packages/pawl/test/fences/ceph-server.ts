@@ -4,17 +4,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { endProcess, freePort, installPackage, works } from '../engines/server-tools.ts';
+import { endProcess, freePort, havePackage, works } from '../engines/server-tools.ts';
 
 /**
  * Whether this machine has Ceph with its S3 gateway. If it is missing, this function tries to install Debian's packages first.
  */
 export function haveCeph(): boolean {
-  const there = () =>
-    ['radosgw', 'ceph-mon', 'ceph-osd', 'ceph'].every((program) => works(program, ['--version']));
-  if (there()) return true;
-  installPackage('--no-install-recommends radosgw ceph-mon ceph-osd');
-  return there();
+  return havePackage('radosgw ceph-mon ceph-osd', () =>
+    ['radosgw', 'ceph-mon', 'ceph-osd', 'ceph'].every((program) => works(program, ['--version'])),
+  );
 }
 
 /** This key is not secret. The server listens only on this machine, and only during the test. */

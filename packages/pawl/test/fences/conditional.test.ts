@@ -17,7 +17,8 @@ import {
   updateIfUnchanged,
   type Versioned,
 } from '../../src/fences/conditional/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 
 const CREATE =
@@ -40,7 +41,7 @@ const databases: [string, boolean, () => Promise<SqlRunner>][] = [
   ],
   [
     'Postgres',
-    havePostgres,
+    havePostgres(),
     async () => {
       const database = new PostgresDatabase();
       await database.create();

@@ -5,7 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { forgettingFence } from './forgetting-fence.ts';
 import { withRedis } from './with-redis.ts';
@@ -61,7 +62,7 @@ describe('a fence in SQLite forgets', () => {
   });
 });
 
-describe.skipIf(!havePostgres)('a fence in Postgres forgets', () => {
+describe.skipIf(!havePostgres())('a fence in Postgres forgets', () => {
   const database = new PostgresDatabase();
   let pool: Pool;
   beforeAll(async () => {

@@ -6,13 +6,15 @@ import { freePort, havePackage, works } from '../engines/server-tools.ts';
 
 /** Whether this machine has MariaDB. If it is missing, this function tries to install Debian's package first. */
 export function haveMariadb(): boolean {
-  return havePackage('mariadb-server', () => works('mariadbd', ['--no-defaults', '--version']));
+  return havePackage('mariadb-server-core mariadb-client-core', () =>
+    works('mariadbd', ['--no-defaults', '--version']),
+  );
 }
 
 /** A MariaDB server for one test. */
 export class MariadbServer extends LocalServer {
   constructor() {
-    super('MariaDB', 'mysql');
+    super('MariaDB', 'nobody');
   }
 
   /** The address of the database `test` on this server. */

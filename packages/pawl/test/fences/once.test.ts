@@ -17,7 +17,8 @@ import {
   postgresOnceStore,
   sqliteOnceStore,
 } from '../../src/fences/once/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-once-'));
 let pool: pg.Pool | undefined;
@@ -28,7 +29,7 @@ const next = () => {
 };
 
 beforeAll(async () => {
-  if (!havePostgres) return;
+  if (!havePostgres()) return;
   const database = new PostgresDatabase();
   await database.create();
   pool = new pg.Pool({ connectionString: database.url });
@@ -41,7 +42,11 @@ afterAll(async () => {
 const stores: [string, boolean, () => OnceStore][] = [
   ['in memory', true, () => memoryOnceStore(systemClock)],
   ['in SQLite', true, () => sqliteOnceStore(new DatabaseSync(join(folder, `${next()}.db`)))],
-  ['in Postgres', havePostgres, () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` })],
+  [
+    'in Postgres',
+    havePostgres(),
+    () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` }),
+  ],
 ];
 
 const REPEAT: OnceOptions = { onCrash: 'repeat' };
@@ -313,7 +318,7 @@ describe('once', () => {
     );
   });
 
-  it.skipIf(!havePostgres)('many make the same table in Postgres at once', async () => {
+  it.skipIf(!havePostgres())('many make the same table in Postgres at once', async () => {
     const makers = Array.from({ length: 6 }, () =>
       postgresOnceStore(pool as pg.Pool, { table: 'made_by_many' }),
     );

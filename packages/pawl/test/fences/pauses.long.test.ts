@@ -8,7 +8,7 @@ import type { Redis } from 'ioredis';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe } from 'vitest';
 import { bearerOf, memoryFence, nodeFence } from '../../src/fences/http/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { haveRedis } from '../engines/redis-server.ts';
 import { tellPauses } from './pauses.ts';
 import { withRedis } from './with-redis.ts';
@@ -65,8 +65,8 @@ describe('an account in a file', () => {
   }));
 });
 
-describe.skipIf(postgresPrograms() === undefined)('an account in Postgres', () => {
-  const server = new PostgresServer(postgresPrograms() ?? '');
+describe.skipIf(!havePostgres())('an account in Postgres', () => {
+  const server = new PostgresServer();
   let pool: Pool;
   const address = () => `postgres://postgres@127.0.0.1:${server.port}/postgres`;
   beforeAll(async () => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport } from '../../src/fences/postgres/index.ts';
-import { havePostgres } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
-describe.skipIf(!havePostgres)('the guard in Postgres, in audit', () => {
+describe.skipIf(!havePostgres())('the guard in Postgres, in audit', () => {
   const invoices = new GuardedInvoices();
 
   it('lists the programs and statements that write unfenced, with how often and why', async () => {

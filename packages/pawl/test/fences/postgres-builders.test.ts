@@ -2,12 +2,13 @@ import { Kysely, PostgresDialect, sql } from 'kysely';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { columnFence, installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN', resource: 'account:1', highest: 7n });
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 
-describe.skipIf(!havePostgres)('the fence in Postgres, by other ways', () => {
+describe.skipIf(!havePostgres())('the fence in Postgres, by other ways', () => {
   const database = new PostgresDatabase();
   let pool: Pool;
   const address = () => ({

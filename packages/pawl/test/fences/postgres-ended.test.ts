@@ -5,9 +5,10 @@ import { Pool, type PoolClient } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MAX_TOKEN } from '../../src/fences/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 
-describe.skipIf(!havePostgres)('fenced transactions in Postgres that end before their effect', () => {
+describe.skipIf(!havePostgres())('fenced transactions in Postgres that end before their effect', () => {
   const database = new PostgresDatabase();
   const fence = postgresFence();
   let pool: Pool;

@@ -5,16 +5,15 @@ import {
   type PostgresPoolClient,
   postgresFence,
 } from '../../src/fences/postgres/index.ts';
-import { PostgresServer, postgresPrograms } from '../engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { runDocumented } from '../engines/server-tools.ts';
 import { databaseFence } from './database-fences.ts';
 
-const bin = postgresPrograms();
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN' });
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 
-describe.skipIf(bin === undefined)('the fence in Postgres', () => {
-  const server = new PostgresServer(bin ?? '');
+describe.skipIf(!havePostgres())('the fence in Postgres', () => {
+  const server = new PostgresServer();
   const fence = postgresFence();
   let address: string;
   let pool: Pool;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, removeGuard } from '../../src/fences/postgres/index.ts';
-import { havePostgres } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
@@ -8,7 +8,7 @@ const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 const missing = expect.objectContaining({ code: 'PW002' });
 const stale = expect.objectContaining({ code: 'PW001' });
 
-describe.skipIf(!havePostgres)('the guard in Postgres', () => {
+describe.skipIf(!havePostgres())('the guard in Postgres', () => {
   const invoices = new GuardedInvoices();
 
   describe('enforced', () => {

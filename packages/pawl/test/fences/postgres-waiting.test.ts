@@ -2,11 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { Pool, type PoolClient } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { guardReport, installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 
 const PATIENCE = { timeout: 10_000 };
 
-describe.skipIf(!havePostgres)('transactions that wait for each other at a fence in Postgres', () => {
+describe.skipIf(!havePostgres())('transactions that wait for each other at a fence in Postgres', () => {
   const database = new PostgresDatabase();
   let pool: Pool;
   let schemas = 0;

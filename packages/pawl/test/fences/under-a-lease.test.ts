@@ -6,7 +6,8 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
 import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { connect, type Lease, type Pawl } from '../../src/index.ts';
-import { havePostgres, PostgresDatabase } from '../engines/postgres-database.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { runDocumented } from '../engines/server-tools.ts';
 import { twoHolders } from './two-holders.ts';
@@ -17,7 +18,7 @@ const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 const { pawl, stopped, addsUp } = await twoHolders();
 const ttlMs = 60_000;
 
-describe.skipIf(!havePostgres)('a transaction under a lease, in Postgres', () => {
+describe.skipIf(!havePostgres())('a transaction under a lease, in Postgres', () => {
   const database = new PostgresDatabase();
   let pool: Pool;
   let client: Client;

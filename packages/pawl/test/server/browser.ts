@@ -5,12 +5,11 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { endProcess, findProgram } from '../../../lab/src/torture/servers/programs.ts';
-import { installPackage } from '../engines/server-tools.ts';
+import { havePackage } from '../engines/server-tools.ts';
 import { until } from './setup.ts';
 
-if (installed() === undefined) installPackage('chromium');
 /** The path of a Chromium browser. `undefined` if this machine has none, and none could be installed. */
-export const CHROMIUM = installed();
+export const CHROMIUM = havePackage('chromium', () => installed() !== undefined) ? installed() : undefined;
 
 function installed(): string | undefined {
   return findProgram('chromium') ?? findProgram('chromium-browser') ?? findProgram('google-chrome');

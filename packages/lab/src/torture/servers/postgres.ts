@@ -5,7 +5,7 @@ import { LocalServer } from './local-server.ts';
 import { findProgram, freePort, isRoot, userIds, versionedFolders } from './programs.ts';
 
 /** The folder with the programs of Postgres, or `undefined`. On Debian, this folder is not on PATH. */
-export function findPostgres(): string | undefined {
+function findPostgres(): string | undefined {
   const initdb = findProgram('initdb', versionedFolders('/usr/lib/postgresql'));
   return initdb && dirname(realpathSync(initdb));
 }
@@ -23,12 +23,9 @@ export function lackForPostgres(): string | undefined {
 export class PostgresServer extends LocalServer {
   /** This signal also ends the child processes of Postgres. */
   protected override readonly killSignal = 'SIGQUIT';
-  protected readonly bin: string;
 
-  /** @param bin the folder with the programs of Postgres */
-  constructor(bin = findPostgres() ?? '') {
+  constructor() {
     super('Postgres', 'postgres');
-    this.bin = bin;
   }
 
   async start(): Promise<void> {
@@ -39,6 +36,11 @@ export class PostgresServer extends LocalServer {
     const settings = ['-c', 'listen_addresses=127.0.0.1', '-c', `unix_socket_directories=${this.folder}`];
     const args = ['-D', this.data, '-p', `${this.port}`, ...settings];
     await this.run(join(this.bin, 'postgres'), args, /ready to accept (read-only )?connections/);
+  }
+
+  /** The folder with the programs of Postgres. */
+  protected get bin(): string {
+    return findPostgres() ?? '';
   }
 
   protected createData(): void {

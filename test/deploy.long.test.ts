@@ -1,0 +1,15 @@
+import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { it } from 'vitest';
+import { havePackage, works } from '../packages/pawl/test/engines/server-tools.ts';
+
+// This is a long test, because Debian's package of Prometheus is large.
+const havePromtool = havePackage('prometheus', () => works('promtool', ['--version']));
+
+it.skipIf(!havePromtool)('Prometheus accepts alerts.yaml', () => {
+  execFileSync('promtool', [
+    'check',
+    'rules',
+    fileURLToPath(new URL('../deploy/alerts.yaml', import.meta.url)),
+  ]);
+});
