@@ -5,13 +5,25 @@
  */
 
 import { loggable } from './as-json.ts';
-import { describe } from './errors/describe.ts';
 import { holdersText, type LockHolder } from './errors/holder-text.ts';
 import { type ErrorOutcome, PawlError } from './errors/pawl-error.ts';
 
-export { describe } from './errors/describe.ts';
 export type { LockHolder } from './errors/holder-text.ts';
 export { type ErrorOutcome, isPawlError, PawlError } from './errors/pawl-error.ts';
+export * from './errors/server.ts';
+
+/** Describes a value for an error message. Long texts are cut, and an object is only called "an object". */
+export function describe(value: unknown): string {
+  if (typeof value === 'string')
+    return `${JSON.stringify(value.length > 60 ? `${value.slice(0, 60)}…` : value)}`;
+  if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value === 'number' || typeof value === 'boolean' || value === null || value === undefined) {
+    return String(value);
+  }
+  if (typeof value === 'function') return 'a function';
+  if (typeof value === 'symbol') return 'a symbol';
+  return Array.isArray(value) ? 'an array' : 'an object';
+}
 
 /** A parameter has the wrong type or is out of range. */
 export class InvalidArgumentError extends PawlError {
@@ -149,6 +161,19 @@ export class RequestFinishedError extends PawlError {
   }
 }
 
+/** A scheduled job has already run for this time (a tick), or for a later one. So the job's lock is not granted. */
+export class TickDoneError extends PawlError {
+  readonly code = 'PAWL_TICK_DONE';
+  readonly lock: string;
+
+  constructor(lock: string) {
+    super(
+      `This tick of the job "${lock}" or a later one is done; there is nothing to do until the next tick.`,
+    );
+    this.lock = lock;
+  }
+}
+
 /** The store did not answer, or answered with an error. This does not mean that the lock is held. */
 export class EngineUnavailableError extends PawlError {
   readonly code = 'PAWL_ENGINE_UNAVAILABLE';
@@ -273,49 +298,6 @@ export class ClosedError extends PawlError {
 
   constructor(what: string) {
     super(`${what} was closed. Open a new one.`);
-  }
-}
-
-/** The server cannot identify the caller: the access token is missing, unknown or expired. */
-export class UnauthenticatedError extends PawlError {
-  readonly code = 'PAWL_UNAUTHENTICATED';
-
-  constructor(detail: string) {
-    super(`The server cannot identify the caller: ${detail}. Send a valid access token.`);
-  }
-}
-
-/** The access token is valid, but its owner has no right to do this. */
-export class ForbiddenError extends PawlError {
-  readonly code = 'PAWL_FORBIDDEN';
-
-  constructor(right: string, what: string) {
-    super(`This token has no right to ${right} ${what}. Use a token that has this right.`);
-  }
-}
-
-/** A limit of the server is reached. The operation did not happen. */
-export class LimitError extends PawlError {
-  readonly code = 'PAWL_LIMIT';
-  override readonly retryable = true;
-  /** The name of the limit, such as `sessions`. */
-  readonly limitName: string;
-  readonly limit: number;
-
-  constructor(limitName: string, limit: number, advice: string) {
-    super(`The limit ${limitName} of ${limit} is reached. To continue, ${advice}.`);
-    this.limitName = limitName;
-    this.limit = limit;
-  }
-}
-
-/** The server failed because of an internal error. The log of the server has the details. */
-export class ServerFaultError extends PawlError {
-  readonly code = 'PAWL_SERVER_FAULT';
-  override readonly outcome: ErrorOutcome = 'indefinite';
-
-  constructor() {
-    super('The server failed to handle the request. Its log says why.');
   }
 }
 

@@ -1,4 +1,3 @@
-import { ProtocolVersionError } from '../errors/protocol-version.ts';
 import { UnknownOptionError } from '../errors/unknown-option.ts';
 import {
   AcquireTimeoutError,
@@ -13,6 +12,7 @@ import {
   LockShapeError,
   NotHeldError,
   OutcomeUnknownError,
+  ProtocolVersionError,
   QueueFullError,
   SessionEndedError,
   StoreCorruptError,

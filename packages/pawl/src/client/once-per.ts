@@ -1,8 +1,13 @@
 import type { Clock } from '../clock.ts';
 import type { Tick } from '../core/records.ts';
-import { TickDoneError } from '../errors/tick-done.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { AcquireTimeoutError, HeldError, InvalidArgumentError, SessionEndedError } from '../errors.ts';
+import {
+  AcquireTimeoutError,
+  HeldError,
+  InvalidArgumentError,
+  SessionEndedError,
+  TickDoneError,
+} from '../errors.ts';
 import { checkTick } from '../protocol/arguments.ts';
 import { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';

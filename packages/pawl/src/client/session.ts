@@ -1,7 +1,6 @@
 import type { Timer } from '../clock.ts';
 import { highestToken } from '../core/holders.ts';
-import { TickDoneError } from '../errors/tick-done.ts';
-import { type PawlError, RequestFinishedError, SessionEndedError } from '../errors.ts';
+import { type PawlError, RequestFinishedError, SessionEndedError, TickDoneError } from '../errors.ts';
 import type { StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import { TransientMap } from '../transient-map.ts';

@@ -1,7 +1,4 @@
-import { ProtocolVersionError } from '../errors/protocol-version.ts';
-import { TickDoneError } from '../errors/tick-done.ts';
 import { UnknownOptionError } from '../errors/unknown-option.ts';
-import { UnlistedError } from '../errors/unlisted.ts';
 import * as errors from '../errors.ts';
 import { parseToken } from '../token.ts';
 import type { AnswerOf } from './calls.ts';
@@ -35,11 +32,25 @@ export function writeError(error: unknown): ErrorMessage {
   return { ...written, code, message, outcome, retryable };
 }
 
+/** An error that a newer server has sent, and that this version of Pawl does not know. */
+export class UnlistedError extends errors.PawlError {
+  readonly code: string;
+  override readonly outcome: errors.ErrorOutcome;
+  override readonly retryable: boolean;
+
+  constructor(code: string, message: string, outcome: errors.ErrorOutcome, retryable: boolean) {
+    super(message);
+    this.code = code;
+    this.outcome = outcome;
+    this.retryable = retryable;
+  }
+}
+
 type ErrorClass = new (...texts: readonly string[]) => errors.PawlError;
 
 /** The class for each error code. `readError` constructs an error with empty texts, and then sets its fields. */
 const CLASSES = new Map<string, ErrorClass>();
-for (const each of [ProtocolVersionError, TickDoneError, UnknownOptionError, ...Object.values(errors)]) {
+for (const each of [UnknownOptionError, ...Object.values(errors)]) {
   if (!(each.prototype instanceof errors.PawlError)) continue;
   const Class = each as unknown as ErrorClass;
   CLASSES.set(new Class('', '', '').code, Class);
@@ -90,7 +101,7 @@ export function refusalOf(answer: Refusal, requestId: string): errors.PawlError 
     case 'finished':
       return new errors.RequestFinishedError(requestId, answer.how);
     case 'tickDone':
-      return new TickDoneError(answer.name);
+      return new errors.TickDoneError(answer.name);
     case 'sessionEnded':
       return new errors.SessionEndedError('the engine ended it');
   }

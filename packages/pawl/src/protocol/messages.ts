@@ -1,5 +1,4 @@
-import { ProtocolVersionError } from '../errors/protocol-version.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
 import { type AnswerOf, CALLS, type Call, grant, guarantees, type Method } from './calls.ts';
 import * as k from './kinds.ts';
 

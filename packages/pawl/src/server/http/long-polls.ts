@@ -1,7 +1,12 @@
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
-import { TickDoneError } from '../../errors/tick-done.ts';
-import { AcquireTimeoutError, OutcomeUnknownError, type PawlError, SessionEndedError } from '../../errors.ts';
+import {
+  AcquireTimeoutError,
+  OutcomeUnknownError,
+  type PawlError,
+  SessionEndedError,
+  TickDoneError,
+} from '../../errors.ts';
 import { findGrant } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
 import { refusalOf } from '../../protocol/errors.ts';

@@ -1,0 +1,57 @@
+/** The errors that only a client of a Pawl server can get. */
+
+import { type ErrorOutcome, PawlError } from './pawl-error.ts';
+
+/** The server cannot identify the caller: the access token is missing, unknown or expired. */
+export class UnauthenticatedError extends PawlError {
+  readonly code = 'PAWL_UNAUTHENTICATED';
+
+  constructor(detail: string) {
+    super(`The server cannot identify the caller: ${detail}. Send a valid access token.`);
+  }
+}
+
+/** The access token is valid, but its owner has no right to do this. */
+export class ForbiddenError extends PawlError {
+  readonly code = 'PAWL_FORBIDDEN';
+
+  constructor(right: string, what: string) {
+    super(`This token has no right to ${right} ${what}. Use a token that has this right.`);
+  }
+}
+
+/** A limit of the server is reached. The operation did not happen. */
+export class LimitError extends PawlError {
+  readonly code = 'PAWL_LIMIT';
+  override readonly retryable = true;
+  /** The name of the limit, such as `sessions`. */
+  readonly limitName: string;
+  readonly limit: number;
+
+  constructor(limitName: string, limit: number, advice: string) {
+    super(`The limit ${limitName} of ${limit} is reached. To continue, ${advice}.`);
+    this.limitName = limitName;
+    this.limit = limit;
+  }
+}
+
+/** The server failed because of an internal error. The log of the server has the details. */
+export class ServerFaultError extends PawlError {
+  readonly code = 'PAWL_SERVER_FAULT';
+  override readonly outcome: ErrorOutcome = 'indefinite';
+
+  constructor() {
+    super('The server failed to handle the request. Its log says why.');
+  }
+}
+
+/** The client and the server speak different versions of the protocol. */
+export class ProtocolVersionError extends PawlError {
+  readonly code = 'PAWL_PROTOCOL_VERSION';
+
+  constructor(server: number, client: number) {
+    super(
+      `The server speaks version ${server} of the protocol, and this client version ${client}; upgrade the ${server < client ? 'server' : 'client'}.`,
+    );
+  }
+}
