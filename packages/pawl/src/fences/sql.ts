@@ -1,6 +1,20 @@
 import type { Token } from '../token.ts';
 import { FenceUsageError, StaleTokenError } from './errors.ts';
 
+/** The default table for the tokens of a fence, in SQLite and MySQL. */
+export const DEFAULT_TABLE = 'pawl_fence';
+
+/** A name of a table or column that is safe in SQL without quotes. */
+export const PLAIN_NAME = /^[A-Za-z_]\w{0,62}$/;
+/** Like {@link PLAIN_NAME}, but the name of a schema may come first. */
+export const QUALIFIED_NAME = /^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/;
+
+/** @throws FenceUsageError unless `table` is a name of letters, digits and `_` */
+export function checkFenceTable(table: unknown): asserts table is string {
+  if (typeof table === 'string' && PLAIN_NAME.test(table)) return;
+  throw new FenceUsageError(String(table), 'The table of a fence must be a name of letters, digits and "_".');
+}
+
 /** Quotes the name of a table or column, for Postgres and SQLite. */
 export function identifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;

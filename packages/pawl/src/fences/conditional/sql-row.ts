@@ -1,4 +1,5 @@
 import { FenceUsageError } from '../errors.ts';
+import { PLAIN_NAME, QUALIFIED_NAME } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
@@ -39,8 +40,8 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
   const { table, key, version = 'version' } = options;
   const columns = Object.keys(key);
   const name = `${table}(${Object.values(key).join(', ')})`;
-  for (const each of [version, ...columns]) checkName(name, each, /^[A-Za-z_]\w{0,62}$/);
-  checkName(name, table, /^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/);
+  for (const each of [version, ...columns]) checkName(name, each, PLAIN_NAME);
+  checkName(name, table, QUALIFIED_NAME);
   if (columns.length === 0) throw new FenceUsageError(name, 'The key needs at least one column.');
   const isKey = columns.map((column) => `${column} = ?`).join(' AND ');
 
@@ -58,7 +59,7 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
     async writeIf(change, found) {
       const written = Object.keys(change);
       for (const column of written) {
-        checkName(name, column, /^[A-Za-z_]\w{0,62}$/);
+        checkName(name, column, PLAIN_NAME);
         if (column === version || columns.includes(column)) {
           throw new FenceUsageError(
             name,

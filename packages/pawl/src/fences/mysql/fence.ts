@@ -9,7 +9,7 @@ import {
   refusal,
 } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError, StaleTokenError, WriteUnknownError } from '../errors.ts';
-import { outsideTransaction } from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import {
   errorNumber,
   failureBeforeCommit,
@@ -96,13 +96,8 @@ const LONGEST_NAME = 2048;
 
 /** Creates a fence for data in MySQL or MariaDB. @throws FenceUsageError if an option is invalid */
 export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
-  const { table = 'pawl_fence' } = options;
-  if (typeof table !== 'string' || !/^[A-Za-z_]\w{0,62}$/.test(table)) {
-    throw new FenceUsageError(
-      String(table),
-      'The table of a fence must be a name of letters, digits and "_".',
-    );
-  }
+  const { table = DEFAULT_TABLE } = options;
+  checkFenceTable(table);
   checkRules(options, { table: 1 });
   // The column for names has bytes, not text. MySQL ignores spaces at the end of texts, so two resources could share one row.
   const create = `CREATE TABLE IF NOT EXISTS ${table} (resource VARBINARY(${LONGEST_NAME}) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB`;

@@ -1,4 +1,5 @@
 import { FenceUsageError } from '../errors.ts';
+import { QUALIFIED_NAME } from '../sql.ts';
 import type { BeginOptions, OnceState } from './store.ts';
 
 /**
@@ -28,7 +29,7 @@ export interface OnceStatements {
  * @param now an SQL expression for the present time, in ms since 1970
  */
 export function onceStatements(table: string, now: string): OnceStatements {
-  if (typeof table !== 'string' || !/^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/.test(table)) {
+  if (typeof table !== 'string' || !QUALIFIED_NAME.test(table)) {
     throw new FenceUsageError(
       String(table),
       'The table of records must be a name of letters, digits and "_".',

@@ -1,4 +1,4 @@
-import { FenceBusyError, FenceUsageError } from '../errors.ts';
+import { FenceBusyError } from '../errors.ts';
 
 /** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3`. */
 export interface SqliteDatabase {
@@ -8,14 +8,6 @@ export interface SqliteDatabase {
     all(...values: (string | bigint)[]): unknown[];
     run(...values: (string | bigint)[]): unknown;
   };
-}
-
-export const DEFAULT_TABLE = 'pawl_fence';
-
-/** @throws FenceUsageError unless `table` is a name of letters, digits and `_` */
-export function checkFenceTable(table: unknown): asserts table is string {
-  if (typeof table === 'string' && /^[A-Za-z_]\w{0,62}$/.test(table)) return;
-  throw new FenceUsageError(String(table), 'The table of a fence must be a name of letters, digits and "_".');
 }
 
 export function createFenceTable(db: SqliteDatabase, table: string): void {

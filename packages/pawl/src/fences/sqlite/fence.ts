@@ -10,17 +10,9 @@ import {
   claimOf,
 } from '../bearer.ts';
 import { StaleTokenError, TokenJumpError } from '../errors.ts';
-import { outsideTransaction } from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { CarriedTokens } from './carried.ts';
-import {
-  checkFenceTable,
-  createFenceTable,
-  DEFAULT_TABLE,
-  inTransaction,
-  type SqliteDatabase,
-  whenFree,
-  whenFreeInOwn,
-} from './client.ts';
+import { createFenceTable, inTransaction, type SqliteDatabase, whenFree, whenFreeInOwn } from './client.ts';
 
 export interface SqliteFenceOptions extends BearerRules {
   /** The table that stores the highest token of each resource. Its name has letters, digits and `_`. Default: `pawl_fence`. */

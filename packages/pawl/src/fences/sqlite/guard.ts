@@ -9,17 +9,10 @@ import {
   type RecordedWrites,
   unfencedWrites,
 } from '../guard.ts';
-import { identifier } from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, identifier } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
 import { createCarried, guardTables } from './carried.ts';
-import {
-  checkFenceTable,
-  createFenceTable,
-  DEFAULT_TABLE,
-  inTransaction,
-  literal,
-  type SqliteDatabase,
-} from './client.ts';
+import { createFenceTable, inTransaction, literal, type SqliteDatabase } from './client.ts';
 import { type GuardedTable, guardTriggers, readMark } from './guard-triggers.ts';
 
 export interface SqliteGuardOptions extends GuardOptions {
