@@ -115,3 +115,32 @@ export function checkMode(table: string, mode: unknown): void {
   if (mode === 'audit' || mode === 'enforce') return;
   throw new FenceUsageError(table, `The mode of a guard is "audit" or "enforce", but was "${mode}".`);
 }
+
+/** @throws FenceUsageError unless `table` is a text that is not empty */
+export function checkTable(table: unknown): asserts table is string {
+  if (typeof table !== 'string' || table === '')
+    throw new FenceUsageError(String(table), 'table must be a name.');
+}
+
+export function noSuchTable(table: string): FenceUsageError {
+  return new FenceUsageError(table, `There is no table ${table} to guard in this database.`);
+}
+
+/**
+ * Refuses a resource name with a column that the table does not have.
+ *
+ * @param found the name and the columns of the table, as the database reports them
+ * @throws FenceUsageError
+ */
+export function checkColumns(
+  table: string,
+  pattern: readonly PatternPart[] | undefined,
+  found: { readonly name: string; readonly columns: readonly string[] },
+): void {
+  const missing = columnsOf(pattern ?? []).find((column) => !found.columns.includes(column));
+  if (missing === undefined) return;
+  throw new FenceUsageError(
+    table,
+    `${found.name} has no column "${missing}"; it has ${found.columns.join(', ')}.`,
+  );
+}

@@ -206,7 +206,7 @@ export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
         await connection.query('SAVEPOINT pawl_fence');
         const result = await effect(connection);
         await connection.query('RELEASE SAVEPOINT pawl_fence').catch((cause) => {
-          throw errorNumber(cause) === NO_SUCH_SAVEPOINT ? hiddenFailure(resource, cause) : cause;
+          throw errorNumber(cause) === NO_SUCH_SAVEPOINT ? endedEarly(resource, cause) : cause;
         });
         await connection.query(commit).catch((cause) => {
           // Without an answer of MySQL, the transaction may be committed.
@@ -289,7 +289,7 @@ function busy(table: string, cause: unknown): FenceBusyError {
   );
 }
 
-function hiddenFailure(resource: string, cause: unknown): FenceUsageError {
+function endedEarly(resource: string, cause: unknown): FenceUsageError {
   return new FenceUsageError(
     resource,
     `The transaction on "${resource}" ended too early: the database rolled it back, for example after a deadlock, or a statement committed it. ` +

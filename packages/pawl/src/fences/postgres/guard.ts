@@ -1,11 +1,14 @@
 import { FenceUsageError } from '../errors.ts';
 import {
+  checkColumns,
   checkMode,
+  checkTable,
   columnsOf,
   type GuardMode,
   type GuardOptions,
   type GuardReport,
   type GuardState,
+  noSuchTable,
   type PatternPart,
   parseResourcePattern,
   type RecordedWrites,
@@ -52,14 +55,7 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
   }
   await prepareSchema(client, schema);
   const found = await findTable(client, table);
-  for (const column of columnsOf(pattern ?? [])) {
-    if (!found.columns.includes(column)) {
-      throw new FenceUsageError(
-        table,
-        `${found.name} has no column "${column}"; it has ${found.columns.join(', ')}.`,
-      );
-    }
-  }
+  checkColumns(table, pattern, found);
   const action = `EXECUTE FUNCTION ${schema}.guard(${literal(mode)}, ${literal(resource ?? '')})`;
   const trigger = (event: string, when: string, level: string, lacks: string) =>
     `CREATE TRIGGER ${NAME}${event} BEFORE ${when} ON ${found.name} FOR EACH ${level} WHEN (${lacks}) ${action}`;
@@ -192,8 +188,7 @@ interface FoundTable {
 }
 
 async function findTable(client: PostgresClient, table: unknown): Promise<FoundTable> {
-  if (typeof table !== 'string' || table === '')
-    throw new FenceUsageError(String(table), 'table must be a name.');
+  checkTable(table);
   checkText(table);
   const [found] = rowsOf<{ name: string; kind: string; columns: string[] }>(
     await client.query(
@@ -203,7 +198,7 @@ async function findTable(client: PostgresClient, table: unknown): Promise<FoundT
     ),
   );
   if (found === undefined || (found.kind !== 'r' && found.kind !== 'p')) {
-    throw new FenceUsageError(table, `There is no table ${table} to guard in this database.`);
+    throw noSuchTable(table);
   }
   return { name: found.name, partitioned: found.kind === 'p', columns: found.columns };
 }

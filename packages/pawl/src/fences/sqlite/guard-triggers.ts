@@ -34,10 +34,10 @@ export function guardTriggers(
   return (['INSERT', 'UPDATE', 'DELETE'] as const).map((operation) => {
     const perRow = columnsOf(pattern ?? []).length > 0;
     const both = operation === 'UPDATE' && perRow ? ['OLD', 'NEW'] : [operation === 'DELETE' ? 'OLD' : 'NEW'];
-    const covered = both.map((row) => isCovered(fenceTable, needed(pattern, row)));
+    const covered = both.map((row) => isCovered(fenceTable, resourceValue(pattern, row)));
     const reason = reasonExpression(
       fenceTable,
-      both.map((row) => needed(pattern, row)),
+      both.map((row) => resourceValue(pattern, row)),
     );
     const body =
       mode === 'enforce'
@@ -67,7 +67,7 @@ export function readMark(sql: string): { mode: GuardMode; resource: string | und
  * An SQL expression for the resource whose token a write needs. Its value is NULL if no token allows the write. `undefined` if
  * the token of any resource is enough.
  */
-function needed(pattern: readonly PatternPart[] | undefined, row: string): string | undefined {
+function resourceValue(pattern: readonly PatternPart[] | undefined, row: string): string | undefined {
   return pattern
     ?.map((part) => {
       if ('text' in part) return literal(part.text);

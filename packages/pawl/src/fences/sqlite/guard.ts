@@ -1,10 +1,12 @@
 import { FenceUsageError } from '../errors.ts';
 import {
+  checkColumns,
   checkMode,
-  columnsOf,
+  checkTable,
   type GuardOptions,
   type GuardReport,
   type GuardState,
+  noSuchTable,
   parseResourcePattern,
   type RecordedWrites,
   unfencedWrites,
@@ -43,14 +45,7 @@ export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): v
     );
   }
   const guarded = findTable(db, table);
-  for (const column of columnsOf(pattern ?? [])) {
-    if (!guarded.columns.includes(column)) {
-      throw new FenceUsageError(
-        table,
-        `${guarded.name} has no column "${column}"; it has ${guarded.columns.join(', ')}.`,
-      );
-    }
-  }
+  checkColumns(table, pattern, guarded);
   const { unfenced } = guardTables(fenceTable);
   inOneStep(db, table, () => {
     createFenceTable(db, fenceTable);
@@ -125,17 +120,13 @@ function guardsOf(db: SqliteDatabase): GuardState[] {
 }
 
 function findTable(db: SqliteDatabase, table: unknown): GuardedTable {
-  if (typeof table !== 'string' || table === '') {
-    throw new FenceUsageError(String(table), 'table must be a name.');
-  }
+  checkTable(table);
   const found = db
     .prepare(
       "SELECT name, wr AS without_rowid FROM pragma_table_list(?) WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'",
     )
     .get(table) as { name: string; without_rowid: number | bigint } | undefined;
-  if (found === undefined) {
-    throw new FenceUsageError(table, `There is no table ${table} to guard in this database.`);
-  }
+  if (found === undefined) throw noSuchTable(table);
   const columns = db.prepare('SELECT name, pk FROM pragma_table_info(?) ORDER BY cid').all(found.name) as {
     name: string;
     pk: number | bigint;
