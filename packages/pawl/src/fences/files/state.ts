@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { parseToken, type Token } from '../../token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
-import { whenFree } from '../sqlite/client.ts';
+import { hasTable, whenFree } from '../sqlite/client.ts';
 import { sqliteFence } from '../sqlite/index.ts';
 import { unfinishedName } from './replacement.ts';
 
@@ -115,8 +115,7 @@ function attempt<T>(act: () => T): T | undefined {
 
 /** The highest token that is stored under any name. A database belongs to one file, which may have been renamed. */
 function highestIn(db: DatabaseSync): Token | undefined {
-  const made = db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'pawl_fence'").get();
-  if (made === undefined) return undefined;
+  if (!hasTable(db, 'pawl_fence')) return undefined;
   const row = db.prepare('SELECT CAST(max(token) AS TEXT) AS token FROM pawl_fence').get();
   return parseToken(row?.token);
 }

@@ -1,3 +1,4 @@
+import { pragma } from '../sqlite/client.ts';
 import { type OnceRow, onceStatements, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
@@ -35,8 +36,7 @@ export function sqliteOnceStore(
   const sql = onceStatements(table, "CAST(unixepoch('subsec') * 1000 AS INTEGER)");
   const prepare = (text: string) => db.prepare(text.replaceAll(/\$\d/g, '?'));
   // If another process is writing, SQLite must wait. Otherwise the result of a finished effect could not be recorded.
-  const [timeoutMs] = Object.values(prepare('PRAGMA busy_timeout').get() as object);
-  if (Number(timeoutMs) === 0) db.exec('PRAGMA busy_timeout = 5000');
+  if (pragma(db, 'busy_timeout') === 0) db.exec('PRAGMA busy_timeout = 5000');
   db.exec(sql.create);
   const begin = prepare(sql.begin);
   const look = prepare(sql.look);

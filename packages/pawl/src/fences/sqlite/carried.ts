@@ -1,6 +1,6 @@
 import type { Token } from '../../token.ts';
 import { FenceUsageError } from '../errors.ts';
-import { literal, type SqliteDatabase } from './client.ts';
+import { hasTable, type SqliteDatabase } from './client.ts';
 
 /*
  * Guards are triggers that find writes without a current token. They must know the tokens of the present transaction. SQLite has
@@ -69,11 +69,7 @@ export class CarriedTokens {
   #current(): Statements | undefined {
     const { schema_version: version } = this.#version.get() as { schema_version: unknown };
     if (version === this.#knownVersion) return this.#statements;
-    const isThere =
-      this.#db
-        .prepare(`SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ${literal(this.#table)}`)
-        .get() !== undefined;
-    this.#statements = isThere ? this.#prepare() : undefined;
+    this.#statements = hasTable(this.#db, this.#table) ? this.#prepare() : undefined;
     this.#knownVersion = version;
     return this.#statements;
   }

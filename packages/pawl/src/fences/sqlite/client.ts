@@ -10,6 +10,15 @@ export interface SqliteDatabase {
   };
 }
 
+export function hasTable(db: SqliteDatabase, table: string): boolean {
+  return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").get(table) !== undefined;
+}
+
+/** Reads a setting of SQLite that is a number. Some connections return it as a bigint. */
+export function pragma(db: { prepare(sql: string): { get(): unknown } }, name: string): number {
+  return Number(Object.values(db.prepare(`PRAGMA ${name}`).get() as object)[0]);
+}
+
 export function createFenceTable(db: SqliteDatabase, table: string): void {
   db.exec(
     `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID`,
@@ -30,6 +39,20 @@ export function inTransaction(db: SqliteDatabase): boolean {
   return false;
 }
 
+/** Runs `work` in a transaction that first locks the database for other writers. Rolls back after an error. */
+export function atomically<T>(db: SqliteDatabase, work: () => T): T {
+  db.exec('BEGIN IMMEDIATE');
+  try {
+    const result = work();
+    db.exec('COMMIT');
+    return result;
+  } catch (error) {
+    // After some errors, SQLite has already rolled back.
+    if (inTransaction(db)) db.exec('ROLLBACK');
+    throw error;
+  }
+}
+
 export function literal(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
@@ -44,7 +67,7 @@ export function whenFree<T>(db: SqliteDatabase, resource: string, act: () => T):
     return act();
   } catch (cause) {
     if (!isBusy(cause)) throw cause;
-    const [waitedMs] = Object.values(db.prepare('PRAGMA busy_timeout').get() as object);
+    const waitedMs = pragma(db, 'busy_timeout');
     throw new FenceBusyError(
       resource,
       `"${resource}" was busy with other writers for ${waitedMs} ms. Try again, or set a longer timeout. ` +

@@ -12,7 +12,14 @@ import {
 import { StaleTokenError, TokenJumpError } from '../errors.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { CarriedTokens } from './carried.ts';
-import { createFenceTable, inTransaction, type SqliteDatabase, whenFree, whenFreeInOwn } from './client.ts';
+import {
+  atomically,
+  createFenceTable,
+  inTransaction,
+  type SqliteDatabase,
+  whenFree,
+  whenFreeInOwn,
+} from './client.ts';
 
 export interface SqliteFenceOptions extends BearerRules {
   /** The table that stores the highest token of each resource. Its name has letters, digits and `_`. Default: `pawl_fence`. */
@@ -135,6 +142,16 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     }
   };
 
+  const forget = (below: Token): number => {
+    db.prepare(
+      `INSERT INTO ${table} VALUES ('', ?) ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)`,
+    ).run(below);
+    const { changes } = db.prepare(`DELETE FROM ${table} WHERE token < ? AND resource <> ''`).run(below) as {
+      changes: number | bigint;
+    };
+    return Number(changes);
+  };
+
   return {
     raise: (resource, bearer) => {
       // An open transaction may have read an old token. Then SQLite refuses to lock the database for it, so this throws an error.
@@ -146,22 +163,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     transaction,
     forget: (below) => {
       checkToken(table, below);
-      return whenFree(db, table, () => {
-        begin.run();
-        try {
-          db.prepare(
-            `INSERT INTO ${table} VALUES ('', ?) ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)`,
-          ).run(below);
-          const { changes } = db
-            .prepare(`DELETE FROM ${table} WHERE token < ? AND resource <> ''`)
-            .run(below) as { changes: number | bigint };
-          commit.run();
-          return Number(changes);
-        } catch (error) {
-          if (inTransaction(db)) db.exec('ROLLBACK');
-          throw error;
-        }
-      });
+      return whenFree(db, table, () => atomically(db, () => forget(below)));
     },
   };
 }

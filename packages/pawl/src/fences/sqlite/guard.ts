@@ -14,7 +14,14 @@ import {
 import { checkFenceTable, DEFAULT_TABLE, identifier } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
 import { createCarried, guardTables } from './carried.ts';
-import { createFenceTable, inTransaction, literal, type SqliteDatabase } from './client.ts';
+import {
+  atomically,
+  createFenceTable,
+  hasTable,
+  inTransaction,
+  literal,
+  type SqliteDatabase,
+} from './client.ts';
 import { type GuardedTable, guardTriggers, readMark } from './guard-triggers.ts';
 
 export interface SqliteGuardOptions extends GuardOptions {
@@ -74,7 +81,7 @@ export function removeGuard(
   checkFenceTable(fenceTable);
   const { name } = findTable(db, table);
   const { carried, never, unfenced } = guardTables(fenceTable);
-  if (!isThere(db, unfenced)) return;
+  if (!hasTable(db, unfenced)) return;
   inOneStep(db, table, () => {
     dropTriggers(db, name);
     db.exec(`DELETE FROM ${unfenced} WHERE relation = ${literal(name)}`);
@@ -89,7 +96,7 @@ export function guardReport(db: SqliteDatabase, options: { readonly fenceTable?:
   checkOptions('guard', options, { fenceTable: 1 });
   checkFenceTable(fenceTable);
   const { unfenced } = guardTables(fenceTable);
-  if (!isThere(db, unfenced)) return { guards: [], unfenced: [] };
+  if (!hasTable(db, unfenced)) return { guards: [], unfenced: [] };
   const records = db
     .prepare(`SELECT * FROM ${unfenced} ORDER BY count DESC, relation, operation, statement`)
     .all() as Recorded[];
@@ -141,10 +148,6 @@ function findTable(db: SqliteDatabase, table: unknown): GuardedTable {
   };
 }
 
-function isThere(db: SqliteDatabase, table: string): boolean {
-  return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").get(table) !== undefined;
-}
-
 /**
  * Drops the triggers of the table's guard. It finds them by their text, because the table may have been renamed since they got
  * their names.
@@ -168,12 +171,5 @@ function inOneStep(db: SqliteDatabase, table: string, work: () => void): void {
       'You cannot change a guard inside a transaction. End the transaction first.',
     );
   }
-  db.exec('BEGIN IMMEDIATE');
-  try {
-    work();
-    db.exec('COMMIT');
-  } catch (error) {
-    if (inTransaction(db)) db.exec('ROLLBACK');
-    throw error;
-  }
+  atomically(db, work);
 }
