@@ -164,10 +164,14 @@ export function checkSynchronous(resource: string, effect: unknown): void {
  * @throws FenceUsageError
  */
 export function checkFinished(resource: string, result: unknown): void {
-  if (typeof result !== 'object' || result === null || !('then' in result)) return;
+  if (!isPromise(result)) return;
   // If the promise rejects and nobody handles this, Node ends the process.
   Promise.resolve(result).catch(() => {});
   throw asynchronous(resource);
+}
+
+export function isPromise(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && 'then' in value;
 }
 
 function asynchronous(resource: string): FenceUsageError {

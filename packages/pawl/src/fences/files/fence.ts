@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkRules, claimOf } from '../bearer.ts';
 import { FenceUsageError, StaleTokenError } from '../errors.ts';
-import { type FileData, Replacement, removeLeftovers } from './replacement.ts';
+import { type FileData, ignoreMissing, Replacement, removeLeftovers } from './replacement.ts';
 import { StateFile } from './state.ts';
 
 export interface FileFenceOptions extends BearerRules {
@@ -90,7 +90,8 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
     // A process that was killed during a write has left a temporary file. Its token was lower, so look for files only if the
     // token is new.
     if (raised(state, bearer)) await removeLeftovers(target);
-    const content = typeof data === 'function' ? await data(await contentOf(target)) : data;
+    const content =
+      typeof data === 'function' ? await data(await readFile(target).catch(ignoreMissing)) : data;
     const replacement = await Replacement.write(target, content);
     try {
       state.locked((locked) => {
@@ -112,15 +113,6 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
   return { raise, write, highest };
 }
 
-async function contentOf(path: string): Promise<Buffer | undefined> {
-  try {
-    return await readFile(path);
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
-}
-
 function stateWasLost(resource: string): FenceUsageError {
   return new FenceUsageError(
     resource,
@@ -133,7 +125,7 @@ function targetOf(path: string): string {
   try {
     return realpathSync(path);
   } catch (error) {
-    if (!(error instanceof Error && 'code' in error && error.code === 'ENOENT')) throw error;
+    ignoreMissing(error);
     const there = join(realpathSync(dirname(path)), basename(path));
     const isLink = lstatSync(there, { throwIfNoEntry: false })?.isSymbolicLink() === true;
     return isLink ? targetOf(resolve(dirname(there), readlinkSync(there))) : there;

@@ -76,6 +76,11 @@ export async function removeLeftovers(target: string): Promise<void> {
   }
 }
 
+/** Handles an error of the file system. Throws it again, unless it says that the file does not exist. */
+export function ignoreMissing(error: unknown): undefined {
+  if (!(error instanceof Error && 'code' in error && error.code === 'ENOENT')) throw error;
+}
+
 function checkData(target: string, data: unknown): void {
   if (typeof data === 'string' || data instanceof Uint8Array) return;
   if (typeof data === 'object' && data !== null && (Symbol.iterator in data || Symbol.asyncIterator in data))
@@ -103,10 +108,7 @@ async function fill(file: FileHandle, data: FileData, before: Stats | undefined)
 
 /** Information about the present file. `undefined` if the file does not exist. */
 async function present(target: string): Promise<Stats | undefined> {
-  const found = await stat(target).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  const found = await stat(target).catch(ignoreMissing);
   if (found === undefined || found.isFile()) return found;
   throw new FenceUsageError(basename(target), `"${target}" is not a file, so it cannot be replaced by one.`);
 }

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isPromise } from '../bearer.ts';
 import { whenAnswered } from './answered.ts';
 import { Gate, type HttpFenceOptions } from './gate.ts';
 import { FENCING_TOKEN } from './header.ts';
@@ -89,8 +90,4 @@ function send(response: ServerResponse, problem: Problem | typeof UNAVAILABLE): 
   response.statusCode = problem.status;
   response.setHeader('Content-Type', PROBLEM_TYPE);
   response.end(JSON.stringify(problem));
-}
-
-function isPromise(value: unknown): value is PromiseLike<unknown> {
-  return typeof value === 'object' && value !== null && 'then' in value;
 }
