@@ -69,7 +69,7 @@ export function assemblyFigures() {
       row('lease + client check', leaks(CHECK_GAP_S), 0),
       row('lease + fencing', outliving.filter(passesFence).length, 0),
     ],
-    gaps: GAPS_S.map((gapS) => ({ gapS, lost: leaks(gapS), share: leaks(gapS) / outliving.length })),
+    gaps: GAPS_S.map((gapS) => ({ gapS, lost: leaks(gapS), share: missedShare(outliving, gapS) })),
   };
 }
 

@@ -1,6 +1,6 @@
 import { connect } from 'pawl';
 import { MemoryFaults, memoryEngine, SimulatedClock } from 'pawl/testing';
-import { type Block, verdict, yesNo } from '../lesson.ts';
+import { type Block, percent, verdict, yesNo } from '../lesson.ts';
 import { TwisterRandom } from '../random.ts';
 
 const TTL_S = 10;
@@ -100,7 +100,7 @@ export const clocks: Block = {
         ],
         rows: figures.belief.map((row) => [
           row.from === 'the reply' ? 'when the answer arrives' : 'before it asks for the lease',
-          verdict(`${(row.outlasts * 100).toFixed(0)}%`, row.outlasts === 0),
+          verdict(percent(row.outlasts, 0), row.outlasts === 0),
           `${row.meanMs.toFixed(1)} ms`,
           `${row.worstMs.toFixed(0)} ms`,
         ]),

@@ -1,4 +1,4 @@
-import { type Cell, type Table, verdict } from '../lesson.ts';
+import { type Cell, type Table, verdict, yesNo } from '../lesson.ts';
 import { Renderer, wrap } from '../render.ts';
 import type { RunResult } from './run.ts';
 import type { TortureReport } from './torture.ts';
@@ -39,7 +39,7 @@ function losses(results: readonly RunResult[]): Table {
     columns: ['lock', 'fence', 'updates', 'lost', 'late', 'refused', 'stuck', 'longest'],
     rows: results.map((each): Cell[] => [
       nameOf(each),
-      each.fenced ? 'yes' : 'no',
+      yesNo(each.fenced),
       each.updates,
       verdict(String(each.lost), each.lost === 0),
       each.lateWrites,
@@ -55,7 +55,7 @@ function injuries(results: readonly RunResult[]): Table {
     columns: ['lock', 'fence', 'pauses', 'kills', 'throttles', 'cuts', 'restarts'],
     rows: results.map(({ injuries: each, ...result }) => [
       nameOf(result),
-      result.fenced ? 'yes' : 'no',
+      yesNo(result.fenced),
       each.stops,
       each.kills,
       each.throttles,

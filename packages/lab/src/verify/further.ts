@@ -1,5 +1,5 @@
 import { accepts, type Claim, say } from './claim.ts';
-import { numbers } from './numbers.ts';
+import { exponentials, numbers } from './numbers.ts';
 
 /** The claims of blocks 7 to 16, checked with simple arithmetic and small models. */
 export function furtherClaims(): readonly Claim[] {
@@ -114,7 +114,7 @@ function semaphores(): Claim {
 
 function safeStop(): Claim {
   const next = numbers(31);
-  const exp = (mean: number) => -Math.log(1 - next()) * mean;
+  const exp = exponentials(next);
   const zombies = { alone: 0, renewed: 0, stopping: 0 };
   for (let i = 0; i < 20_000; i += 1) {
     const work = exp(2);
@@ -164,7 +164,7 @@ function inFlight(): Claim {
 
 function clocks(): Claim {
   const next = numbers(47);
-  const exp = (mean: number) => -Math.log(1 - next()) * mean;
+  const exp = exponentials(next);
   const tooLong = { reply: 0, send: 0 };
   for (let i = 0; i < 20_000; i += 1) {
     const grantedAt = exp(0.025);

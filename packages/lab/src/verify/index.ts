@@ -5,7 +5,7 @@
 
 import { accepts, type Claim, say } from './claim.ts';
 import { furtherClaims } from './further.ts';
-import { numbers } from './numbers.ts';
+import { exponentials, numbers } from './numbers.ts';
 
 export type { Claim } from './claim.ts';
 
@@ -64,7 +64,7 @@ function lateWrite(pauseS: number, fenced: boolean) {
       ]
     : [['A', 1, 200]];
   for (const [who, token, written] of writes) {
-    if (fenced && token < highest) continue;
+    if (fenced && !accepts(highest, token)) continue;
     highest = Math.max(highest, token);
     value = written;
     a ||= who === 'A';
@@ -74,7 +74,7 @@ function lateWrite(pauseS: number, fenced: boolean) {
 
 function sizing(): Claim[] {
   const next = numbers(11);
-  const exp = (mean: number) => -Math.log(1 - next()) * mean;
+  const exp = exponentials(next);
   const busy: number[] = [];
   let crashes = 0;
   for (let i = 0; i < 20_000; i += 1) {
@@ -100,7 +100,7 @@ function sizing(): Claim[] {
 
 function designs(): Claim[] {
   const next = numbers(23);
-  const exp = (mean: number) => -Math.log(1 - next()) * mean;
+  const exp = exponentials(next);
   const late: [number, number][] = [];
   for (let i = 0; i < 20_000; i += 1) {
     const work = exp(0.5);

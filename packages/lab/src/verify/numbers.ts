@@ -45,3 +45,8 @@ export function numbers(seed: number): () => number {
     return (high * 2 ** 26 + low) / 2 ** 53;
   };
 }
+
+/** Returns a function that draws from the exponential distribution. It takes its random numbers from `next`. */
+export function exponentials(next: () => number): (mean: number) => number {
+  return (mean) => -Math.log(1 - next()) * mean;
+}

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
 /** Time between two attempts to get a lock, in ms. It is used for locks that have no queue. */
 export const RETRY_MS = 10;
 
@@ -21,6 +23,6 @@ export async function untilGranted<T>(attempt: () => Promise<T | undefined>): Pr
   for (;;) {
     const result = await attempt();
     if (result !== undefined) return result;
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await sleep(RETRY_MS);
   }
 }
