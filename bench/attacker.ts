@@ -1,5 +1,6 @@
 /** A hostile client in a separate process: `node attacker.ts WAY URL`. It attacks the server until it is killed. */
 import { connect as connectTcp, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 
 const CONNECTIONS = 10_000;
@@ -31,9 +32,9 @@ const ways: Record<string, () => Promise<unknown>> = {
   '10,000 connections': async () => {
     for (let i = 0; i < CONNECTIONS; i += 1) {
       connectTcp(Number(port), '127.0.0.1').on('error', () => {});
-      if (i % 50 === 0) await pause(1);
+      if (i % 50 === 0) await sleep(1);
     }
-    await pause(60_000);
+    await sleep(60_000);
   },
 };
 
@@ -52,7 +53,7 @@ function opened(misuse: (socket: WebSocket) => void): Promise<unknown> {
   socket.on('open', () => misuse(socket));
   socket.on('error', () => {});
   const closed = new Promise((resolve) => socket.on('close', resolve));
-  return Promise.race([closed, pause(1000)]).finally(() => socket.terminate());
+  return Promise.race([closed, sleep(1000)]).finally(() => socket.terminate());
 }
 
 function handshaken(misuse: (socket: Socket) => void): Promise<unknown> {
@@ -63,7 +64,7 @@ function handshaken(misuse: (socket: Socket) => void): Promise<unknown> {
   socket.once('data', () => misuse(socket));
   socket.on('error', () => {});
   const closed = new Promise((resolve) => socket.on('close', resolve));
-  return Promise.race([closed, pause(1000)]).finally(() => socket.destroy());
+  return Promise.race([closed, sleep(1000)]).finally(() => socket.destroy());
 }
 
 function flood(socket: WebSocket, count: number, message: (id: number) => object): void {
@@ -77,8 +78,4 @@ function header(bytes: number): Buffer {
   head[1] = 0xff;
   head.writeBigUInt64BE(BigInt(bytes), 2);
   return head;
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

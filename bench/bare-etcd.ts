@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { RETRY_MS } from '../packages/lab/src/torture/peers/peer.ts';
 import type { CommitResult, ConditionalWrite, Engine, Version } from '../packages/pawl/src/engines/engine.ts';
 import { etcdEngine } from '../packages/pawl/src/engines/etcd/index.ts';
-import type { Contestant } from './contestant.ts';
+import { ASKED_AGAIN, type Contestant } from './contestant.ts';
 
 /** TTL of the session, in ms. Nobody renews the session, so the TTL is longer than any measurement. */
 const SESSION_MS = 3_600_000;
@@ -20,7 +20,7 @@ export function bareEtcd(name: string, endpoints: readonly string[], rows: 1 | 2
   return {
     name,
     kind: 'peer',
-    waits: `cannot; the bench retries every ${RETRY_MS} ms`,
+    waits: ASKED_AGAIN,
     connect: async () => {
       const engine = await etcdEngine({ endpoints, prefix: name });
       const session = randomUUID();

@@ -12,12 +12,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { parseArgs } from 'node:util';
-import { Pool, type PoolClient } from 'pg';
+import type { PoolClient } from 'pg';
 import { columnFence, postgresFence } from '../packages/pawl/src/fences/postgres/index.ts';
 import { sqliteFence } from '../packages/pawl/src/fences/sqlite/index.ts';
 import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
 import { compare, report } from './fences/compare.ts';
 import { dynamodb, file, http, mysql, redis, s3 } from './fences/resources.ts';
+import { connectPostgres } from './postgres-pool.ts';
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '5000' } } });
 const ROUNDS = Number(values.rounds);
@@ -65,13 +66,7 @@ async function postgres(): Promise<void> {
   if (!havePostgres()) return console.log('skipped: no Postgres');
   const server = new PostgresServer();
   await server.start();
-  const pool = new Pool({
-    host: '127.0.0.1',
-    port: server.port,
-    user: 'postgres',
-    database: 'postgres',
-    max: 1,
-  });
+  const pool = connectPostgres(server.port, 1);
   try {
     await pool.query(
       'CREATE TABLE invoice (id int PRIMARY KEY, paid int NOT NULL, fence bigint) WITH (fillfactor = 50)',

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Contestant, LockClient } from './contestant.ts';
 
 const CONTENDERS = 16;
@@ -114,14 +115,14 @@ async function handOver(
       const now = performance.now();
       if (released !== undefined && now >= warmUntil) timesMs.push(now - released.atMs);
       released?.granted();
-      await pause(HOLD_MS);
+      await sleep(HOLD_MS);
       const next = Promise.withResolvers<void>();
       released = { atMs: performance.now(), granted: next.resolve };
       await release();
       if (over()) break;
       // Wait until another contender has the lock. If the lock has no queue, this contender could otherwise get it again at once.
       await next.promise;
-      await pause(Math.random() * PAUSE_MS);
+      await sleep(Math.random() * PAUSE_MS);
     }
     released?.granted();
   };
@@ -130,11 +131,7 @@ async function handOver(
   return timesMs;
 }
 
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-export function quantiles(timesMs: number[]): { p50Ms: number; p99Ms: number } {
+export function quantiles(timesMs: readonly number[]): { p50Ms: number; p99Ms: number } {
   const sorted = Float64Array.from(timesMs).sort();
   const at = (share: number) => sorted[Math.floor(sorted.length * share)] ?? Number.NaN;
   return { p50Ms: at(0.5), p99Ms: at(0.99) };

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../packages/pawl/src/client/connect.ts';
 import type { Pawl } from '../packages/pawl/src/client/pawl.ts';
 import type { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
+import { quantiles } from './measure.ts';
 
 const SESSIONS = 10_000;
 const LOCKS = 100_000;
@@ -87,8 +89,7 @@ async function grantMs(clients: readonly Pawl[], waiters: number, observer: Pawl
       .catch(() => {});
   };
   for (let i = 0; i < waiters; i += 1) ask(clients[i % clients.length] ?? first);
-  while ((await observer.inspect(lock)).waiting < waiters)
-    await new Promise((resolve) => setTimeout(resolve, 20));
+  while ((await observer.inspect(lock)).waiting < waiters) await sleep(20);
   const timesMs: number[] = [];
   let holder = { client: first, release: () => held.release() };
   for (let i = 0; i < GRANTS; i += 1) {
@@ -107,7 +108,7 @@ async function grantMs(clients: readonly Pawl[], waiters: number, observer: Pawl
   }
   abort.abort();
   await holder.release();
-  return timesMs.sort((a, b) => a - b)[Math.floor(timesMs.length / 2)] ?? Number.NaN;
+  return quantiles(timesMs).p50Ms;
 }
 
 async function inParallel(count: number, work: (index: number) => Promise<void>): Promise<void> {

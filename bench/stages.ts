@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Redis } from 'ioredis';
 import { advisoryLocks } from '../packages/lab/src/torture/peers/advisory-locks.ts';
 import { etcd3Lock } from '../packages/lab/src/torture/peers/etcd3-lock.ts';
 import { RETRY_MS } from '../packages/lab/src/torture/peers/peer.ts';
@@ -12,6 +13,7 @@ import { etcdEngine } from '../packages/pawl/src/engines/etcd/index.ts';
 import { memoryEngine } from '../packages/pawl/src/engines/memory/index.ts';
 import { postgresEngine } from '../packages/pawl/src/engines/postgres/index.ts';
 import { redisEngine } from '../packages/pawl/src/engines/redis/index.ts';
+import { redlock } from '../packages/pawl/src/engines/redlock/index.ts';
 import { sqliteEngine } from '../packages/pawl/src/engines/sqlite/index.ts';
 import { zookeeperEngine } from '../packages/pawl/src/engines/zookeeper/index.ts';
 import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
@@ -19,16 +21,12 @@ import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/post
 import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../packages/pawl/test/engines/zookeeper-server.ts';
 import { bareEtcd } from './bare-etcd.ts';
-import type { Contestant, Stage } from './contestant.ts';
+import { ASKED_AGAIN, type Contestant, peer, type Stage, TTL_MS } from './contestant.ts';
 import { onEngine } from './pawl-client.ts';
-import { pawlRedlock } from './pawl-redlock.ts';
-import { peer } from './peer.ts';
 import { connectPostgres } from './postgres-pool.ts';
-import { connectRedis } from './redis-connection.ts';
 
 const REDLOCK_INSTANCES = 5;
 const REDLOCK_RETRIES = 'retries every 200 ± 100 ms, its default';
-const ASKED_AGAIN = `cannot; the bench retries every ${RETRY_MS} ms`;
 /** Most connections to Postgres that all clients of Pawl may have together. */
 const ENGINE_CONNECTIONS = 80;
 
@@ -72,6 +70,14 @@ const postgres: Stage = {
   },
 };
 
+async function connectRedis(port: number): Promise<Redis> {
+  const client = new Redis({ port, host: '127.0.0.1', lazyConnect: true });
+  // The benchmark stops the server at its end. The client then reports a lost connection, which is no error here.
+  client.on('error', () => {});
+  await client.connect();
+  return client;
+}
+
 function redisRow(name: string, port: number): Contestant {
   return onEngine(name, async () => {
     const client = await connectRedis(port);
@@ -112,6 +118,34 @@ const redisFlushed: Stage = {
     ];
   },
 };
+
+/**
+ * Timeout of a request to one Redis server, in ms. With 512 acquires at the same time, this process is busy and reads answers
+ * late. Redlock's default timeout would be too short for that.
+ */
+const INSTANCE_TIMEOUT_MS = 2000;
+
+/** Pawl's implementation of Redlock, a lock on several Redis servers. This lock has no queue, so waiters retry. */
+function pawlRedlock(name: string, ports: readonly number[]): Contestant {
+  return {
+    name,
+    kind: 'engine',
+    waits: 'retries every 100 to 200 ms, its default',
+    connect: async () => {
+      const clients = await Promise.all(ports.map(connectRedis));
+      const locks = redlock({ clients, instanceTimeoutMs: INSTANCE_TIMEOUT_MS });
+      return {
+        acquire: async (lock) => {
+          const lease = await locks.acquire(lock, { ttlMs: TTL_MS });
+          return () => lease.release();
+        },
+        close: async () => {
+          for (const client of clients) client.disconnect();
+        },
+      };
+    },
+  };
+}
 
 const fiveRedis: Stage = {
   server: 'five redis',

@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { open } from '../packages/pawl/src/client/open.ts';
 import { sqliteEngine } from '../packages/pawl/src/engines/sqlite/index.ts';
@@ -28,7 +29,7 @@ for (let round = 0; round < ROUNDS; round += 1) {
   const waiting = pawl.acquire('x', { ttlMs: 60_000 });
   // Clients renew their lease at regular times. Each round waits a little longer, so that the holder dies at different times
   // after a renewal.
-  await new Promise((resolve) => setTimeout(resolve, 400 + (round * TTL_MS) / 3 / ROUNDS));
+  await sleep(400 + (round * TTL_MS) / 3 / ROUNDS);
   holder.kill('SIGKILL');
   const killedAt = performance.now();
   const lease = await waiting;

@@ -1,3 +1,5 @@
+import { quantiles } from '../measure.ts';
+
 /** How long the same write takes, with and without a fence. */
 export interface Comparison {
   readonly plainMs: number;
@@ -19,11 +21,7 @@ export async function compare(
       if (round > rounds * 0.1) times[which].push(performance.now() - startedAt);
     }
   }
-  return { plainMs: median(times.plain), fencedMs: median(times.fenced) };
-}
-
-function median(timesMs: number[]): number {
-  return timesMs.sort((a, b) => a - b)[Math.floor(timesMs.length / 2)] ?? Number.NaN;
+  return { plainMs: quantiles(times.plain).p50Ms, fencedMs: quantiles(times.fenced).p50Ms };
 }
 
 export function report(what: string, { plainMs, fencedMs }: Comparison, goal?: number): void {
