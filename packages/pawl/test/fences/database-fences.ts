@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Bearer } from '../../src/fences/index.ts';
 import { type FencedValue, fencedValue } from './fenced-value.ts';
+import { ascending, runAtOnce, writersOf } from './writers-at-once.ts';
 
 /** A value in a database behind a fence, and a log of tokens. For the fence, they are two resources. */
 export interface FencedRow extends FencedValue {
@@ -39,29 +40,22 @@ export function databaseFence(
         token: fc.bigInt({ min: 1n, max: 8n }),
         act: fc.constantFrom('raise' as const, 'log' as const, 'log' as const, 'undo' as const),
       });
-      const writers = fc.array(fc.array(step, { minLength: 1, maxLength: 6 }), {
-        minLength: 2,
-        maxLength: 5,
-      });
       await fc.assert(
-        fc.asyncProperty(writers, async (programs) => {
+        fc.asyncProperty(writersOf(step), async (writers) => {
           const row = await make();
           let accepted = 0;
-          const run = async (steps: (typeof programs)[number]) => {
-            for (const { token, act } of steps) {
-              try {
-                if (act === 'raise') await row.raise(token);
-                else await row.log(token, act === 'undo');
-                if (act === 'log') accepted += 1;
-              } catch (error) {
-                if (!isRepeatable(error)) expect(error).toEqual(stale);
-              }
+          await runAtOnce(writers, async ({ token, act }) => {
+            try {
+              if (act === 'raise') await row.raise(token);
+              else await row.log(token, act === 'undo');
+              if (act === 'log') accepted += 1;
+            } catch (error) {
+              if (!isRepeatable(error)) expect(error).toEqual(stale);
             }
-          };
-          await Promise.all(programs.map(run));
+          });
           const logged = await row.logged();
           expect(logged).toHaveLength(accepted);
-          expect(logged).toEqual(logged.toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0)));
+          expect(logged).toEqual(ascending(logged));
         }),
         { numRuns: 25 },
       );

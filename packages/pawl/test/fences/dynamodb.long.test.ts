@@ -13,6 +13,7 @@ import { runDocumented } from '../engines/server-tools.ts';
 import { createTable, DynamodbServer, dynamodbClient } from './dynamodb-server.ts';
 import { fencedValue } from './fenced-value.ts';
 import { tellPauses } from './pauses.ts';
+import { ascending, runAtOnce, writersOf } from './writers-at-once.ts';
 
 const table = 'account';
 const options = { table, key: ['id'] };
@@ -163,39 +164,35 @@ describe('the fence in DynamoDB, by dynalite', () => {
       token: fc.bigInt({ min: 8n, max: 12n }),
       act: fc.constantFrom('raise' as const, 'log' as const, 'log' as const),
     });
-    const writers = fc.array(fc.array(step, { minLength: 1, maxLength: 6 }), { minLength: 2, maxLength: 5 });
     await fc.assert(
-      fc.asyncProperty(writers, async (programs) => {
+      fc.asyncProperty(writersOf(step), async (writers) => {
         const id = newId();
         const fence = dynamodbFence(document, options);
         let accepted = 0;
         let honoured = 0n;
-        const run = async (steps: (typeof programs)[number]) => {
-          for (const { token, act } of steps) {
-            const before = honoured;
-            try {
-              if (act === 'raise') await fence.raise(id, token, { id });
-              else {
-                await fence.update(id, token, {
-                  Key: { id },
-                  UpdateExpression: 'SET #log = list_append(if_not_exists(#log, :none), :token)',
-                  ExpressionAttributeNames: { '#log': 'log' },
-                  ExpressionAttributeValues: { ':none': [], ':token': [token] },
-                });
-                accepted += 1;
-              }
-            } catch (error) {
-              expect(error).toEqual(stale);
-              continue;
+        await runAtOnce(writers, async ({ token, act }) => {
+          const before = honoured;
+          try {
+            if (act === 'raise') await fence.raise(id, token, { id });
+            else {
+              await fence.update(id, token, {
+                Key: { id },
+                UpdateExpression: 'SET #log = list_append(if_not_exists(#log, :none), :token)',
+                ExpressionAttributeNames: { '#log': 'log' },
+                ExpressionAttributeValues: { ':none': [], ':token': [token] },
+              });
+              accepted += 1;
             }
-            expect(token).toBeGreaterThanOrEqual(before);
-            if (token > honoured) honoured = token;
+          } catch (error) {
+            expect(error).toEqual(stale);
+            return;
           }
-        };
-        await Promise.all(programs.map(run));
+          expect(token).toBeGreaterThanOrEqual(before);
+          if (token > honoured) honoured = token;
+        });
         const logged: number[] = (await itemOf(id))?.log ?? [];
         expect(logged).toHaveLength(accepted);
-        expect(logged).toEqual(logged.toSorted((a, b) => a - b));
+        expect(logged).toEqual(ascending(logged));
         expect(await fence.highest({ id })).toBe(honoured);
       }),
       { numRuns: 40 },

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ascending, runAtOnce, writersOf } from './writers-at-once.ts';
 
 /** A fence with its own table of tokens, and a log of accepted writes. */
 export interface ForgettingFence {
@@ -57,31 +58,23 @@ export function forgettingFence(
         token: fc.bigInt({ min: 1n, max: 8n }),
         act: fc.constantFrom('raise' as const, 'write' as const, 'write' as const, 'forget' as const),
       });
-      const writers = fc.array(fc.array(step, { minLength: 1, maxLength: 6 }), {
-        minLength: 2,
-        maxLength: 5,
-      });
       await fc.assert(
-        fc.asyncProperty(writers, async (programs) => {
+        fc.asyncProperty(writersOf(step), async (writers) => {
           const fence = await make();
           let accepted = 0;
-          const run = async (steps: (typeof programs)[number]) => {
-            for (const { resource, token, act } of steps) {
-              try {
-                if (act === 'forget') await fence.forget(token);
-                else await fence[act](resource, token);
-                if (act === 'write') accepted += 1;
-              } catch (error) {
-                if (!isRepeatable(error))
-                  expect(error).toEqual(expect.objectContaining({ code: 'PAWL_STALE_TOKEN' }));
-              }
+          await runAtOnce(writers, async ({ resource, token, act }) => {
+            try {
+              if (act === 'forget') await fence.forget(token);
+              else await fence[act](resource, token);
+              if (act === 'write') accepted += 1;
+            } catch (error) {
+              if (!isRepeatable(error))
+                expect(error).toEqual(expect.objectContaining({ code: 'PAWL_STALE_TOKEN' }));
             }
-          };
-          await Promise.all(programs.map(run));
+          });
           const written = [await fence.written('a'), await fence.written('b')];
           expect(written.flat()).toHaveLength(accepted);
-          for (const tokens of written)
-            expect(tokens).toEqual(tokens.toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0)));
+          for (const tokens of written) expect(tokens).toEqual(ascending(tokens));
         }),
         { numRuns: 40 },
       );
