@@ -1,5 +1,4 @@
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer, type RequestListener } from 'node:http';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { httpResource, sqliteRunner, sqlRow } from '../../src/fences/conditional/index.ts';
@@ -8,18 +7,15 @@ import { checkText, databaseError, literal, rowsOf, textValue } from '../../src/
 import { installGuard, type PostgresClient, postgresFence } from '../../src/fences/postgres/index.ts';
 import { type RedisClient, redisFence } from '../../src/fences/redis/index.ts';
 import { identifier } from '../../src/fences/sql.ts';
+import { listen } from './http-servers.ts';
 
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 
 /** A server of `node:http` with this handler. @returns its URL. */
-async function serve(handler: Parameters<typeof createServer>[1]): Promise<string> {
-  const server = createServer(handler);
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  onTestFinished(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+async function serve(handler: RequestListener): Promise<string> {
+  const { url, close } = await listen(createServer(handler));
+  onTestFinished(close);
+  return url;
 }
 
 describe('the fence for node:http', () => {
