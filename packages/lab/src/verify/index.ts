@@ -112,7 +112,6 @@ function designs(): Claim[] {
     late.filter(([work, when]) => when * (work + gap) > work).length / late.length;
   const percent = (share: number) => `${(share * 100).toFixed(1)}%`;
   let fencedLosses = 0;
-  for (const [, when] of late) if (when < 0) fencedLosses += 1;
   for (let token = 1; token < 100; token += 1) if (accepts(token + 1, token)) fencedLosses += 1;
   return [
     say(
