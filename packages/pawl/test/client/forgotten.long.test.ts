@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { haveZooKeeper, MIN_TTL_MS, ZooKeeperServer } from '../engines/zookeeper-server.ts';
 import { running } from '../server/setup.ts';
@@ -61,14 +62,12 @@ const STORES: Readonly<Record<string, () => Promise<string>>> = {
   },
   'a server': async () => (await running()).server.url,
   redis: async () => {
-    expect(haveRedis()).toBe(true);
     const server = new RedisServer();
     onTestFinished(() => server.stop());
     await server.start();
     return `redis://127.0.0.1:${server.port}`;
   },
   zookeeper: async () => {
-    expect(haveZooKeeper()).toBe(true);
     const server = new ZooKeeperServer();
     onTestFinished(() => server.stop());
     await server.start();
@@ -77,18 +76,18 @@ const STORES: Readonly<Record<string, () => Promise<string>>> = {
 };
 
 describe('a program that forgets to close its client waits for its lock, and then ends', () => {
-  it.each([
-    ['sqlite', undefined],
-    ['a server', undefined],
-    ['postgres', undefined],
-    ['postgres', 'pg'],
-    ['redis', undefined],
-    ['redis', 'ioredis'],
-    ['redis', 'redis'],
-    ['zookeeper', undefined],
-  ])(
-    '%s, with a client of its own: %s',
-    async (store, own) => waitsAndEnds((await STORES[store]?.()) ?? '', own),
-    60_000,
-  );
+  for (const [store, isThere, own] of [
+    ['sqlite', true],
+    ['a server', true],
+    ['postgres', havePostgres()],
+    ['postgres', havePostgres(), 'pg'],
+    ['redis', haveRedis()],
+    ['redis', haveRedis(), 'ioredis'],
+    ['redis', haveRedis(), 'redis'],
+    ['zookeeper', haveZooKeeper()],
+  ] as const) {
+    it.skipIf(!isThere)(`${store}, with a client of its own: ${own}`, async () => {
+      await waitsAndEnds((await STORES[store]?.()) ?? '', own);
+    });
+  }
 });
