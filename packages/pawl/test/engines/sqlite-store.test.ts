@@ -1,10 +1,8 @@
 import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { BusyRetry } from '../../src/engines/sqlite/busy-retry.ts';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteConnection } from '../../src/engines/sqlite/connection.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
-import { SqliteEngine } from '../../src/engines/sqlite/sqlite-engine.ts';
 import { MAX_TOKEN } from '../../src/token.ts';
 import { MachineClock, newPath, open, put, until, write } from './sqlite-fixture.ts';
 
@@ -135,19 +133,16 @@ describe('the SQLite store', () => {
   });
 
   it('S3, S9: flushes what grants a lock and the end of a session, but not a release or a renewal', async () => {
-    const path = newPath();
-    await open(path);
-    const db = new DatabaseSync(path);
-    const connection = new SqliteConnection(db, 'the store', () => {});
     const flushed: boolean[] = [];
-    const { commit } = connection;
-    connection.commit = () => {
-      flushed.push(Number(db.prepare('PRAGMA synchronous').get()?.synchronous) >= 2);
-      commit.call(connection);
-    };
+    const { commit } = SqliteConnection.prototype;
+    const spy = vi.spyOn(SqliteConnection.prototype, 'commit');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(function (this: SqliteConnection) {
+      flushed.push(Number(this.db.prepare('PRAGMA synchronous').get()?.synchronous) >= 2);
+      commit.call(this);
+    });
     const clock = new MachineClock();
-    const engine = new SqliteEngine(connection, clock, new BusyRetry(clock, 1000, 'the store'));
-    onTestFinished(() => engine.close());
+    const engine = await open(newPath(), { clock });
     const lastFlushed = async (work: Promise<unknown>) => {
       await work;
       return flushed.at(-1);

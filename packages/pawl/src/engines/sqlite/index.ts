@@ -1,14 +1,38 @@
-import { type Clock, systemClock } from '../../clock.ts';
+import { type Clock, isSameBoot, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
-import type { Engine } from '../engine.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { EndingsFeed, type EndingsLook } from '../endings-feed.ts';
+import type {
+  CommitResult,
+  ConditionalWrite,
+  Engine,
+  Entry,
+  Finding,
+  ReadQuery,
+  ReadResult,
+  Version,
+} from '../engine.ts';
+import { sqliteGuarantees } from '../guarantees.ts';
+import { checkVersionFloor } from '../versions.ts';
 import { BusyRetry } from './busy-retry.ts';
+import { commitOne, type Tables } from './commit.ts';
 import { SqliteConnection } from './connection.ts';
+import { Entries } from './entries.ts';
 import { openingError } from './failures.ts';
+import { sqliteFindings } from './findings.ts';
+import { Inboxes } from './inboxes.ts';
 import { checkPath, nameOf, openDatabase, watchFile } from './opening.ts';
-import { SqliteEngine } from './sqlite-engine.ts';
+import { SqliteSessions } from './sessions.ts';
+import { Snapshots } from './snapshots.ts';
+import { type Transaction, Transactions } from './transactions.ts';
 
 export { sqliteGuarantees } from '../guarantees.ts';
+
+/**
+ * Longest pause between two searches for ended sessions while a client waits for a lock, in ms. A search usually reads only one
+ * row.
+ */
+const LOOK_MS = 100;
 
 export interface SqliteEngineOptions {
   /**
@@ -56,4 +80,162 @@ export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine
     db.close();
     throw openingError(error, where);
   }
+}
+
+/** An engine for an open SQLite database that has Pawl's tables. */
+class SqliteEngine implements Engine {
+  readonly guarantees = sqliteGuarantees;
+  readonly #connection: SqliteConnection;
+  readonly #snapshots: Snapshots;
+  readonly #tables: Tables;
+  readonly #transactions: Transactions;
+  readonly #endings: EndingsFeed;
+  readonly #clock: Clock;
+  #closed = false;
+
+  constructor(connection: SqliteConnection, clock: Clock, busyRetry: BusyRetry) {
+    const { db } = connection;
+    const entries = new Entries(db);
+    const sessions = new SqliteSessions(db);
+    this.#connection = connection;
+    this.#clock = clock;
+    this.#snapshots = new Snapshots({ connection, busyRetry, checkOpen: () => this.#checkOpen() });
+    this.#transactions = new Transactions({
+      connection,
+      clock,
+      busyRetry,
+      onUnknown: () => {
+        entries.forget();
+        sessions.doubt();
+      },
+      onCommitted: (transaction) => inboxes.committed(transaction),
+    });
+    const inboxes = new Inboxes(db, this.#transactions, clock);
+    this.#tables = { entries, sessions, inboxes };
+    this.#endings = new EndingsFeed({ clock, promptMs: LOOK_MS, look: () => this.#lookForEnded() });
+  }
+
+  /**
+   * Gives every session its whole TTL again if the machine was restarted since the database was last used. Call this once, when
+   * the engine is created. An engine never stays open during a restart.
+   */
+  async noticeRestart(): Promise<void> {
+    const { db } = this.#connection;
+    const bootId = this.#clock.bootId();
+    const isRestarted = () => {
+      const stored = db.prepare('SELECT boot_id AS bootId FROM meta').get() as { bootId: string };
+      return !isSameBoot(bootId, stored.bootId);
+    };
+    if (!(await this.#snapshot(isRestarted))) return;
+    await this.#transactions.submit(({ nowMs }) => {
+      // Another process may have handled the restart in the meantime.
+      if (!isRestarted()) return;
+      db.prepare('UPDATE meta SET boot_id = ?').run(bootId);
+      this.#tables.sessions.restart(nowMs);
+      this.#tables.inboxes.restart(nowMs);
+    });
+  }
+
+  read(query: ReadQuery): Promise<ReadResult> {
+    return this.#snapshot(() => this.#tables.entries.read(query));
+  }
+
+  list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
+    return this.#snapshot(() => this.#tables.entries.list(prefix, limit, after));
+  }
+
+  async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    this.#checkOpen();
+    const commit = (transaction: Transaction) =>
+      batch.map((write) => commitOne(this.#tables, transaction, write, this.#connection.where));
+    return this.#transactions.submit(commit, onlyDeletes(batch));
+  }
+
+  async openSession(id: string, ttlMs: number): Promise<boolean> {
+    this.#checkOpen();
+    return this.#transactions.submit((transaction) => this.#tables.sessions.open(transaction, id, ttlMs));
+  }
+
+  async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    this.#checkOpen();
+    // Renewals need no flush to disk. After a power loss, every session gets its whole TTL again anyway.
+    const keepAlive = (transaction: Transaction) => this.#tables.sessions.keepAlive(transaction, ids);
+    return this.#transactions.submit(keepAlive, true);
+  }
+
+  timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    return this.#snapshot(() => this.#tables.sessions.timesLeft(ids, this.#clock.sinceBootMs()));
+  }
+
+  async endSession(id: string): Promise<void> {
+    this.#checkOpen();
+    await this.#transactions.submit((transaction) => this.#tables.sessions.end(transaction, id));
+  }
+
+  watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
+    this.#checkOpen();
+    return this.#endings.watch(listener, lazy);
+  }
+
+  async forgetSessions(ids: readonly string[]): Promise<void> {
+    this.#checkOpen();
+    await this.#transactions.submit(() => this.#tables.sessions.forget(ids));
+  }
+
+  subscribe(inbox: string, listener: (message: string, version: Version) => void): () => void {
+    this.#checkOpen();
+    return this.#tables.inboxes.subscribe(inbox, listener);
+  }
+
+  async raiseVersion(version: Version): Promise<Version> {
+    this.#checkOpen();
+    checkVersionFloor(version);
+    return this.#transactions.submit((transaction) => {
+      const before = transaction.version;
+      if (version > before) transaction.version = version;
+      return before;
+    });
+  }
+
+  check(): Promise<readonly Finding[]> {
+    return this.#snapshot(() => sqliteFindings(this.#connection.db));
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#transactions.close();
+    this.#endings.close();
+    this.#tables.inboxes.close();
+    this.#connection.db.close();
+  }
+
+  /** Searches for ended sessions. Writes to the database only if it finds a session that has expired or ended. */
+  async #lookForEnded(): Promise<EndingsLook> {
+    const { sessions } = this.#tables;
+    const dueMs = sessions.nextDueMs();
+    const nextMs = dueMs === undefined ? undefined : dueMs - this.#clock.sinceBootMs();
+    if (nextMs === undefined || nextMs > 0) return { ended: [], nextMs };
+    return {
+      ended: await this.#transactions.submit((transaction) => sessions.takeEnded(transaction)),
+      nextMs,
+    };
+  }
+
+  async #snapshot<T>(look: () => T): Promise<T> {
+    this.#checkOpen();
+    return this.#snapshots.take(look);
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new ClosedError('The SQLite engine');
+  }
+}
+
+/**
+ * Whether a batch needs no flush to disk. Without puts, it grants no lock. If a power loss undoes the release of a lock, the
+ * client notices this at its next renewal.
+ */
+function onlyDeletes(batch: readonly ConditionalWrite[]): boolean {
+  return batch.every(({ puts }) => puts.length === 0);
 }
