@@ -88,7 +88,7 @@ export class Entries {
   }
 
   /** Clears the cache. Call this after a rollback, or if another process has written to the database. */
-  forget(): void {
+  clearCache(): void {
     this.#known.clear();
   }
 }

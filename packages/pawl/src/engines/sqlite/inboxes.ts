@@ -1,7 +1,8 @@
-import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import type { StatementSync } from 'node:sqlite';
 import type { Clock, Timer } from '../../clock.ts';
 import type { Message, Version } from '../engine.ts';
 import type { InboxListener } from '../inboxes.ts';
+import type { SqliteConnection } from './connection.ts';
 import { toBytes, toText } from './entries.ts';
 import type { Transaction, Transactions } from './transactions.ts';
 
@@ -30,18 +31,20 @@ interface Subscription {
  * it is stored in a table, and the engine of the receiver reads it there.
  */
 export class Inboxes {
+  readonly #connection: SqliteConnection;
   readonly #transactions: Transactions;
   readonly #insert: StatementSync;
   readonly #purge: StatementSync;
   readonly #newer: StatementSync;
   readonly #restart: StatementSync;
-  readonly #dataVersion: StatementSync;
   readonly #clock: Clock;
   readonly #subscriptions = new Map<string, Set<Subscription>>();
   #seenDataVersion: unknown;
   #timer: Timer | undefined;
 
-  constructor(db: DatabaseSync, transactions: Transactions, clock: Clock) {
+  constructor(connection: SqliteConnection, transactions: Transactions, clock: Clock) {
+    const { db } = connection;
+    this.#connection = connection;
     this.#transactions = transactions;
     this.#insert = db.prepare(
       'INSERT INTO message (seq, inbox, text, version, at_ms) VALUES (?, ?, ?, ?, ?)',
@@ -54,7 +57,6 @@ export class Inboxes {
     );
     this.#newer.setReadBigInts(true);
     this.#restart = db.prepare('UPDATE message SET at_ms = ?');
-    this.#dataVersion = db.prepare('PRAGMA data_version');
     this.#clock = clock;
   }
 
@@ -137,7 +139,7 @@ export class Inboxes {
 
   #poll(): void {
     try {
-      const dataVersion = this.#dataVersion.get()?.data_version;
+      const dataVersion = this.#connection.dataVersion();
       if (dataVersion === this.#seenDataVersion) return;
       for (const subscriptions of this.#subscriptions.values()) {
         for (const subscription of subscriptions) this.#deliverNewer(subscription);

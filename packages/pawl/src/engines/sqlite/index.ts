@@ -105,12 +105,12 @@ class SqliteEngine implements Engine {
       clock,
       busyRetry,
       onUnknown: () => {
-        entries.forget();
-        sessions.doubt();
+        entries.clearCache();
+        sessions.clearCache();
       },
       onCommitted: (transaction) => inboxes.committed(transaction),
     });
-    const inboxes = new Inboxes(db, this.#transactions, clock);
+    const inboxes = new Inboxes(connection, this.#transactions, clock);
     this.#tables = { entries, sessions, inboxes };
     this.#endings = new EndingsFeed({ clock, promptMs: LOOK_MS, look: () => this.#lookForEnded() });
   }

@@ -129,7 +129,7 @@ export class SqliteSessions {
   }
 
   /** Clears the cache. Call this after a rollback, or if another process has written to the database. */
-  doubt(): void {
+  clearCache(): void {
     this.#expiries.clear();
   }
 
