@@ -1,7 +1,8 @@
 import type { EndedSessions } from '../claimed-endings.ts';
+import { endOf } from '../key-ranges.ts';
 import type { EtcdConnection } from './connection.ts';
 import { codeOf } from './failures.ts';
-import { endOf, type Layout } from './layout.ts';
+import type { Layout } from './layout.ts';
 import { NO_LEASE, ShortLeases } from './leases.ts';
 import type { Compare, Op } from './messages.ts';
 import { existing, rangeOf, transact, txnOf } from './transactions.ts';

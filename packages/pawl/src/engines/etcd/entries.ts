@@ -1,8 +1,9 @@
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
+import { endOf, startOf } from '../key-ranges.ts';
 import type { EtcdConnection } from './connection.ts';
 import { codeOf } from './failures.ts';
 import type { Floors } from './floor.ts';
-import { endOf, type Layout } from './layout.ts';
+import type { Layout } from './layout.ts';
 import type { KeyValue, RangeOp, TxnAnswer } from './messages.ts';
 import { rangeOf, txnMethod } from './transactions.ts';
 
@@ -37,8 +38,7 @@ export class Entries {
   }
 
   async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
-    const beyond = after !== undefined && Buffer.compare(Buffer.from(after), Buffer.from(prefix)) >= 0;
-    const key = this.#layout.entry(beyond ? `${after}\0` : prefix);
+    const key = this.#layout.entry(startOf(prefix, after));
     const [entries = []] = await this.#look([{ key, end: endOf(this.#layout.entry(prefix)), limit }]);
     return entries;
   }

@@ -60,11 +60,6 @@ export class Layout {
   }
 }
 
-/** The end of the range of all keys that start with `prefix`. U+10FFFF is the highest character, and no key contains it. */
-export function endOf(prefix: string): string {
-  return `${prefix}\u{10FFFF}`;
-}
-
 /**
  * Checks the format of Pawl's data in etcd. If there is no data yet, stores the current format.
  *

@@ -1,8 +1,8 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import type { Timer } from '../../clock.ts';
+import { endOf } from '../key-ranges.ts';
 import { leaveToReconnection, Reconnection } from '../reconnection.ts';
 import type { EtcdConnection, Method } from './connection.ts';
-import { endOf } from './layout.ts';
 import { decodeWatch, encodeWatch, type KeyValue, type WatchNews, type WatchRequest } from './messages.ts';
 
 const watchMethod: Method<WatchRequest, WatchNews> = {

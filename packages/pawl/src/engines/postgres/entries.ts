@@ -9,23 +9,6 @@ export interface EntryRow {
   readonly version: string;
 }
 
-/** The first `limit` keys from `lower` up to, but not including, `upper`. */
-export interface Bounds {
-  readonly lower: Buffer;
-  readonly upper: Buffer;
-  readonly limit: number;
-}
-
-/** The range of keys that start with `prefix` and are greater than `after`. */
-export function boundsOf(prefix: string, limit: number, after?: string): Bounds {
-  const first = Buffer.from(prefix);
-  // The lowest key above `after` is `after` with a zero byte at the end.
-  const next = after === undefined ? first : Buffer.from(`${after}\0`);
-  // UTF-8 text never contains the byte 0xff. So `upper` is above all keys that start with `prefix`.
-  const upper = Buffer.concat([first, Uint8Array.of(0xff)]);
-  return { lower: Buffer.compare(next, first) > 0 ? next : first, upper, limit };
-}
-
 /** Groups the entries by {@link EntryRow.part}. Each group is ordered by key. */
 export function entriesByPart(rows: readonly EntryRow[]): ReadonlyMap<number, readonly Entry[]> {
   const sorted = rows.toSorted((a, b) => Buffer.compare(a.key, b.key));

@@ -14,12 +14,13 @@ import type {
 } from '../engine.ts';
 import { postgresGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
+import { type Bounds, boundsOf } from '../key-ranges.ts';
 import { clockFinding } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, type CommitAnswer } from './commit.ts';
 import { KeptConnection, type OwnPool, ownPool, type PostgresPool } from './connection.ts';
 import { Database } from './database.ts';
-import { type Bounds, boundsOf, type EntryRow, entriesByPart } from './entries.ts';
+import { type EntryRow, entriesByPart } from './entries.ts';
 import { postgresFindings } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { prepareSchema } from './schema.ts';

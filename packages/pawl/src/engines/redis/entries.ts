@@ -1,5 +1,11 @@
 import { StoreCorruptError } from '../../errors.ts';
 import type { Entry } from '../engine.ts';
+import { endOf, startOf } from '../key-ranges.ts';
+
+/** A range of keys, in the form that the script `READ` needs. */
+export function rangeOf(prefix: string, limit: number, after?: string): [string, string, number] {
+  return [`[${startOf(prefix, after)}`, `[${endOf(prefix)}`, limit];
+}
 
 /** Makes an entry from a key and its stored text. The text is a version, a colon and the value. @throws StoreCorruptError */
 export function toEntry(key: string, stored: string): Entry {

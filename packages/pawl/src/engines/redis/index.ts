@@ -19,7 +19,7 @@ import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { type RedisConnection, ScriptRunner } from './connection.ts';
-import { toEntries, toEntry } from './entries.ts';
+import { rangeOf, toEntries, toEntry } from './entries.ts';
 import { redisFindings } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { fromNodeRedis, isNodeRedis, type NodeRedisClient } from './node-redis.ts';
@@ -114,7 +114,7 @@ class RedisEngine implements Engine {
   }
 
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
-    const r = ranges.map(({ prefix, limit }) => [`[${prefix}`, `[${prefix}\u{10FFFF}`, limit]);
+    const r = ranges.map(({ prefix, limit }) => rangeOf(prefix, limit));
     const [values = [], ...lists] = (await this.#run(READ, [JSON.stringify({ k: keys, r })])) as (
       | string
       | null
@@ -128,8 +128,7 @@ class RedisEngine implements Engine {
   }
 
   async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
-    const beyond = after !== undefined && Buffer.compare(Buffer.from(after), Buffer.from(prefix)) >= 0;
-    const range = [beyond ? `(${after}` : `[${prefix}`, `[${prefix}\u{10FFFF}`, limit];
+    const range = rangeOf(prefix, limit, after);
     const [, list] = (await this.#run(READ, [JSON.stringify({ k: [], r: [range] })])) as (string | null)[][];
     return toEntries(list ?? []);
   }

@@ -1,9 +1,7 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { TransientMap } from '../../transient-map.ts';
 import type { Entry, ReadQuery, ReadResult, Version } from '../engine.ts';
-
-/** This byte is higher than all keys, because UTF-8 text never contains it. */
-const ABOVE_ALL = Uint8Array.of(0xff);
+import { boundsOf } from '../key-ranges.ts';
 
 /** The maximum number of versions in the cache. A full cache is cleared. */
 const KNOWN_LIMIT = 10_000;
@@ -53,10 +51,8 @@ export class Entries {
   }
 
   list(prefix: string, limit: number, after?: string): readonly Entry[] {
-    const first = toBytes(prefix);
-    const next = after === undefined ? first : toBytes(`${after}\0`);
-    const from = Buffer.compare(next, first) > 0 ? next : first;
-    const rows = this.#range.all(from, endOf(first), limit) as {
+    const { lower, upper } = boundsOf(prefix, limit, after);
+    const rows = this.#range.all(lower, upper, limit) as {
       key: Uint8Array;
       value: Uint8Array;
       version: bigint;
@@ -91,15 +87,6 @@ export class Entries {
   clearCache(): void {
     this.#known.clear();
   }
-}
-
-/** The lowest bytes that are higher than all texts that start with `prefix`. */
-function endOf(prefix: Uint8Array): Uint8Array {
-  const last = prefix.at(-1);
-  if (last === undefined) return ABOVE_ALL;
-  const end = Uint8Array.from(prefix);
-  end[end.length - 1] = last + 1;
-  return end;
 }
 
 /** Converts a text to UTF-8. An invalid character (half of a surrogate pair) becomes U+FFFD. */
