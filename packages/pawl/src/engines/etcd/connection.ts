@@ -3,7 +3,7 @@ import type { Clock } from '../../clock.ts';
 import { ClosedError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
-import { codeOf, detailsOf, failureOf, isAboutToken, STATUS, UnreachableError } from './failures.ts';
+import { codeOf, detailsOf, isAboutToken, STATUS, toPawlError, UnreachableError } from './failures.ts';
 import { decodeAuthenticate, encodeAuthenticate, encodeNothing } from './messages.ts';
 
 /** A method of etcd's gRPC API, with functions that encode its request and decode its answer. */
@@ -125,7 +125,7 @@ export class EtcdConnection {
         if (!surelyNot && !repeatable) break;
       }
     }
-    throw failureOf(lastError, sent);
+    throw toPawlError(lastError, sent);
   }
 
   /** Uses the next member from now on. Call this if the current member accepts connections but does not work. */

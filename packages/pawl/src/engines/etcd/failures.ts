@@ -91,7 +91,7 @@ function adviceFor(said: string, secure: boolean): string {
 }
 
 /** Converts an error of gRPC to an error of Pawl. @param sent whether etcd may have received the request. */
-export function failureOf(error: unknown, sent: boolean): EngineUnavailableError {
+export function toPawlError(error: unknown, sent: boolean): EngineUnavailableError {
   const said = detailsOf(error);
   const outcome = sent && !REFUSED.has(codeOf(error)) ? 'indefinite' : 'definite';
   return unavailable('etcd', said, outcome, error, adviceOn(error, said));

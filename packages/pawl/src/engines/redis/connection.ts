@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../clock.ts';
 import { EngineUnavailableError } from '../../errors.ts';
-import { inTime, messageOf, unavailable } from '../failures.ts';
+import { inTime, messageOf } from '../failures.ts';
+import { toPawlError } from './failures.ts';
 
 /**
  * A connection to Redis, such as the class `Redis` of ioredis. The interface lists only what Pawl uses, so users do not need the
@@ -33,10 +34,6 @@ export function leaveProcess(client: Pick<RedisSubscriber, 'on' | 'stream'>): vo
   client.on('connect', () => client.stream?.unref?.());
 }
 
-/** If Redis answers with one of these errors, the script has certainly not run. */
-const NOT_RUN =
-  /^(LOADING|READONLY|MASTERDOWN|CLUSTERDOWN|NOAUTH|NOPERM|OOM|MISCONF|BUSY|MOVED|CROSSSLOT|DENIED)\b/;
-
 /** Runs Lua scripts in Redis. If Redis has a script in its cache, only the script's hash is sent. */
 export class ScriptRunner {
   readonly #connection: RedisConnection;
@@ -56,12 +53,12 @@ export class ScriptRunner {
     try {
       return await inTime(this.#clock, this.#connection.call('EVALSHA', this.#digest(script), ...rest));
     } catch (error) {
-      if (!messageOf(error).startsWith('NOSCRIPT')) throw failureOf(error);
+      if (!messageOf(error).startsWith('NOSCRIPT')) throw toPawlError(error);
     }
     try {
       return await inTime(this.#clock, this.#connection.call('EVAL', script, ...rest));
     } catch (error) {
-      throw failureOf(error);
+      throw toPawlError(error);
     }
   }
 
@@ -83,10 +80,4 @@ export class ScriptRunner {
     }
     return digest;
   }
-}
-
-function failureOf(error: unknown): EngineUnavailableError {
-  if (error instanceof EngineUnavailableError) return error;
-  const said = messageOf(error);
-  return unavailable('Redis', said, NOT_RUN.test(said) ? 'definite' : 'indefinite', error);
 }

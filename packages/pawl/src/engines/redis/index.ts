@@ -18,6 +18,7 @@ import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
+import { encodeBatch, resultOf } from './commit.ts';
 import { type RedisConnection, ScriptRunner } from './connection.ts';
 import { rangeOf, toEntries, toEntry } from './entries.ts';
 import { redisFindings } from './findings.ts';
@@ -139,23 +140,13 @@ class RedisEngine implements Engine {
   }
 
   async #commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
-    const writes = batch.map(({ conditions, alive, puts, deletes, messages }) => ({
-      g: conditions.map(({ key, version }) => [key, version?.toString() ?? '']),
-      a: alive,
-      p: puts.map(({ key, value }) => [key, value]),
-      d: deletes,
-      m: messages.map(({ inbox, text }) => [inbox, text]),
-    }));
     const looksOnly = batch.every(changesNothing);
-    const json = JSON.stringify(writes);
+    const json = encodeBatch(batch);
     const answers = await this.#runTimed<string[][]>(COMMIT, () => {
       if (!looksOnly) this.#commits += 1;
       return [this.#channels, json, looksOnly ? 0 : this.#commits];
     });
-    return answers.map(([kind, ...rest]): CommitResult => {
-      if (kind === 'committed') return { kind, version: BigInt(rest[0] ?? 0) };
-      return kind === 'ended' ? { kind: 'sessionsEnded', sessions: rest } : { kind: 'conflict', keys: rest };
-    });
+    return answers.map(resultOf);
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
