@@ -203,3 +203,20 @@ export interface Engine {
 export function changesNothing({ puts, deletes, messages }: ConditionalWrite): boolean {
   return puts.length + deletes.length + messages.length === 0;
 }
+
+/**
+ * Checks the sessions of a write, and then its conditions.
+ *
+ * @param versionOf returns the version of a key in the store, or `null` if the key does not exist.
+ * @returns the result of a write that must not happen. `undefined` if the write may happen.
+ */
+export function whyRefused(
+  { alive, conditions }: ConditionalWrite,
+  isAlive: (session: string) => boolean,
+  versionOf: (key: string) => Version | null,
+): CommitResult | undefined {
+  const sessions = alive.filter((id) => !isAlive(id));
+  if (sessions.length > 0) return { kind: 'sessionsEnded', sessions };
+  const differing = conditions.filter(({ key, version }) => versionOf(key) !== version);
+  return differing.length > 0 ? { kind: 'conflict', keys: differing.map(({ key }) => key) } : undefined;
+}

@@ -1,6 +1,6 @@
 import { MAX_OTHER_SESSIONS } from '../../core/draft.ts';
 import { EngineUnavailableError } from '../../errors.ts';
-import { type CommitResult, type ConditionalWrite, changesNothing } from '../engine.ts';
+import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
 import { allOrError } from '../failures.ts';
 import type { EtcdConnection } from './connection.ts';
 import { ofOneRevision } from './entries.ts';
@@ -231,13 +231,9 @@ async function checkBatch(
   const { revision, ranges } = await ofOneRevision(connection, asked);
   const floor = floors.adopt(ranges[0]?.[0]);
   const found = ranges.slice(1).map(([kv]) => (kv === undefined ? null : floor.versionAt(kv.modRevision)));
-  return batch.map(({ alive, conditions }): CommitResult => {
-    const sessions = found.splice(0, alive.length);
-    const versions = found.splice(0, conditions.length);
-    const ended = alive.filter((_, i) => sessions[i] === null);
-    if (ended.length > 0) return { kind: 'sessionsEnded', sessions: ended };
-    const keys = conditions.filter(({ version }, i) => versions[i] !== version).map(({ key }) => key);
-    if (keys.length > 0) return { kind: 'conflict', keys };
-    return { kind: 'committed', version: floor.versionAt(revision) };
-  });
+  const versions = new Map(keys.map((key, i) => [key, found[i]]));
+  const isAlive = (session: string) => versions.get(layout.alive(session)) != null;
+  const versionOf = (key: string) => versions.get(layout.entry(key)) ?? null;
+  const version = floor.versionAt(revision);
+  return batch.map((write) => whyRefused(write, isAlive, versionOf) ?? { kind: 'committed', version });
 }

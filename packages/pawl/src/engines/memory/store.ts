@@ -1,5 +1,13 @@
 import { TransientMap } from '../../transient-map.ts';
-import type { CommitResult, ConditionalWrite, Entry, ReadQuery, ReadResult, Version } from '../engine.ts';
+import {
+  type CommitResult,
+  type ConditionalWrite,
+  type Entry,
+  type ReadQuery,
+  type ReadResult,
+  type Version,
+  whyRefused,
+} from '../engine.ts';
 
 interface StoredSession {
   readonly ttlMs: number;
@@ -74,12 +82,12 @@ export class MemoryStore {
 
   commit(write: ConditionalWrite, nowMs: number): CommitResult {
     this.expire(nowMs);
-    const dead = write.alive.filter((id) => !this.#sessions.has(id));
-    if (dead.length > 0) return { kind: 'sessionsEnded', sessions: dead };
-    const differing = write.conditions.filter(
-      ({ key, version }) => (this.#entries.get(key)?.version ?? null) !== version,
+    const refusal = whyRefused(
+      write,
+      (id) => this.#sessions.has(id),
+      (key) => this.#entries.get(key)?.version ?? null,
     );
-    if (differing.length > 0) return { kind: 'conflict', keys: differing.map(({ key }) => key) };
+    if (refusal !== undefined) return refusal;
     if (write.puts.length > 0) this.#version += 1n;
     for (const { key, value } of write.puts) this.#put({ key, value, version: this.#version });
     for (const key of write.deletes) this.#delete(key);

@@ -1,6 +1,6 @@
 import { StoreUnusableError } from '../../errors.ts';
 import { MAX_TOKEN } from '../../token.ts';
-import type { CommitResult, ConditionalWrite } from '../engine.ts';
+import { type CommitResult, type ConditionalWrite, whyRefused } from '../engine.ts';
 import type { Entries } from './entries.ts';
 import type { Inboxes } from './inboxes.ts';
 import type { SqliteSessions } from './sessions.ts';
@@ -20,10 +20,12 @@ export function commitOne(
   where: string,
 ): CommitResult {
   const { entries, sessions, inboxes } = tables;
-  const ended = write.alive.filter((id) => !sessions.isAlive(transaction, id));
-  if (ended.length > 0) return { kind: 'sessionsEnded', sessions: ended };
-  const differing = write.conditions.filter(({ key, version }) => entries.version(key) !== version);
-  if (differing.length > 0) return { kind: 'conflict', keys: differing.map(({ key }) => key) };
+  const refusal = whyRefused(
+    write,
+    (id) => sessions.isAlive(transaction, id),
+    (key) => entries.version(key),
+  );
+  if (refusal !== undefined) return refusal;
 
   if (write.puts.length > 0) {
     if (transaction.version >= MAX_TOKEN) {

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { sleep } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
-import { type CommitResult, type ConditionalWrite, changesNothing } from '../engine.ts';
+import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
 import { allOrError } from '../failures.ts';
 import { refused, unavailable } from './failures.ts';
 import { Floor } from './floor.ts';
@@ -183,14 +183,10 @@ export class Commits {
     const view = new View();
     view.add(answers, floor);
     const versionAt = (key: string) => view.entry(pathOfKey(layout.keys, key), key)?.version ?? null;
+    const isAlive = (id: string) => view.dataVersion(layout.session(id)) != null;
     for (const task of tasks) {
-      const { alive, conditions: wantedConditions } = task.write;
-      const ended = alive.filter((id) => view.dataVersion(layout.session(id)) == null);
-      const differing = wantedConditions
-        .filter(({ key, version }) => versionAt(key) !== version)
-        .map(({ key }) => key);
-      if (ended.length > 0) settle(task, { kind: 'sessionsEnded', sessions: [...new Set(ended)] });
-      else if (differing.length > 0) settle(task, { kind: 'conflict', keys: [...new Set(differing)] });
+      const refusal = whyRefused(task.write, isAlive, versionAt);
+      if (refusal !== undefined) settle(task, refusal);
       else if (changesNothing(task.write)) settle(task, { kind: 'committed', version: zxid + floor.offset });
       const inboxes = task.write.messages.map(({ inbox }) => inbox);
       const missing = new Set(inboxes.filter((inbox) => view.dataVersion(layout.inbox(inbox)) == null));
