@@ -3,24 +3,59 @@ import type { CommitResult, ConditionalWrite, Message, Version } from './engine.
 /** Called with each message to an inbox, and with the version of the commit that sent the message. */
 export type InboxListener = (message: string, version: Version) => void;
 
+/** The subscribers of each inbox. An inbox without subscribers takes no memory. */
+export class Subscribers<T> {
+  readonly #byInbox = new Map<string, Set<T>>();
+
+  get isEmpty(): boolean {
+    return this.#byInbox.size === 0;
+  }
+
+  /** @returns a function that removes the subscriber. That function returns true if it has removed the inbox too. */
+  add(inbox: string, subscriber: T): () => boolean {
+    const subscribers = this.#byInbox.get(inbox) ?? new Set();
+    this.#byInbox.set(inbox, subscribers.add(subscriber));
+    return () => {
+      subscribers.delete(subscriber);
+      return (
+        subscribers.size === 0 && this.#byInbox.get(inbox) === subscribers && this.#byInbox.delete(inbox)
+      );
+    };
+  }
+
+  has(inbox: string): boolean {
+    return this.#byInbox.has(inbox);
+  }
+
+  of(inbox: string): ReadonlySet<T> {
+    return this.#byInbox.get(inbox) ?? new Set();
+  }
+
+  *all(): Iterable<T> {
+    for (const subscribers of this.#byInbox.values()) yield* subscribers;
+  }
+
+  clear(): void {
+    this.#byInbox.clear();
+  }
+}
+
 /**
  * Delivers a message without the store if its sender and its receiver use the same engine. So waiting clients get it sooner, and
  * the store has less to write. If the answer to the commit is lost, the message is lost too. This is allowed: clients also poll.
  */
 export class OwnInboxes {
-  readonly #listeners = new Map<string, Set<InboxListener>>();
+  readonly #listeners = new Subscribers<InboxListener>();
 
   /**
    * @param stop ends the engine's subscription at the store. The store delivers the messages of other engines.
    * @returns a function that ends both subscriptions.
    */
   subscribe(inbox: string, listener: InboxListener, stop: () => void): () => void {
-    const listeners = this.#listeners.get(inbox) ?? new Set();
-    this.#listeners.set(inbox, listeners.add(listener));
+    const remove = this.#listeners.add(inbox, listener);
     return () => {
       stop();
-      listeners.delete(listener);
-      if (listeners.size === 0 && this.#listeners.get(inbox) === listeners) this.#listeners.delete(inbox);
+      remove();
     };
   }
 
@@ -45,7 +80,7 @@ export class OwnInboxes {
       const result = results[i];
       if (result?.kind !== 'committed') return;
       for (const { inbox, text } of messages)
-        for (const tell of [...(this.#listeners.get(inbox) ?? [])]) tell(text, result.version);
+        for (const tell of [...this.#listeners.of(inbox)]) tell(text, result.version);
     });
     return results;
   }
@@ -68,7 +103,7 @@ export function readMessage(text: string): { readonly version: Version; readonly
 
 /** Delivers messages through a store that has message channels. Each inbox is a channel. */
 export abstract class ChannelInboxes {
-  readonly #listeners = new Map<string, Set<InboxListener>>();
+  readonly #listeners = new Subscribers<InboxListener>();
   #ready: Promise<unknown> = Promise.resolve();
 
   protected abstract channelOf(inbox: string): string;
@@ -87,16 +122,12 @@ export abstract class ChannelInboxes {
   /** @returns a function that ends the subscription. */
   subscribe(inbox: string, listener: InboxListener): () => void {
     const channel = this.channelOf(inbox);
-    const listeners = this.#listeners.get(channel) ?? new Set();
-    this.#listeners.set(channel, listeners.add(listener));
-    if (listeners.size === 1) {
+    const remove = this.#listeners.add(channel, listener);
+    if (this.#listeners.of(channel).size === 1) {
       this.#ready = Promise.all([this.#ready, this.listen(channel).catch(leaveToThePoll)]);
     }
     return () => {
-      listeners.delete(listener);
-      if (listeners.size > 0 || this.#listeners.get(channel) !== listeners) return;
-      this.#listeners.delete(channel);
-      this.unlisten(channel).catch(leaveToThePoll);
+      if (remove()) this.unlisten(channel).catch(leaveToThePoll);
     };
   }
 
@@ -104,7 +135,7 @@ export abstract class ChannelInboxes {
   hear(channel: string, payload: string): void {
     const message = readMessage(payload);
     if (message === undefined) return;
-    for (const listener of this.#listeners.get(channel) ?? []) listener(message.text, message.version);
+    for (const listener of this.#listeners.of(channel)) listener(message.text, message.version);
   }
 
   protected forgetListeners(): void {

@@ -8,6 +8,7 @@ import {
   type Version,
   whyRefused,
 } from '../engine.ts';
+import { type InboxListener, Subscribers } from '../inboxes.ts';
 
 interface StoredSession {
   readonly ttlMs: number;
@@ -21,8 +22,6 @@ const CLEAN_UP_MS = 2000;
 
 /** How far the version jumps in a simulated failover. This is more than the number of versions that a failover can lose. */
 const FAILOVER_JUMP = 2n ** 20n;
-
-type Listener<T extends unknown[]> = (...args: T) => void;
 
 /** A copy of a store's data at one moment. A test can use it as a replica that has not received later writes. */
 export interface StoreSnapshot {
@@ -43,7 +42,7 @@ export class MemoryStore {
   /** For each ended session: the time from which the store may report the session to an engine. */
   readonly #ended = new Map<string, number>();
   readonly #endingListeners = new Set<() => void>();
-  readonly #inboxes = new Map<string, Set<Listener<[string, Version]>>>();
+  readonly #inboxes = new Subscribers<InboxListener>();
   readonly #expiryListeners = new Set<() => void>();
   #version: Version = 0n;
   /** No session expires before this time. */
@@ -93,7 +92,7 @@ export class MemoryStore {
     for (const key of write.deletes) this.#delete(key);
     const version = this.#version;
     for (const { inbox, text } of write.messages) {
-      for (const listener of this.#inboxes.get(inbox) ?? []) queueMicrotask(() => listener(text, version));
+      for (const listener of this.#inboxes.of(inbox)) queueMicrotask(() => listener(text, version));
     }
     return { kind: 'committed', version };
   }
@@ -202,14 +201,8 @@ export class MemoryStore {
     for (const listener of this.#expiryListeners) listener();
   }
 
-  subscribe(inbox: string, listener: (message: string, version: Version) => void): () => void {
-    const listeners = this.#inboxes.get(inbox) ?? new Set();
-    this.#inboxes.set(inbox, listeners);
-    listeners.add(listener);
-    return () => {
-      listeners.delete(listener);
-      if (listeners.size === 0) this.#inboxes.delete(inbox);
-    };
+  subscribe(inbox: string, listener: InboxListener): () => void {
+    return this.#inboxes.add(inbox, listener);
   }
 
   raiseVersion(version: Version): Version {

@@ -1,7 +1,7 @@
 import type { StatementSync } from 'node:sqlite';
 import type { Clock, Timer } from '../../clock.ts';
 import type { Message, Version } from '../engine.ts';
-import type { InboxListener } from '../inboxes.ts';
+import { type InboxListener, Subscribers } from '../inboxes.ts';
 import type { SqliteConnection } from './connection.ts';
 import { toBytes, toText } from './entries.ts';
 import type { Transaction, Transactions } from './transactions.ts';
@@ -38,7 +38,7 @@ export class Inboxes {
   readonly #newer: StatementSync;
   readonly #restart: StatementSync;
   readonly #clock: Clock;
-  readonly #subscriptions = new Map<string, Set<Subscription>>();
+  readonly #subscriptions = new Subscribers<Subscription>();
   #seenDataVersion: unknown;
   #timer: Timer | undefined;
 
@@ -66,14 +66,11 @@ export class Inboxes {
       listener,
       seen: this.#lastSeq(),
     };
-    const present = this.#subscriptions.get(inbox);
-    if (present === undefined) this.#subscriptions.set(inbox, new Set([subscription]));
-    else present.add(subscription);
+    const remove = this.#subscriptions.add(inbox, subscription);
     this.#pollSoon();
     return () => {
-      const rest = this.#subscriptions.get(inbox);
-      if (rest?.delete(subscription) && rest.size === 0) this.#subscriptions.delete(inbox);
-      if (this.#subscriptions.size === 0) this.#stopPolling();
+      remove();
+      if (this.#subscriptions.isEmpty) this.#stopPolling();
     };
   }
 
@@ -101,7 +98,7 @@ export class Inboxes {
   /** Delivers the messages of a committed transaction to the subscribers of this engine. */
   committed({ messages }: Transaction): void {
     for (const { message, version } of messages) {
-      for (const subscription of this.#subscriptions.get(message.inbox) ?? []) {
+      for (const subscription of this.#subscriptions.of(message.inbox)) {
         this.#deliver(subscription, message.text, version);
       }
     }
@@ -141,9 +138,7 @@ export class Inboxes {
     try {
       const dataVersion = this.#connection.dataVersion();
       if (dataVersion === this.#seenDataVersion) return;
-      for (const subscriptions of this.#subscriptions.values()) {
-        for (const subscription of subscriptions) this.#deliverNewer(subscription);
-      }
+      for (const subscription of this.#subscriptions.all()) this.#deliverNewer(subscription);
       this.#seenDataVersion = dataVersion;
     } catch {
       // Ignore the error. The next check comes soon. If the database fails, callers of the engine get errors too.
@@ -165,7 +160,7 @@ export class Inboxes {
   /** Calls the listener in a separate microtask. So an error of the listener does not interrupt the engine. */
   #deliver(subscription: Subscription, message: string, version: Version): void {
     queueMicrotask(() => {
-      if (this.#subscriptions.get(subscription.inbox)?.has(subscription))
+      if (this.#subscriptions.of(subscription.inbox).has(subscription))
         subscription.listener(message, version);
     });
   }

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../clock.ts';
-import type { Version } from '../engine.ts';
+import type { InboxListener } from '../inboxes.ts';
 import { leaveToReconnection } from '../reconnection.ts';
 import { refused } from './failures.ts';
 import { Floor } from './floor.ts';
@@ -15,8 +15,6 @@ import {
   NODE,
   setOperation,
 } from './protocol.ts';
-
-type Listener = (message: string, version: Version) => void;
 
 /** How often to delete messages that no engine will receive any more, in ms. */
 const SWEEP_PERIOD_MS = 30_000;
@@ -59,7 +57,7 @@ export class Inboxes {
     return this.#ready;
   }
 
-  subscribe(name: string, listener: Listener): () => void {
+  subscribe(name: string, listener: InboxListener): () => void {
     let inbox = this.#inboxes.get(name);
     if (inbox === undefined) {
       inbox = new Inbox(this.#main, this.#layout, this.#layout.inbox(name), this.#prepared);
@@ -120,7 +118,7 @@ export class Inboxes {
 
 /** An inbox to which this engine is subscribed. */
 class Inbox {
-  readonly listeners = new Set<Listener>();
+  readonly listeners = new Set<InboxListener>();
   readonly #main: MainConnection;
   readonly #layout: Layout;
   readonly #path: string;
