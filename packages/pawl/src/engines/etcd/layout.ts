@@ -1,4 +1,4 @@
-import { StoreCorruptError, StoreVersionError } from '../../errors.ts';
+import { checkFormat } from '../format.ts';
 import type { EtcdConnection } from './connection.ts';
 import { rangeOf, transact } from './transactions.ts';
 
@@ -72,12 +72,6 @@ export async function prepareLayout(connection: EtcdConnection, layout: Layout):
     [{ put: { key: layout.format, value: String(FORMAT) } }],
     [{ range: { key: layout.format } }],
   );
-  if (!answer.succeeded) {
-    const found = rangeOf(answer, 0).kvs[0]?.value ?? '';
-    if (!/^[1-9]\d{0,8}$/.test(found)) {
-      throw new StoreCorruptError(`The format number ${layout.format} in etcd`, `it is "${found}"`);
-    }
-    if (Number(found) > FORMAT)
-      throw new StoreVersionError(`Pawl's data under ${layout.format}`, Number(found), FORMAT);
-  }
+  if (answer.succeeded) return;
+  checkFormat(`Pawl's data under ${layout.format}`, rangeOf(answer, 0).kvs[0]?.value ?? '', FORMAT);
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError, StoreCorruptError, StoreVersionError } from '../../errors.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors.ts';
 import { EndingsFeed } from '../endings-feed.ts';
 import {
   type CommitResult,
@@ -14,6 +14,7 @@ import {
   type ReadResult,
   type Version,
 } from '../engine.ts';
+import { checkFormat, preparingOnce } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
@@ -89,7 +90,7 @@ class RedisEngine implements Engine {
   readonly #channels: string;
   readonly #client: RedisConnection;
   readonly #clock: Clock;
-  #prepared: Promise<void> | undefined;
+  readonly #prepare = preparingOnce(() => this.#checkFormat());
   #commits = 0;
   #closed = false;
 
@@ -225,20 +226,10 @@ class RedisEngine implements Engine {
     await this.#scripts.until(this.#inboxes.ready);
   }
 
-  /** Checks the format of the stored data before the first call. @throws StoreVersionError, StoreCorruptError */
-  #prepare(): Promise<void> {
-    this.#prepared ??= this.#checkFormat().catch((error) => {
-      this.#prepared = undefined;
-      throw error;
-    });
-    return this.#prepared;
-  }
-
+  /** @throws StoreVersionError, StoreCorruptError */
   async #checkFormat(): Promise<void> {
     const found = String(await this.#scripts.run(PREPARE, [FORMAT]));
-    const where = 'The data in Redis under this prefix';
-    if (!/^[1-9]\d{0,8}$/.test(found)) throw new StoreCorruptError(where, `its format number is "${found}"`);
-    if (Number(found) > FORMAT) throw new StoreVersionError(where, Number(found), FORMAT);
+    checkFormat('The data in Redis under this prefix', found, FORMAT);
   }
 
   #checkOpen(): void {

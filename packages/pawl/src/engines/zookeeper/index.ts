@@ -1,5 +1,6 @@
 import type { Engine } from '../engine.ts';
 import { EngineOfParts } from '../engine-of-parts.ts';
+import { preparingOnce } from '../format.ts';
 import { zookeeperGuaranteesFor } from '../guarantees.ts';
 import { Commits } from './commit.ts';
 import { Endings } from './endings.ts';
@@ -32,7 +33,7 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
   const main = new MainConnection(access, clock);
   const layout = new Layout(root, acl);
   const counters = new WriteCounters();
-  const prepare = () => layout.prepare(main);
+  const prepare = preparingOnce(() => layout.prepare(main));
   const commits = new Commits({ main, layout, counters, folders: new Folders(main, layout) });
   const onFloor: (floor: Commits['floor']) => void = (floor) => {
     commits.floor = floor;

@@ -1,4 +1,5 @@
-import { StoreCorruptError, StoreVersionError } from '../../errors.ts';
+import { StoreCorruptError } from '../../errors.ts';
+import { checkFormat } from '../format.ts';
 import { refused } from './failures.ts';
 import { FIRST_FLOOR } from './floor.ts';
 import type { MainConnection } from './main-connection.ts';
@@ -46,7 +47,6 @@ export class Layout {
   readonly #format: string;
   readonly #counters: string;
   readonly #acl: Buffer;
-  #prepared: Promise<void> | undefined;
 
   constructor(root: string, acl: readonly Acl[]) {
     this.root = root;
@@ -95,18 +95,7 @@ export class Layout {
    *
    * @throws StoreVersionError if a newer Pawl created the nodes, StoreCorruptError, EngineUnavailableError
    */
-  prepare(main: MainConnection): Promise<void> {
-    if (this.#prepared === undefined) {
-      const prepared = this.#prepare(main);
-      this.#prepared = prepared;
-      prepared.catch(() => {
-        this.#prepared = undefined;
-      });
-    }
-    return this.#prepared;
-  }
-
-  async #prepare(main: MainConnection): Promise<void> {
+  async prepare(main: MainConnection): Promise<void> {
     if (!(await this.#checkFormat(main))) {
       await this.#createAll(main);
       await this.#checkFormat(main);
@@ -118,10 +107,7 @@ export class Layout {
     const [found] = (await main.multiRead([dataOperation(this.#format)])).results;
     if (found?.code === CODE.noNode) return false;
     if (found?.data === undefined) throw refused(found?.code ?? 0);
-    const text = found.data.toString();
-    const where = `The ZooKeeper path "${this.root}"`;
-    if (!/^[1-9]\d{0,8}$/.test(text)) throw new StoreCorruptError(where, 'its format is not a number');
-    if (Number(text) > FORMAT) throw new StoreVersionError(where, Number(text), FORMAT);
+    checkFormat(`The ZooKeeper path "${this.root}"`, found.data.toString(), FORMAT);
     return true;
   }
 

@@ -1,0 +1,27 @@
+import { StoreCorruptError, StoreVersionError } from '../errors.ts';
+
+/* An engine checks the format of the stored data before it uses a store. */
+
+/**
+ * Checks a format number that the store keeps as a text.
+ *
+ * @param where the name of the stored data, for error messages.
+ * @param known the format of this version of Pawl.
+ * @throws StoreCorruptError if the text is not a format number, StoreVersionError if a newer Pawl wrote the data.
+ */
+export function checkFormat(where: string, found: string, known: number): void {
+  if (!/^[1-9]\d{0,8}$/.test(found)) throw new StoreCorruptError(where, `its format number is "${found}"`);
+  if (Number(found) > known) throw new StoreVersionError(where, Number(found), known);
+}
+
+/** Makes a function that prepares a store only once. All calls share one attempt. After a failure, the next call tries again. */
+export function preparingOnce(prepare: () => Promise<void>): () => Promise<void> {
+  let prepared: Promise<void> | undefined;
+  return () => {
+    prepared ??= prepare().catch((error) => {
+      prepared = undefined;
+      throw error;
+    });
+    return prepared;
+  };
+}
