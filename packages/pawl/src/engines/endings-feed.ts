@@ -17,6 +17,14 @@ const MORE_MS = 50;
  */
 const AT_ONCE = 500;
 
+/**
+ * Time that one engine has to remove the locks of an ended session, in ms. Then the store reports the session to another engine.
+ * Postgres stores this number and the next one in its SQL functions. So a change needs a new step in `postgres/schema.ts`.
+ */
+export const CLEAN_UP_MS = 5000;
+/** The maximum number of ended sessions that one search returns. */
+export const TAKEN_AT_ONCE = 256;
+
 /** The result of one search for ended sessions. */
 export interface EndingsLook {
   /**

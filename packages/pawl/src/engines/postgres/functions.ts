@@ -1,12 +1,7 @@
+import { CLEAN_UP_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
 import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
 import { DOUBT, OUTDATED } from './failures.ts';
 
-/** The maximum number of ended sessions that the SQL function `look` returns at once. */
-const TAKEN_AT_ONCE = 256;
-/**
- * Time that one engine has to remove the locks of an ended session, in ms. Then Postgres reports the session to another engine.
- */
-const CLEAN_UP_MS = 5000;
 /** Shortest pause between two searches for ended sessions, in ms. */
 const SHORTEST_PAUSE_MS = 50;
 /** Largest jump back of Postgres' clock that Pawl ignores, in ms. */

@@ -1,4 +1,4 @@
-import { PROMPT_MS } from '../endings-feed.ts';
+import { CLEAN_UP_MS, PROMPT_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
 import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
 
 /*
@@ -253,14 +253,6 @@ return 1
 `;
 
 /**
- * Time that one engine has to remove the locks of an ended session, in ms. If some are left then, Redis reports the session to
- * another engine.
- */
-const CLEAN_UP_MS = 5000;
-/** The maximum number of sessions that one run of {@link LOOK} ends. It is also the maximum number that one run returns. */
-const LOOK_LIMIT = 256;
-
-/**
  * Ends expired sessions. Returns ended sessions whose locks the caller must remove.
  *
  * ARGV: 1 the latest possible time (see CHECK_CLOCK).
@@ -268,8 +260,8 @@ const LOOK_LIMIT = 256;
  * Returns { ids of sessions, time until the next call is useful in ms }. The time is -1 if there are no sessions.
  */
 export const LOOK = `${TIMED}${CHECK_CLOCK}
-for _, id in ipairs(redis.call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, ${LOOK_LIMIT})) do finish(id) end
-local taken = redis.call('ZRANGEBYSCORE', ENDED, '-inf', now, 'LIMIT', 0, ${LOOK_LIMIT})
+for _, id in ipairs(redis.call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})) do finish(id) end
+local taken = redis.call('ZRANGEBYSCORE', ENDED, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})
 for _, id in ipairs(taken) do redis.call('ZADD', ENDED, now + ${CLEAN_UP_MS}, id) end
 local next = math.huge
 for _, times in ipairs({ EXPIRY, ENDED }) do

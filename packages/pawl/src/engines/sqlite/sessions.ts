@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { CLEAN_UP_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
 import type { Transaction } from './transactions.ts';
 
 /**
@@ -9,11 +10,6 @@ const GRAIN_MS = 16;
 
 /** The maximum number of sessions in the cache. A full cache is cleared. */
 const KNOWN_LIMIT = 10_000;
-
-/** Time that one engine has to remove the locks of an ended session, in ms. Then the session is reported to another engine. */
-const CLEAN_UP_MS = 5000;
-/** The maximum number of ended sessions that {@link SqliteSessions.takeEnded} returns at once. */
-const TAKEN_AT_ONCE = 256;
 
 /**
  * Decides whether sessions are alive. The end of a session is on disk before any client gets to know it. So the end is final,
