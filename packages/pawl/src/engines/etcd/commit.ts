@@ -9,7 +9,7 @@ import type { Floor, Floors } from './floor.ts';
 import type { Layout } from './layout.ts';
 import { NO_LEASE, type ShortLeases } from './leases.ts';
 import type { Op, Txn } from './messages.ts';
-import { txnMethod, txnOf } from './transactions.ts';
+import { inParts, txnMethod, txnOf } from './transactions.ts';
 
 /**
  * The maximum number of operations in one etcd transaction. By default, etcd allows 128 (`--max-txn-ops`). For nested
@@ -193,12 +193,8 @@ function toTxn(layout: Layout, floor: Floor, messageKeys: MessageKeys, write: Co
 /** If a transaction has too many operations, moves them into nested transactions without conditions. */
 function folded(ops: readonly Op[], conditions: number): readonly Op[] {
   if (ops.length <= OPERATIONS / 2) return ops;
-  const folds: Op[] = [];
   const size = Math.max(1, Math.min(OPERATIONS / 4, OPERATIONS - conditions));
-  for (let i = 0; i < ops.length; i += size) {
-    folds.push({ txn: { compare: [], success: ops.slice(i, i + size), failure: [] } });
-  }
-  return folds;
+  return inParts(ops, size).map((success) => ({ txn: { compare: [], success, failure: [] } }));
 }
 
 /**

@@ -1,16 +1,11 @@
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
 import { endOf, startOf } from '../key-ranges.ts';
 import type { EtcdConnection } from './connection.ts';
-import { codeOf } from './failures.ts';
+import { codeOf, STATUS } from './failures.ts';
 import type { Floors } from './floor.ts';
 import type { Layout } from './layout.ts';
 import type { KeyValue, RangeOp, TxnAnswer } from './messages.ts';
-import { rangeOf, txnMethod } from './transactions.ts';
-
-/** The maximum number of ranges to read in one etcd transaction. By default, etcd allows 128 operations (`--max-txn-ops`). */
-const RANGES = 100;
-/** The gRPC status `OUT_OF_RANGE`. etcd has already deleted the data of the requested old revision. */
-const COMPACTED = 11;
+import { inParts, READS_AT_ONCE, rangeOf, transact } from './transactions.ts';
 
 export class Entries {
   readonly #connection: EtcdConnection;
@@ -63,8 +58,7 @@ export async function ofOneRevision(
   connection: EtcdConnection,
   asked: readonly RangeOp[],
 ): Promise<{ revision: number; ranges: (readonly KeyValue[])[] }> {
-  const parts: RangeOp[][] = [];
-  for (let i = 0; i < asked.length; i += RANGES) parts.push(asked.slice(i, i + RANGES));
+  const parts = inParts(asked, READS_AT_ONCE);
   for (;;) {
     try {
       const answers = await Promise.all(parts.map((part) => readPart(connection, part, 0)));
@@ -77,7 +71,8 @@ export async function ofOneRevision(
       const ranges = aligned.flatMap((answer) => answer.responses.map((_, i) => rangeOf(answer, i).kvs));
       return { revision: latest, ranges };
     } catch (error) {
-      if (codeOf(error) !== COMPACTED) throw error;
+      // If etcd has already deleted the data of that revision, read everything again.
+      if (codeOf(error) !== STATUS.OUT_OF_RANGE) throw error;
     }
   }
 }
@@ -88,5 +83,5 @@ function readPart(
   revision: number,
 ): Promise<TxnAnswer> {
   const success = part.map((range) => ({ range: { ...range, revision } }));
-  return connection.call(txnMethod, { compare: [], success, failure: [] }, true);
+  return transact(connection, [], success);
 }

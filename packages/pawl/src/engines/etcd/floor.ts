@@ -3,7 +3,7 @@ import type { Version } from '../engine.ts';
 import { checkVersionFloor, wholeNumber } from '../versions.ts';
 import type { EtcdConnection } from './connection.ts';
 import type { Layout } from './layout.ts';
-import { rangeOf, txnMethod } from './transactions.ts';
+import { rangeOf, transact } from './transactions.ts';
 
 /**
  * How many versions must remain above the argument of `raiseVersion`. Later versions are this argument plus etcd's revision,
@@ -109,8 +109,7 @@ export class Floors {
 
   /** Reads the floor from etcd. @returns etcd's current revision. */
   async reload(): Promise<number> {
-    const success = [{ range: { key: this.#layout.floor } }];
-    const answer = await this.#connection.call(txnMethod, { compare: [], success, failure: [] }, true);
+    const answer = await transact(this.#connection, [], [{ range: { key: this.#layout.floor } }]);
     this.adopt(rangeOf(answer, 0).kvs[0]);
     return answer.revision;
   }
@@ -125,8 +124,7 @@ export class Floors {
       if (before >= least) return before;
       const put = { key: this.#layout.floor, value: floor.raised(least, revision) };
       const compare = [{ key: this.#layout.floor, modRevision: floor.writtenAt }];
-      const txn = { compare, success: [{ put }], failure: [] };
-      const { succeeded } = await this.#connection.call(txnMethod, txn, true);
+      const { succeeded } = await transact(this.#connection, compare, [{ put }]);
       await this.reload();
       if (succeeded) return before;
     }

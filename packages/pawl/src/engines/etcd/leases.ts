@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../clock.ts';
 import { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import type { EtcdConnection, Method } from './connection.ts';
-import { codeOf } from './failures.ts';
+import { codeOf, STATUS } from './failures.ts';
 import {
   decodeKeepAlive,
   decodeLeaseGrant,
@@ -13,10 +13,10 @@ import {
   encodeLeaseId,
 } from './messages.ts';
 
-/** The gRPC status `NOT_FOUND`. etcd has no lease with this id. */
-export const NO_LEASE = 5;
-/** The gRPC status `FAILED_PRECONDITION`. A lease with this id already exists. */
-const LEASE_EXISTS = 9;
+/** etcd has no lease with this id. */
+export const NO_LEASE = STATUS.NOT_FOUND;
+/** A lease with this id already exists. */
+const LEASE_EXISTS = STATUS.FAILED_PRECONDITION;
 /** etcd measures the time of leases in whole seconds. */
 const SECOND_MS = 1000;
 /** How long to wait for an answer on the shared stream of renewals, in ms. After that, the stream is closed. */

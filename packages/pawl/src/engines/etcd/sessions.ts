@@ -3,7 +3,7 @@ import type { EtcdConnection } from './connection.ts';
 import { codeOf } from './failures.ts';
 import type { Layout } from './layout.ts';
 import { grantLease, leaseOf, NO_LEASE, Renewals, revokeMethod, timeLeft } from './leases.ts';
-import { existing, rangeOf, transact } from './transactions.ts';
+import { existing, inParts, rangeOf, transact } from './transactions.ts';
 
 /** The maximum number of requests for remaining times that run at the same time. Each request is for one lease. */
 const ASKED_AT_ONCE = 64;
@@ -63,8 +63,7 @@ export class EtcdSessions {
       // etcd rounds down, so 0 means less than a second. For an ended lease, etcd returns a negative number.
       if (leftMs >= 0) left.set(id, leftMs);
     };
-    for (let from = 0; from < ids.length; from += ASKED_AT_ONCE)
-      await Promise.all(ids.slice(from, from + ASKED_AT_ONCE).map(ask));
+    for (const part of inParts(ids, ASKED_AT_ONCE)) await Promise.all(part.map(ask));
     return left;
   }
 

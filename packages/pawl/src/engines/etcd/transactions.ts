@@ -10,8 +10,8 @@ import {
   type TxnAnswer,
 } from './messages.ts';
 
-/** The maximum number of keys to check in one transaction. By default, etcd allows 128 operations (`--max-txn-ops`). */
-const LOOKS = 100;
+/** The maximum number of keys or ranges to read in one transaction. By default, etcd allows 128 operations (`--max-txn-ops`). */
+export const READS_AT_ONCE = 100;
 
 export const txnMethod: Method<Txn, TxnAnswer> = {
   path: '/etcdserverpb.KV/Txn',
@@ -33,12 +33,17 @@ export function transact(
   return connection.call(txnMethod, { compare, success, failure }, true);
 }
 
+/** Splits a list into parts of at most `size` items. */
+export function inParts<T>(items: readonly T[], size: number): T[][] {
+  const parts: T[][] = [];
+  for (let i = 0; i < items.length; i += size) parts.push(items.slice(i, i + size));
+  return parts;
+}
+
 /** Finds out which of these keys exist. @throws EngineUnavailableError */
 export async function existing(connection: EtcdConnection, keys: readonly string[]): Promise<Set<string>> {
-  const parts: string[][] = [];
-  for (let i = 0; i < keys.length; i += LOOKS) parts.push(keys.slice(i, i + LOOKS));
   const found = await Promise.all(
-    parts.map(async (part) => {
+    inParts(keys, READS_AT_ONCE).map(async (part) => {
       const looks = part.map((key) => ({ range: { key, keysOnly: true } }));
       const answer = await transact(connection, [], looks);
       return part.filter((_, i) => rangeOf(answer, i).kvs.length > 0);

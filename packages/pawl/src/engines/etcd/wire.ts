@@ -18,9 +18,7 @@ export class WireWriter {
   /** Writes an integer or a boolean. A zero is not written, because it is the default value. */
   integer(field: number, value: number | boolean): void {
     const number = Number(value);
-    if (number === 0) return;
-    this.#varint(field * 8 + VARINT);
-    this.#varint(number);
+    if (number !== 0) this.chosen(field, number);
   }
 
   /** Writes an integer, even if it is zero. A field of a `oneof` needs this. */
