@@ -9,7 +9,7 @@ import type { Folders } from './folders.ts';
 import { pathOfKey } from './keys.ts';
 import { counterOf, type Layout } from './layout.ts';
 import { LONGEST_REQUEST, type MainConnection } from './main-connection.ts';
-import { ANY_VERSION, CODE, setOperation } from './protocol.ts';
+import { ANY_VERSION, CODE, EMPTY, setOperation } from './protocol.ts';
 import {
   isReady,
   type MissingInboxes,
@@ -199,7 +199,7 @@ export class Commits {
         if (dataVersion != null) counters.learn(counter, dataVersion, key, versionAt(key));
         // In a request, this number means "any version". So it cannot be used as a condition. A counter has this data version
         // once in 2^32 writes. Change the counter once more, to get the next number.
-        if (dataVersion === ANY_VERSION) await main.operate(setOperation(path, Buffer.alloc(0), ANY_VERSION));
+        if (dataVersion === ANY_VERSION) await main.operate(setOperation(path, EMPTY, ANY_VERSION));
       }
     }
   }

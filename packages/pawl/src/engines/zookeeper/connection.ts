@@ -5,14 +5,13 @@ import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { unavailable } from './failures.ts';
 import { frame } from './frames.ts';
 import { JuteReader, JuteWriter } from './jute.ts';
-import { CODE, codeInWords, OPERATION, type Welcome, type ZkSession } from './protocol.ts';
+import { CODE, codeInWords, EMPTY, OPERATION, type Welcome, type ZkSession } from './protocol.ts';
 import type { Server } from './servers.ts';
 
 const GRACE_MS = 50;
 
 /** Request numbers that have a special meaning in ZooKeeper's protocol. */
 const XID = { event: -1, ping: -2, auth: -4 } as const;
-const EMPTY = Buffer.alloc(0);
 
 export interface Reply {
   /**

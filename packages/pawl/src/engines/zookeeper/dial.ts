@@ -6,12 +6,11 @@ import { messageOf } from '../failures.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';
 import { Frames, frame } from './frames.ts';
-import { decodeWelcome, encodeHello, type ZkSession } from './protocol.ts';
+import { decodeWelcome, EMPTY, encodeHello, NEW_SESSION, type ZkSession } from './protocol.ts';
 import type { Access, Server } from './servers.ts';
 
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 500;
-const EMPTY = Buffer.alloc(0);
 
 export interface DialOptions extends ConnectionOptions {
   readonly access: Access;
@@ -53,6 +52,24 @@ export async function dial(options: DialOptions): Promise<ZooKeeperConnection | 
     if (!patient || clock.monotonicMs() + pauseMs > untilMs) throw failure;
     await sleep(clock, pauseMs);
   }
+}
+
+/**
+ * Opens a connection with a new ZooKeeper session.
+ *
+ * @param timeoutMs the session timeout that Pawl requests, in ms.
+ * @param limitMs how long to wait for one server, and how long to retry, in ms.
+ * @throws EngineUnavailableError
+ */
+export async function dialNew(
+  { access, clock }: Pick<DialOptions, 'access' | 'clock'>,
+  timeoutMs: number,
+  limitMs: number,
+): Promise<ZooKeeperConnection> {
+  const limits = { timeoutMs, welcomeLimitMs: limitMs, patienceMs: limitMs };
+  const connection = await dial({ access, clock, session: NEW_SESSION, lastZxid: 0n, ...limits });
+  if (connection === 'expired') throw unavailable('it refused a new session', 'definite');
+  return connection;
 }
 
 async function dialOne(server: Server, options: DialOptions): Promise<ZooKeeperConnection | 'expired'> {

@@ -1,18 +1,18 @@
 import type { EndedSessions } from '../claimed-endings.ts';
 import type { ZooKeeperConnection } from './connection.ts';
-import { dial } from './dial.ts';
-import { refused, unavailable } from './failures.ts';
+import { dialNew } from './dial.ts';
+import { refused } from './failures.ts';
 import type { Layout } from './layout.ts';
-import { type MainConnection, partsOf } from './main-connection.ts';
+import { type MainConnection, resultsOfMulti } from './main-connection.ts';
 import {
   ANY_VERSION,
   CODE,
   checkOperation,
   childrenOperation,
   dataOperation,
+  EMPTY,
   EVENT,
   encodeMulti,
-  NEW_SESSION,
   NODE,
   OPERATION,
 } from './protocol.ts';
@@ -23,7 +23,6 @@ import {
 const CLAIM_MS = 5000;
 /** How long to use one connection for new claims, in ms. Then a new connection is opened. */
 const USE_MS = 2500;
-const EMPTY = Buffer.alloc(0);
 
 /** Finds ended sessions in ZooKeeper. An engine claims such a session before it removes the session's locks. */
 export class Endings implements EndedSessions {
@@ -83,9 +82,8 @@ export class Endings implements EndedSessions {
         checkOperation(layout.marker(id), ANY_VERSION),
         layout.create(layout.claim(id), EMPTY, NODE.ephemeral),
       ];
-      const { code, body } = await claimer.request(OPERATION.multi, encodeMulti(operations));
-      if (body.left === 0) throw refused(code);
-      return partsOf(body).every((part) => part.code === CODE.ok);
+      const reply = await claimer.request(OPERATION.multi, encodeMulti(operations));
+      return resultsOfMulti(reply).every((part) => part.code === CODE.ok);
     });
     const claimed = await Promise.all(claims);
     return free.filter((_, i) => claimed[i]);
@@ -102,15 +100,7 @@ export class Endings implements EndedSessions {
     if (last?.open === true && nowMs < this.#claimerUntilMs) return last;
     last?.drop();
     this.#claimerUntilMs = nowMs + USE_MS;
-    this.#claimer = this.#dial();
+    this.#claimer = dialNew(this.#main, CLAIM_MS, CLAIM_MS / 2);
     return this.#claimer;
-  }
-
-  async #dial(): Promise<ZooKeeperConnection> {
-    const { access, clock } = this.#main;
-    const limits = { timeoutMs: CLAIM_MS, welcomeLimitMs: CLAIM_MS / 2, patienceMs: CLAIM_MS / 2 };
-    const connection = await dial({ access, clock, session: NEW_SESSION, lastZxid: 0n, ...limits });
-    if (connection === 'expired') throw unavailable('it refused a new session', 'definite');
-    return connection;
   }
 }

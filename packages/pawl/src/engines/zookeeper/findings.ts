@@ -1,8 +1,7 @@
 import type { Finding } from '../engine.ts';
-import { dial } from './dial.ts';
-import { unavailable } from './failures.ts';
+import { dialNew } from './dial.ts';
 import type { MainConnection } from './main-connection.ts';
-import { dataOperation, NEW_SESSION } from './protocol.ts';
+import { dataOperation } from './protocol.ts';
 
 /** ZooKeeper lists its servers in this node. */
 const CONFIG = '/zookeeper/config';
@@ -32,17 +31,8 @@ export async function zookeeperFindings(main: MainConnection, minTtlMs: number):
 }
 
 /** Asks for a session with the timeout `timeoutMs`. @returns the timeout that the server grants, in ms. */
-async function granted({ access, clock }: MainConnection, timeoutMs: number): Promise<number> {
-  const connection = await dial({
-    access,
-    clock,
-    timeoutMs,
-    session: NEW_SESSION,
-    lastZxid: 0n,
-    welcomeLimitMs: WELCOME_LIMIT_MS,
-    patienceMs: WELCOME_LIMIT_MS,
-  });
-  if (connection === 'expired') throw unavailable('it refused a new session', 'definite');
+async function granted(main: MainConnection, timeoutMs: number): Promise<number> {
+  const connection = await dialNew(main, timeoutMs, WELCOME_LIMIT_MS);
   await connection.closeSession();
   return connection.timeoutMs;
 }

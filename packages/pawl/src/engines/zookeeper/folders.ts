@@ -1,11 +1,10 @@
 import { foldersAbove } from './keys.ts';
 import type { Layout } from './layout.ts';
 import type { MainConnection } from './main-connection.ts';
-import { CODE, NODE } from './protocol.ts';
+import { CODE, EMPTY, NODE } from './protocol.ts';
 
 /** The maximum number of folders in the cache. */
 const REMEMBERED = 10_000;
-const EMPTY = Buffer.alloc(0);
 
 /**
  * Creates the folders (ZooKeeper nodes) that contain the entries. ZooKeeper deletes a folder some time after it has become empty.

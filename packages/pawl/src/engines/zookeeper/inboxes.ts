@@ -3,7 +3,7 @@ import type { InboxListener } from '../inboxes.ts';
 import { leaveToReconnection } from '../reconnection.ts';
 import { refused } from './failures.ts';
 import { Floor } from './floor.ts';
-import type { Layout } from './layout.ts';
+import { type Layout, MESSAGE } from './layout.ts';
 import type { MainConnection } from './main-connection.ts';
 import {
   ANY_VERSION,
@@ -11,6 +11,7 @@ import {
   childrenOperation,
   dataOperation,
   deleteOperation,
+  EMPTY,
   EVENT,
   NODE,
   setOperation,
@@ -24,8 +25,6 @@ const SWEEP_PAGE = 500;
  * empty inbox.
  */
 const OWNER = 'owner';
-const MESSAGE = 'm-';
-const EMPTY = Buffer.alloc(0);
 
 /**
  * Delivers messages between engines. An inbox is a ZooKeeper node. Each message is a child node until an engine has received it.

@@ -8,6 +8,7 @@ import {
   CODE,
   createOperation,
   dataOperation,
+  EMPTY,
   encodeAcl,
   NODE,
   type Operation,
@@ -23,7 +24,8 @@ const FORMAT = 1;
 const COUNTERS = 1024;
 /** The end of the name of a claim, see {@link Layout.claim}. Session ids never contain a dot. */
 const CLAIM = '.cleaner';
-const EMPTY = Buffer.alloc(0);
+/** The start of the name of each message in an inbox. */
+export const MESSAGE = 'm-';
 
 /**
  * The paths of all nodes that Pawl creates in ZooKeeper:

@@ -102,9 +102,8 @@ export class MainConnection {
    * @throws EngineUnavailableError, and InvalidArgumentError if the request is too large.
    */
   async multi(operations: readonly Operation[]): Promise<MultiReply> {
-    const { zxid, code, body } = await this.request(OPERATION.multi, sized('write', encodeMulti(operations)));
-    if (body.left > 0) return { zxid, results: partsOf(body) };
-    throw refused(code);
+    const reply = await this.request(OPERATION.multi, sized('write', encodeMulti(operations)));
+    return { zxid: reply.zxid, results: resultsOfMulti(reply) };
   }
 
   /**
@@ -236,6 +235,12 @@ export class MainConnection {
     };
     this.#pinger = this.clock.setTimer(connection.timeoutMs / 3, ping, { keepProcess: false });
   }
+}
+
+/** Reads the reply to a `multi` request. @throws EngineUnavailableError if the reply has no valid results. */
+export function resultsOfMulti({ code, body }: Reply): PartResult[] {
+  if (body.left === 0) throw refused(code);
+  return partsOf(body);
 }
 
 /** Reads the results of a `multi` or `multiRead` request. @throws EngineUnavailableError if the answer is not valid. */

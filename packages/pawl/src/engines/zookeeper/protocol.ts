@@ -65,6 +65,9 @@ export const EVENT = { created: 1, deleted: 2, changed: 3 } as const;
 /** As the `version` of an operation, this number accepts any version. */
 export const ANY_VERSION = -1;
 
+/** The data of a node that stores nothing, or the body of a request without arguments. */
+export const EMPTY = Buffer.alloc(0);
+
 /** One entry of an access control list. */
 export interface Acl {
   /** The sum of the allowed actions: read 1, write 2, create 4, delete 8, admin 16. */

@@ -4,11 +4,12 @@ import { ZooKeeperConnection } from './connection.ts';
 import { dial } from './dial.ts';
 import { refused, unavailable } from './failures.ts';
 import { decodeMarker, type Layout, type Marker } from './layout.ts';
-import { type MainConnection, partsOf } from './main-connection.ts';
+import { type MainConnection, resultsOfMulti } from './main-connection.ts';
 import {
   CODE,
   dataOperation,
   deleteOperation,
+  EMPTY,
   encodeMulti,
   NEW_SESSION,
   NODE,
@@ -29,7 +30,6 @@ const LONGEST_MS = 2 ** 31 - 1;
  */
 const SHORTEST_LIMIT_MS = 500;
 const PART_OF_TTL = 1 / 8;
-const EMPTY = Buffer.alloc(0);
 
 export interface SessionsOptions {
   readonly main: MainConnection;
@@ -217,15 +217,14 @@ export class ZooKeeperSessions {
     const { layout } = this.#options;
     const { session } = connection;
     const marker = { session: session.id.toString(), password: session.password.toString('base64'), ttlMs };
-    const { code, body } = await connection.request(
+    const reply = await connection.request(
       OPERATION.multi,
       encodeMulti([
         layout.create(layout.marker(id), Buffer.from(JSON.stringify(marker))),
         layout.create(layout.session(id), EMPTY, NODE.ephemeral),
       ]),
     );
-    if (body.left === 0) throw refused(code);
-    const failed = partsOf(body).find((part) => part.code !== CODE.ok);
+    const failed = resultsOfMulti(reply).find((part) => part.code !== CODE.ok);
     if (failed === undefined) {
       if (connection.open) this.#held.set(id, connection);
       return true;

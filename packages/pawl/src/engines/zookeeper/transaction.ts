@@ -1,20 +1,19 @@
 import type { ConditionalWrite, Version } from '../engine.ts';
 import type { Floor } from './floor.ts';
 import { pathOfKey } from './keys.ts';
-import { counterOf, type Layout } from './layout.ts';
+import { counterOf, type Layout, MESSAGE } from './layout.ts';
 import {
   ANY_VERSION,
   CODE,
   checkOperation,
   deleteOperation,
+  EMPTY,
   NODE,
   type Operation,
   type PartResult,
   setOperation,
 } from './protocol.ts';
 import type { WriteCounters } from './write-counters.ts';
-
-const EMPTY = Buffer.alloc(0);
 
 /** What an operation of a transaction is for. */
 export type Purpose =
@@ -146,7 +145,7 @@ export function toTransaction(
   parts.push(...entries);
   for (const { inbox, text } of write.messages) {
     if (missingInboxes?.inboxes.has(inbox) === true) continue;
-    const path = `${layout.inbox(inbox)}/m-`;
+    const path = `${layout.inbox(inbox)}/${MESSAGE}`;
     const operation = layout.create(path, Buffer.from(text), NODE.persistentSequential);
     parts.push([operation, { kind: 'message' }]);
   }
