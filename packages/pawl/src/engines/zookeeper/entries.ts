@@ -1,4 +1,5 @@
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
+import { remember } from './caches.ts';
 import { unavailable } from './failures.ts';
 import { Floor } from './floor.ts';
 import { pathOfKey } from './keys.ts';
@@ -70,7 +71,8 @@ export class Entries {
       const missing = walks.filter((walk) => walk.missing.size > 0);
       for (const walk of missing) wanted.add(walk.missing);
       if (missing.length > 0) continue;
-      for (const [i, walk] of walks.entries()) this.#remember(query.ranges[i]?.prefix ?? '', walk.used);
+      for (const [i, walk] of walks.entries())
+        remember(this.#ranges, query.ranges[i]?.prefix ?? '', walk.used, REMEMBERED);
       const entries = new Map<string, Entry>();
       for (const { key, path, counter } of places) {
         const entry = view.entry(path, key);
@@ -104,14 +106,5 @@ export class Entries {
     const floor = new Floor(layout, answers.get(`d${layout.floor}`));
     onFloor(floor);
     view.add(answers, floor);
-  }
-
-  #remember(prefix: string, used: Wanted): void {
-    this.#ranges.delete(prefix);
-    this.#ranges.set(prefix, used);
-    for (const oldest of this.#ranges.keys()) {
-      if (this.#ranges.size <= REMEMBERED) break;
-      this.#ranges.delete(oldest);
-    }
   }
 }

@@ -1,3 +1,4 @@
+import { dropOldest } from './caches.ts';
 import { foldersAbove } from './keys.ts';
 import type { Layout } from './layout.ts';
 import type { MainConnection } from './main-connection.ts';
@@ -30,10 +31,7 @@ export class Folders {
       const create = this.#layout.create(folder, EMPTY, NODE.container);
       this.#main.operate(create, CODE.nodeExists).catch(() => this.#there.delete(folder));
     }
-    for (const oldest of this.#there) {
-      if (this.#there.size <= REMEMBERED) break;
-      this.#there.delete(oldest);
-    }
+    dropOldest(this.#there, REMEMBERED);
   }
 
   /** Removes the folders above `path` from the cache. Call this if ZooKeeper has deleted them. */

@@ -1,4 +1,5 @@
 import type { Version } from '../engine.ts';
+import { remember } from './caches.ts';
 
 /** The maximum number of keys in the cache for each write counter. */
 const KEYS_EACH = 64;
@@ -36,13 +37,14 @@ export class WriteCounters {
   /** Adds the version of a key to the cache. The version and `dataVersion` must be from the same snapshot. */
   learn(counter: number, dataVersion: number, key: string, version: Version | null): void {
     const known = this.#at(counter, dataVersion, false);
-    if (known !== undefined) remember(known, key, version);
+    if (known !== undefined) remember(known.keys, key, version, KEYS_EACH);
   }
 
   /** Updates the cache after a write of this engine, which has changed the counter to `dataVersion`. */
   changed(counter: number, dataVersion: number, changes: ReadonlyMap<string, Version | null>): void {
     const known = this.#at(counter, dataVersion, true);
-    if (known !== undefined) for (const [key, version] of changes) remember(known, key, version);
+    if (known !== undefined)
+      for (const [key, version] of changes) remember(known.keys, key, version, KEYS_EACH);
   }
 
   /**
@@ -68,14 +70,5 @@ export class WriteCounters {
     const fresh = { dataVersion, keys: new Map<string, Version | null>() };
     this.#known.set(counter, fresh);
     return fresh;
-  }
-}
-
-function remember({ keys }: Known, key: string, version: Version | null): void {
-  keys.delete(key);
-  keys.set(key, version);
-  for (const oldest of keys.keys()) {
-    if (keys.size <= KEYS_EACH) break;
-    keys.delete(oldest);
   }
 }
