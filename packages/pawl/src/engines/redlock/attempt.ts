@@ -4,7 +4,7 @@ import { EngineUnavailableError, StoreCorruptError } from '../../errors.ts';
 import { MAX_TOKEN, parseToken, type Token } from '../../token.ts';
 import type { Instances } from './instances.ts';
 import { RedlockLease, releaseEverywhere } from './lease.ts';
-import { CONFIRM, TAKE } from './scripts.ts';
+import { CONFIRM, readDone, TAKE } from './scripts.ts';
 import { Validity } from './validity.ts';
 
 /** The result of one attempt to get a lock. If the attempt fails, it releases the lock on every server that it can reach. */
@@ -50,7 +50,7 @@ export async function attempt(
     script: CONFIRM,
     keys,
     args: [value, token.toString()],
-    read: (answer) => (Number(answer) === 1 ? true : undefined),
+    read: readDone,
   });
   const { yes, no } = confirmed;
   if (validity.remainingMs > 0 && instances.agreed(yes.length)) {

@@ -2,7 +2,7 @@ import type { Clock } from '../../clock.ts';
 import { EngineUnavailableError, LeaseLostError, NotHeldError } from '../../errors.ts';
 import type { Token } from '../../token.ts';
 import type { Instances } from './instances.ts';
-import { EXTEND, RELEASE } from './scripts.ts';
+import { EXTEND, RELEASE, readDone } from './scripts.ts';
 import { Validity } from './validity.ts';
 
 /** A lock that this client has got, and the Redis keys that store it. */
@@ -18,8 +18,7 @@ export interface RedlockGrant {
 
 /** Releases the lock on each server that still stores `value` for it. The other servers count as `no`. */
 export function releaseEverywhere(instances: Instances, keys: readonly string[], value: string) {
-  const read = (answer: unknown) => (Number(answer) === 1 ? true : undefined);
-  return instances.ask({ script: RELEASE, keys, args: [value], read, all: true });
+  return instances.ask({ script: RELEASE, keys, args: [value], read: readDone, all: true });
 }
 
 /**
@@ -107,7 +106,7 @@ export class RedlockLease implements AsyncDisposable {
       script: EXTEND,
       keys,
       args: [value, ttlMs],
-      read: (answer) => (Number(answer) === 1 ? true : undefined),
+      read: readDone,
     });
     this.assertHeld();
     const { yes, no } = votes;

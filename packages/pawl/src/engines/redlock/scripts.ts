@@ -68,3 +68,8 @@ export const RELEASE = `
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 return redis.call('DEL', KEYS[1])
 `;
+
+/** Reads a server's answer to {@link CONFIRM}, {@link EXTEND} or {@link RELEASE}. @returns `undefined` if the server refused. */
+export function readDone(answer: unknown): true | undefined {
+  return Number(answer) === 1 ? true : undefined;
+}
