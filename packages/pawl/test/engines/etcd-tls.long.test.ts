@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { type EtcdEngineOptions, etcdEngine } from '../../src/engines/etcd/index.ts';
-import { EtcdServer, haveEtcd } from './etcd-server.ts';
+import { EtcdServer, gateway, haveEtcd } from './etcd-server.ts';
 import { runDocumented } from './server-tools.ts';
 import { seeEachOther } from './two-clients.ts';
 
@@ -113,7 +113,9 @@ describe.skipIf(!haveEtcd())('etcd over TLS, where clients have to show a certif
     await gateway(server, 'auth/user/add', { name: 'root', password: 'secret' });
     await gateway(server, 'auth/user/grant', { user: 'root', role: 'root' });
     await gateway(server, 'auth/enable', {});
-    const { token } = await gateway(server, 'auth/authenticate', { name: 'root', password: 'secret' });
+    const { token } = JSON.parse(
+      await gateway(server, 'auth/authenticate', { name: 'root', password: 'secret' }),
+    );
     const user = { user: 'root', password: 'secret' };
     await seeEachOther(await engineOn('users', user), await engineOn('users', user));
     const refusal = {
@@ -123,8 +125,13 @@ describe.skipIf(!haveEtcd())('etcd over TLS, where clients have to show a certif
     };
     await expect(engineOn('users', { ...user, password: 'wrong' })).rejects.toMatchObject(refusal);
     await expect(engineOn('users')).rejects.toMatchObject(refusal);
-    await gateway(server, 'auth/user/add', { name: 'client', password: 'never used' }, token);
-    await gateway(server, 'auth/user/grant', { user: 'client', role: 'root' }, token);
+    await gateway(
+      server,
+      'auth/user/add',
+      { name: 'client', password: 'never used' },
+      { authorization: token },
+    );
+    await gateway(server, 'auth/user/grant', { user: 'client', role: 'root' }, { authorization: token });
     await seeEachOther(await engineOn('users'), await engineOn('users', user));
   }, 30_000);
 });
@@ -140,21 +147,4 @@ async function attempted(options: readonly EtcdEngineOptions[]): Promise<object[
     timeout: CHILD_LIMIT_MS,
   });
   return JSON.parse(stdout);
-}
-
-/** Sends a request to the JSON API of etcd. An operator would use etcdctl for this. */
-async function gateway(
-  server: EtcdServer,
-  path: string,
-  body: object,
-  token?: string,
-): Promise<{ token?: string | undefined }> {
-  const response = await fetch(`${server.endpoints[0]}/v3/${path}`, {
-    method: 'POST',
-    headers: token === undefined ? {} : { authorization: token },
-    body: JSON.stringify(body),
-  });
-  const answer = await response.text();
-  expect(response.status, answer).toBe(200);
-  return JSON.parse(answer);
 }

@@ -12,9 +12,7 @@ describe.skipIf(!haveEtcd())('an etcd that asks for users', () => {
     const own = new EtcdServer();
     await own.start();
     try {
-      await gateway(own, 'auth/user/add', { name: 'root', password: 'secret' });
-      await gateway(own, 'auth/user/grant', { user: 'root', role: 'root' });
-      await gateway(own, 'auth/enable', {});
+      await enableUsers(own, { name: 'root', password: 'secret' });
       const account = { endpoints: own.endpoints, user: 'root' };
       await expect(etcdEngine({ ...account, password: 'wrong' })).rejects.toMatchObject({
         code: 'PAWL_ENGINE_UNAVAILABLE',

@@ -23,7 +23,6 @@ describe.skipIf(!have)('one etcd', () => {
 
   it('C6: messages of other programs in an inbox are ignored', async () => {
     const prefix = newPrefix();
-    const base64 = (text: string) => Buffer.from(text).toString('base64');
     await outliveForeignMessages(await engineOn(prefix), await engineOn(prefix), (inbox, text) =>
       gateway(server, 'kv/put', { key: base64(`${prefix}/inbox/${inbox}/0`), value: base64(text) }),
     );

@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { CommitResult, Engine, Version } from '../../src/engines/engine.ts';
+import type { Engine, Version } from '../../src/engines/engine.ts';
 import { openStore } from '../../src/engines/store-address.ts';
+import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { sufferFailovers } from '../faults/failovers.ts';
 import { PostgresPair } from './postgres-pair.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';
@@ -18,37 +19,27 @@ async function openEngine({ port }: { readonly port: number }): Promise<Engine> 
   return store.engine;
 }
 
-async function write(engine: Engine, version?: Version): Promise<CommitResult> {
-  const conditions = version === undefined ? [] : [{ key: 'x', version }];
-  const puts = [{ key: 'x', value: 'any' }];
-  const [result] = await engine.commit([{ conditions, alive: [], puts, deletes: [], messages: [] }]);
-  if (result === undefined) throw new Error('The write was not answered.');
-  return result;
-}
-
-async function versionOf(written: Promise<CommitResult>): Promise<Version> {
-  const result = await written;
-  if (result.kind !== 'committed') throw new Error(`The write ended as ${result.kind}.`);
-  return result.version;
+function versionAfterWrite(engine: Engine): Promise<Version> {
+  return mustCommit(engine, put('x', 'any'));
 }
 
 describe.skipIf(!havePostgres())('Postgres after a failover', () => {
   it('S1: a promoted standby that lost the last writes uses no version again, and versions jump only once', async () => {
     const pair = await startPair();
     const before = await openEngine(pair);
-    await write(before);
+    await versionAfterWrite(before);
     await pair.replicate();
     let lost = 0n;
     await pair.failOver(async () => {
-      for (let i = 0; i < 20; i += 1) lost = await versionOf(write(before));
+      for (let i = 0; i < 20; i += 1) lost = await versionAfterWrite(before);
     });
     const engines = await Promise.all(Array.from({ length: 4 }, () => openEngine(pair)));
-    const versions = await Promise.all(engines.map((engine) => versionOf(write(engine))));
+    const versions = await Promise.all(engines.map((engine) => versionAfterWrite(engine)));
     expect(versions.filter((version) => version <= lost)).toEqual([]);
     const [some = 0n] = versions;
     expect(versions.filter((version) => version > some + 10n || version < some - 10n)).toEqual([]);
     // The node of this engine may still know the version that was lost. Its write must get a conflict.
-    expect(await write(engines[0] as Engine, lost)).toMatchObject({ kind: 'conflict' });
+    expect(await commit(engines[0] as Engine, put('x', 'any', lost))).toMatchObject({ kind: 'conflict' });
   }, 60_000);
 
   it('S1: where a server jumped and is lost before anybody heard of it, the next one jumps further', async () => {
@@ -58,16 +49,16 @@ describe.skipIf(!havePostgres())('Postgres after a failover', () => {
       await standby.stop();
     });
     await primary.start();
-    await versionOf(write(await openEngine(primary)));
+    await versionAfterWrite(await openEngine(primary));
     await standby.startAsStandby(primary.port);
     await standby.kill();
     await primary.kill();
     await primary.start();
-    const lost = await versionOf(write(await openEngine(primary)));
+    const lost = await versionAfterWrite(await openEngine(primary));
     await primary.kill();
     await standby.start();
     await standby.promote();
-    expect(await versionOf(write(await openEngine(standby)))).toBeGreaterThan(lost);
+    expect(await versionAfterWrite(await openEngine(standby))).toBeGreaterThan(lost);
   }, 60_000);
 
   it('S1: failovers under load repeat no token, and keep no lock closed that was given back', async () => {

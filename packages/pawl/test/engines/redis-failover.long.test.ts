@@ -1,9 +1,10 @@
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
-import type { CommitResult, Engine, Version } from '../../src/engines/engine.ts';
+import type { Engine, Version } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
+import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { sufferFailovers } from '../faults/failovers.ts';
 import { RedisPair, SERVE_REPLICAS_AT_ONCE } from './redis-pair.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';
@@ -27,18 +28,8 @@ async function on<T>(port: number, what: (engine: Engine, client: Redis) => Prom
   }
 }
 
-async function write(engine: Engine, value: string, version?: Version): Promise<CommitResult | undefined> {
-  const conditions = version === undefined ? [] : [{ key: 'x', version }];
-  const [result] = await engine.commit([
-    { conditions, alive: [], puts: [{ key: 'x', value }], deletes: [], messages: [] },
-  ]);
-  return result;
-}
-
-async function versionAfterWrite(port: number): Promise<Version> {
-  const result = await on(port, (engine) => write(engine, 'any'));
-  if (result?.kind !== 'committed') throw new Error(`The write ended as ${result?.kind}.`);
-  return result.version;
+function versionAfterWrite(port: number): Promise<Version> {
+  return on(port, (engine) => mustCommit(engine, put('x', 'any')));
 }
 
 async function startPair(): Promise<RedisPair> {
@@ -59,7 +50,7 @@ describe.skipIf(!haveRedis())('Redis after a failover', () => {
     });
     const next = await versionAfterWrite(pair.port);
     expect(next).toBeGreaterThan(lost);
-    expect(await on(pair.port, (engine) => write(engine, 'from memory', lost))).toMatchObject({
+    expect(await on(pair.port, (engine) => commit(engine, put('x', 'from memory', lost)))).toMatchObject({
       kind: 'conflict',
     });
     expect(await versionAfterWrite(pair.port)).toBe(next + 1n);
@@ -124,7 +115,7 @@ describe.skipIf(!haveRedis())('Redis after a failover', () => {
       expect(await warnings()).not.toContain('replication id unknown');
       await client.call('ACL', 'SETUSER', 'default', '-info');
       expect(await warnings()).toContain('replication id unknown');
-      expect(await write(engine, 'any')).toMatchObject({ kind: 'committed' });
+      expect(await commit(engine, put('x', 'any'))).toMatchObject({ kind: 'committed' });
     });
   });
 

@@ -1,15 +1,11 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { ConditionalWrite } from '../../src/engines/engine.ts';
 import { encodeMulti } from '../../src/engines/zookeeper/protocol.ts';
 import { Wanted } from '../../src/engines/zookeeper/view.ts';
+import { write } from '../../src/testing/conformance/subject.ts';
 import { CalledNode } from '../node/caller.ts';
 import { haveZooKeeper, MAX_TTL_MS, ZooKeeperStores } from './zookeeper-server.ts';
 
 const stores = new ZooKeeperStores();
-
-function write(parts: Partial<ConditionalWrite>): ConditionalWrite {
-  return { conditions: [], alive: [], puts: [], deletes: [], messages: [], ...parts };
-}
 
 describe.skipIf(!haveZooKeeper())('ZooKeeper, which takes requests of 1 MiB', () => {
   beforeAll(() => stores.server.start(), 90_000);

@@ -16,16 +16,13 @@ import {
   deleteOperation,
   setOperation,
 } from '../../src/engines/zookeeper/protocol.ts';
+import { write } from '../../src/testing/conformance/subject.ts';
 import { isToken, MAX_TOKEN } from '../../src/token.ts';
 import { works } from './server-tools.ts';
 import { haveZooKeeper, MAX_TTL_MS, MIN_TTL_MS, pathOf, ZooKeeperStores } from './zookeeper-server.ts';
 
 const have = haveZooKeeper();
 const stores = new ZooKeeperStores();
-
-function write(parts: Partial<ConditionalWrite>): ConditionalWrite {
-  return { conditions: [], alive: [], puts: [], deletes: [], messages: [], ...parts };
-}
 
 async function put(engine: Engine, keys: string | string[], value: string): Promise<bigint> {
   const [result] = await engine.commit([write({ puts: [keys].flat().map((key) => ({ key, value })) })]);
