@@ -1,19 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';
 import {
   CALLS_AFTER_JUMP,
-  clockBut,
+  endsAfterJumpBack,
   forgetsOnlyTheEmpty,
   HOUR_MS,
   hearsOfShortSessions,
   LONG_MS,
   PATIENT,
   shareEndings,
+  warnsOfWrongClock,
 } from './shared-endings.ts';
 
 describe.skipIf(!havePostgres())('sessions in Postgres', () => {
@@ -59,20 +59,12 @@ describe.skipIf(!havePostgres())('sessions in Postgres', () => {
 
   it('L1: after a jump of an hour back a dead session ends all the same, even if only newcomers ask', async () => {
     const store = postgres.newStore();
-    await (await store.open()).openSession('dead', 50);
-    await setClock(store, -HOUR_MS);
-    const ask = async () => (await store.open()).commit([look('dead')]);
-    await expect.poll(ask, PATIENT).toMatchObject([{ kind: 'sessionsEnded', sessions: ['dead'] }]);
+    await endsAfterJumpBack(store.open, (byMs) => setClock(store, byMs));
   });
 
   it('says if the clock of Postgres’ machine differs from the one here', async () => {
     const store = postgres.newStore();
-    const findings = async (clock: Clock) =>
-      (await (await store.open(clock)).check?.())?.filter(({ setting }) => setting.startsWith('clock'));
-    expect(await findings(systemClock)).toMatchObject([{ warning: null }]);
-    expect(await findings(clockBut({ wallMs: () => systemClock.wallMs() - HOUR_MS }))).toMatchObject([
-      { setting: "clock 3600 s ahead of this machine's", warning: expect.stringContaining('NTP') },
-    ]);
+    await warnsOfWrongClock(store.open);
   });
 
   it('C2: renewals wait neither behind the queries of the application nor behind commits', async () => {

@@ -1,18 +1,19 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Clock, systemClock } from '../../src/clock.ts';
+import type { Clock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';
 import {
   CALLS_AFTER_JUMP,
-  clockBut,
+  endsAfterJumpBack,
   forgetsOnlyTheEmpty,
   HOUR_MS,
   hearsOfShortSessions,
   LONG_MS,
   PATIENT,
   shareEndings,
+  warnsOfWrongClock,
 } from './shared-endings.ts';
 
 const look = (...alive: string[]) => ({ conditions: [], alive, puts: [], deletes: [], messages: [] });
@@ -87,21 +88,12 @@ describe.skipIf(!haveRedis())('sessions in Redis', () => {
 
   it('L1: after a jump of an hour back a dead session ends all the same, even if only newcomers ask', async () => {
     const store = newStore();
-    await store.open().openSession('dead', 50);
-    await store.setClock(-HOUR_MS);
-    const ask = () => store.open().commit([look('dead')]);
-    await expect.poll(ask, PATIENT).toMatchObject([{ kind: 'sessionsEnded', sessions: ['dead'] }]);
+    await endsAfterJumpBack(store.open, store.setClock);
   });
 
   it('says if the clock of Redis’ machine differs from the one here', async () => {
     const store = newStore();
-    const behind = clockBut({ wallMs: () => systemClock.wallMs() - HOUR_MS });
-    const findings = async (clock?: Clock) =>
-      (await store.open(clock).check?.())?.filter(({ setting }) => setting.startsWith('clock'));
-    expect(await findings()).toMatchObject([{ warning: null }]);
-    expect(await findings(behind)).toMatchObject([
-      { setting: "clock 3600 s ahead of this machine's", warning: expect.stringContaining('NTP') },
-    ]);
+    await warnsOfWrongClock(store.open);
   });
 
   it('a commit that only looks writes nothing, and what the last commit was answered is still known', async () => {

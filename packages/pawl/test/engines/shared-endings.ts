@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { write } from '../../src/testing/conformance/subject.ts';
 
 /* Tests of ended sessions that are the same for Postgres and Redis. */
 
@@ -31,7 +32,7 @@ export const CALLS_AFTER_JUMP: [string, CallAfterJump][] = [
 ];
 
 /** This machine's clock, but with other functions where `changes` has them. */
-export function clockBut(changes: Partial<Clock>): Clock {
+function clockBut(changes: Partial<Clock>): Clock {
   return {
     monotonicMs: () => systemClock.monotonicMs(),
     wallMs: () => systemClock.wallMs(),
@@ -40,6 +41,29 @@ export function clockBut(changes: Partial<Clock>): Clock {
     setTimer: (...timer) => systemClock.setTimer(...timer),
     ...changes,
   };
+}
+
+type OpenEngine = (clock?: Clock) => Engine | Promise<Engine>;
+
+/** Checks that a dead session ends after the store's clock was set back. Each call uses a new engine. */
+export async function endsAfterJumpBack(
+  open: OpenEngine,
+  setClock: (byMs: number) => Promise<unknown>,
+): Promise<void> {
+  await (await open()).openSession('dead', 50);
+  await setClock(-HOUR_MS);
+  const ask = async () => (await open()).commit([write({ alive: ['dead'] })]);
+  await expect.poll(ask, PATIENT).toMatchObject([{ kind: 'sessionsEnded', sessions: ['dead'] }]);
+}
+
+/** Checks that an engine warns only if the store's clock differs from the engine's clock. */
+export async function warnsOfWrongClock(open: OpenEngine): Promise<void> {
+  const findings = async (clock?: Clock) =>
+    (await (await open(clock)).check?.())?.filter(({ setting }) => setting.startsWith('clock'));
+  expect(await findings()).toMatchObject([{ warning: null }]);
+  expect(await findings(clockBut({ wallMs: () => systemClock.wallMs() - HOUR_MS }))).toMatchObject([
+    { setting: "clock 3600 s ahead of this machine's", warning: expect.stringContaining('NTP') },
+  ]);
 }
 
 /** Checks that an ended session is only forgotten if the store has no record of it. */
@@ -75,7 +99,7 @@ export async function shareEndings(engines: readonly Engine[]): Promise<void> {
 }
 
 /** Checks that an engine with a waiter looks again when a session of another engine with a short TTL could end. */
-export async function hearsOfShortSessions(open: (clock?: Clock) => Engine | Promise<Engine>): Promise<void> {
+export async function hearsOfShortSessions(open: OpenEngine): Promise<void> {
   const delays: number[] = [];
   const clock = clockBut({
     setTimer: (delayMs, ...rest) => {
