@@ -24,14 +24,14 @@ import {
   checkSettings,
   type LockAsk,
 } from './options.ts';
-import { type LeaseWork, optionsAndWork, optionsTooLate } from './options-and-work.ts';
 import type { Request } from './request.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
 import { answerOf } from './settle.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { pause, type WatchSettings, watch } from './watching.ts';
-import { isFenced, LOCK_OPTIONS, type LockSettings, runUnder, runWithin } from './with-lock.ts';
+import type { LeaseWork, LockSettings } from './with-lock.ts';
+import { isFenced, LOCK_OPTIONS, optionsAndWork, optionsTooLate, runUnder, runWithin } from './with-lock.ts';
 
 /** The shortest pause between two attempts to become leader, in ms. The longest pause is twice as long. */
 const CAMPAIGN_PAUSE_MS = 500;

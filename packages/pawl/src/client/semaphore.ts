@@ -2,8 +2,7 @@ import { checkName, checkPermits } from '../protocol/arguments.ts';
 import { nullIfHeld } from './acquisition.ts';
 import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
-import type { LeaseWork } from './options-and-work.ts';
-import type { LockSettings } from './with-lock.ts';
+import type { LeaseWork, LockSettings } from './with-lock.ts';
 
 /** A semaphore: a lock that can have up to `permits` leases at the same time. */
 export interface Semaphore {

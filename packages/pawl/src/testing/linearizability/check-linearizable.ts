@@ -1,5 +1,5 @@
-import { InvalidArgumentError } from '../../errors.ts';
-import { fenceModel } from './fence-model.ts';
+import { InvalidArgumentError, PawlError } from '../../errors.ts';
+import type { Token } from '../../token.ts';
 import { LockModel, type LockStep } from './lock-model.ts';
 import type { Model } from './model.ts';
 import {
@@ -11,7 +11,6 @@ import {
   type Operation,
 } from './operations.ts';
 import { Search } from './search.ts';
-import { HistoryUndecidedError } from './undecided.ts';
 
 export interface LinearizabilityOptions {
   /**
@@ -32,6 +31,35 @@ export interface Contradiction {
   /** The whole contradiction in words. */
   readonly message: string;
 }
+
+/** The search has reached its limit of states. So it is not known whether the history is linearizable. */
+export class HistoryUndecidedError extends PawlError {
+  readonly code = 'PAWL_HISTORY_UNDECIDED';
+  readonly maxStates: number;
+
+  /** @param of the lock or resource, in words. */
+  constructor(of: string, maxStates: number) {
+    super(
+      `It is undecided whether the history of ${of} is linearizable: the search stopped after ${maxStates} states. Raise maxStates, record fewer operations at the same time, or find out more outcomes.`,
+    );
+    this.maxStates = maxStates;
+  }
+}
+
+/**
+ * How a fence must behave. S7: the fence accepts a token if it has not accepted a higher one before. S8: a token can also be
+ * shown to the fence without a write (`raise`).
+ */
+const fenceModel: Model<FencedOperation, Token> = {
+  initial: 0n,
+  step(highest, { token, reply }) {
+    if (reply === 'refused') return token < highest ? [highest] : [];
+    if (reply === 'unknown') return token > highest ? [token] : [];
+    return token >= highest ? [token] : [];
+  },
+  key: (highest) => `${highest}`,
+  describe: (highest) => `the highest token that it has honoured is ${highest}`,
+};
 
 /**
  * Checks whether a history is linearizable (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent Objects",

@@ -1,4 +1,9 @@
-export { type Contradiction, checkLinearizable, type LinearizabilityOptions } from './check-linearizable.ts';
+export {
+  type Contradiction,
+  checkLinearizable,
+  HistoryUndecidedError,
+  type LinearizabilityOptions,
+} from './check-linearizable.ts';
 export type {
   AcquireOperation,
   EndOperation,
@@ -8,4 +13,3 @@ export type {
   OperationTimes,
   ReleaseOperation,
 } from './operations.ts';
-export { HistoryUndecidedError } from './undecided.ts';
