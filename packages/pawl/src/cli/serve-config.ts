@@ -1,5 +1,6 @@
 import { createPrivateKey, createSecretKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { isObject } from '../core/record-shapes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
@@ -126,8 +127,7 @@ export function parseClients(path: string, text: string): readonly KnownClient[]
 
 function readObject(option: string, path: string): Record<string, unknown> {
   const value = parseJson(option, path, readText(option, path));
-  if (typeof value === 'object' && value !== null && !Array.isArray(value))
-    return value as Record<string, unknown>;
+  if (isObject(value)) return value;
   throw new InvalidArgumentError(path, 'a JSON object', value);
 }
 

@@ -132,7 +132,8 @@ function isListOf(value: unknown, fits: (value: Fields) => boolean): boolean {
   return Array.isArray(value) && value.every((each) => isObject(each) && fits(each));
 }
 
-function isObject(value: unknown): value is Fields {
+/** Whether a value is an object with fields. `null` and arrays are not. */
+export function isObject(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 

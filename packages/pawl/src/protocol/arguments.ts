@@ -1,5 +1,6 @@
 import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
+import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors.ts';
 
@@ -53,11 +54,10 @@ export function checkPermits(permits: unknown): asserts permits is number {
  */
 export function checkOwner(owner: unknown, addTo: Owner = {}): Owner {
   if (owner === undefined) return addTo;
-  const isObject = typeof owner === 'object' && owner !== null && !Array.isArray(owner);
-  if (!isObject || Object.values(owner).some((value) => typeof value !== 'string')) {
+  if (!isObject(owner) || Object.values(owner).some((value) => typeof value !== 'string')) {
     throw new InvalidArgumentError('owner', 'an object whose values are strings', owner);
   }
-  const whole: Owner = { ...addTo, ...owner };
+  const whole: Owner = { ...addTo, ...(owner as Owner) };
   if (isSurelySmall(whole)) return whole;
   const bytes = Buffer.byteLength(JSON.stringify(whole));
   if (bytes > OWNER_BYTES) {

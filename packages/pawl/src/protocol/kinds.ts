@@ -1,3 +1,4 @@
+import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { parseToken, type Token } from '../token.ts';
@@ -36,10 +37,6 @@ const PLAIN = /^[\w .:/-]*$/;
 
 function writeText(value: string): string {
   return PLAIN.test(value) ? `"${value}"` : JSON.stringify(value);
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /**

@@ -1,3 +1,4 @@
+import { isObject } from '../core/record-shapes.ts';
 import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
 import { type AnswerOf, CALLS, type Call, grant, guarantees, type Method } from './calls.ts';
 import * as k from './kinds.ts';
@@ -17,8 +18,7 @@ export function readFrame(frame: string, most = Number.POSITIVE_INFINITY): reado
     return undefined;
   }
   if (!Array.isArray(messages) || messages.length > most) return undefined;
-  const objects = messages.every((each) => typeof each === 'object' && each !== null && !Array.isArray(each));
-  return objects ? messages : undefined;
+  return messages.every(isObject) ? messages : undefined;
 }
 
 const KINDS: Readonly<Record<Method, { params: k.Kind<unknown>; answer: k.Kind<unknown> }>> = CALLS;

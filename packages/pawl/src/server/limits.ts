@@ -1,3 +1,4 @@
+import { isObject } from '../core/record-shapes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, LimitError } from '../errors.ts';
 
@@ -46,8 +47,7 @@ export type Limits = { readonly [N in keyof typeof DEFAULT_LIMITS]: number };
 
 /** Checks limits, and adds the default values of the others. @throws InvalidArgumentError, UnknownOptionError */
 export function checkLimits(given: Partial<Limits> = {}): Limits {
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw new InvalidArgumentError('limits', 'an object of limits', given);
+  if (!isObject(given)) throw new InvalidArgumentError('limits', 'an object of limits', given);
   checkOptions(given, DEFAULT_LIMITS);
   for (const [name, value] of Object.entries(given)) {
     if (!Number.isSafeInteger(value) || Number(value) < 1)

@@ -1,4 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError, LimitError } from '../../errors.ts';
 import { HttpError, problemOf } from './problem.ts';
 
@@ -60,8 +61,7 @@ export class Exchange {
     } catch {
       // `body` stays undefined, which is an error below.
     }
-    if (typeof body === 'object' && body !== null && !Array.isArray(body))
-      return body as Record<string, unknown>;
+    if (isObject(body)) return body;
     throw new InvalidArgumentError('body', 'a JSON object', text);
   }
 
