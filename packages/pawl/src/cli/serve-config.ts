@@ -4,6 +4,7 @@ import { isObject } from '../core/record-shapes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
+import { checkFlag } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import type { KnownClient, Limits, ServerTls } from '../server/index.ts';
 import type { Parsed } from './options.ts';
@@ -70,8 +71,8 @@ export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
   const { port = file.port } = options;
   const flag = (key: 'insecure' | 'trace'): boolean => {
     const { [key]: value = false } = file;
-    if (typeof value === 'boolean') return options[key] || value;
-    throw new InvalidArgumentError(`${options.config}: ${key}`, 'true or false', value);
+    checkFlag(`${options.config}: ${key}`, value);
+    return options[key] || value;
   };
   return {
     db: text(options.db, 'db'),

@@ -8,7 +8,7 @@ import {
   SessionEndedError,
   TickDoneError,
 } from '../errors.ts';
-import { checkTick } from '../protocol/arguments.ts';
+import { checkFlag, checkTick } from '../protocol/arguments.ts';
 import { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { Request } from './request.ts';
@@ -65,7 +65,7 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
   if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
   checkOptions(settings, JOB_OPTIONS);
   const { takeOver = false } = settings;
-  if (typeof takeOver !== 'boolean') throw new InvalidArgumentError('takeOver', 'true or false', takeOver);
+  checkFlag('takeOver', takeOver);
   const atMs = tick instanceof Date ? tick.getTime() : tick;
   checkTick('tick', atMs);
   const run = { permits: null, fenced: isFenced(settings) };

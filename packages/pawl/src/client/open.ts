@@ -1,8 +1,8 @@
 import type { Clock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../errors.ts';
 import { LockNode } from '../node/lock-node.ts';
+import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import { Pawl } from './pawl.ts';
 import type { PawlTracer } from './tracing.ts';
@@ -28,13 +28,9 @@ export interface OpenOptions {
  * @throws InvalidArgumentError
  */
 export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () => Promise<void>): Pawl {
-  if (typeof engine?.commit !== 'function') {
-    throw new InvalidArgumentError('engine', 'an engine, such as await sqliteEngine({ path })', engine);
-  }
+  checkEngine(engine);
   checkOptions(options, { clock: 1, tracer: 1, sign: 1, maxWaiters: 1 });
   const { maxWaiters } = options;
-  if (maxWaiters !== undefined && !(Number.isSafeInteger(maxWaiters) && maxWaiters >= 1)) {
-    throw new InvalidArgumentError('maxWaiters', 'a whole number, at least 1', maxWaiters);
-  }
+  if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
   return new Pawl(new LockNode(engine, options), options, closeStore);
 }

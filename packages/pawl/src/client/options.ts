@@ -3,8 +3,15 @@ import type { AskedLock } from '../core/commands.ts';
 import type { Mode, Owner } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, TtlTooShortError } from '../errors.ts';
-import { checkDuration, checkName, checkOwner, MOST_LOCKS } from '../protocol/arguments.ts';
+import { InvalidArgumentError } from '../errors.ts';
+import {
+  checkDuration,
+  checkFlag,
+  checkName,
+  checkOwner,
+  checkTtl,
+  MOST_LOCKS,
+} from '../protocol/arguments.ts';
 
 /** Default TTL of a lease, in ms. If a holder dies, other clients wait up to this long for the lock. */
 export const DEFAULT_TTL_MS = 10_000;
@@ -86,21 +93,15 @@ export function checkSettings(
   checkOptions(settings, names);
   const { ttlMs = DEFAULT_TTL_MS, waitMs, mode = 'exclusive', signal, requestId, lockDelayMs = 0 } = settings;
   checkDuration('ttlMs', ttlMs, 1);
-  if (ttlMs < engine.minTtlMs) throw new TtlTooShortError('ttlMs', ttlMs, engine.minTtlMs, engine.engine);
+  checkTtl('ttlMs', ttlMs, engine);
   if (waitMs !== undefined) checkDuration('waitMs', waitMs, 0);
   checkDuration('lockDelayMs', lockDelayMs, 0);
-  if (lockDelayMs > 0 && lockDelayMs < engine.minTtlMs) {
-    throw new TtlTooShortError('lockDelayMs', lockDelayMs, engine.minTtlMs, engine.engine);
-  }
-  if (mode !== 'exclusive' && mode !== 'shared') {
-    throw new InvalidArgumentError('mode', '"exclusive" or "shared"', mode);
-  }
-  if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new InvalidArgumentError('signal', 'an AbortSignal', signal);
-  }
+  if (lockDelayMs > 0) checkTtl('lockDelayMs', lockDelayMs, engine);
+  checkMode(mode);
+  checkSignal(signal);
   if (requestId !== undefined) checkName(requestId, 'requestId');
   const { barging = false } = settings;
-  if (typeof barging !== 'boolean') throw new InvalidArgumentError('barging', 'true or false', barging);
+  checkFlag('barging', barging);
   return {
     ttlMs,
     waitMs,
@@ -134,12 +135,22 @@ export function checkAsks(asks: readonly (string | LockAsk)[], usual: Mode): Ask
     const { name, mode = usual } = typeof ask === 'string' ? { name: ask } : ask;
     if (typeof ask !== 'string') checkOptions(ask, { name: 1, mode: 1 });
     checkName(name);
-    if (mode !== 'exclusive' && mode !== 'shared')
-      throw new InvalidArgumentError('mode', '"exclusive" or "shared"', mode);
+    checkMode(mode);
     return { name, mode, permits: null };
   });
   if (new Set(locks.map((lock) => lock.name)).size < locks.length) {
     throw new InvalidArgumentError('asks', 'a list of different locks', asks);
   }
   return locks;
+}
+
+/** @throws InvalidArgumentError if `signal` is set and is not an AbortSignal */
+export function checkSignal(signal: unknown): void {
+  if (signal === undefined || signal instanceof AbortSignal) return;
+  throw new InvalidArgumentError('signal', 'an AbortSignal', signal);
+}
+
+function checkMode(mode: unknown): void {
+  if (mode === 'exclusive' || mode === 'shared') return;
+  throw new InvalidArgumentError('mode', '"exclusive" or "shared"', mode);
 }

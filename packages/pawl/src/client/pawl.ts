@@ -8,6 +8,7 @@ import { InvalidArgumentError, ReentrantAcquireError } from '../errors.ts';
 import type { FencedDatabase, TransactionResult, Work, WorkResult } from '../fences/transaction.ts';
 import { checkName } from '../protocol/arguments.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
+import { checkTracer } from '../protocol/tracer.ts';
 import type { Token } from '../token.ts';
 import { nullIfHeld } from './acquisition.ts';
 import { type BreakSettings, breakLock } from './break-lock.ts';
@@ -58,9 +59,7 @@ export class Pawl implements AsyncDisposable {
   /** @param closeStore closes the store. Called at the end of `close()`. */
   constructor(service: LockService, options: PawlOptions = {}, closeStore?: () => Promise<void>) {
     const { clock = systemClock, tracer } = options;
-    if (tracer !== undefined && typeof tracer?.startSpan !== 'function') {
-      throw new InvalidArgumentError('tracer', 'a tracer of @opentelemetry/api', tracer);
-    }
+    checkTracer(tracer);
     this.#tracing = tracer === undefined ? undefined : new Tracing(tracer, service);
     this.guarantees = service.guarantees;
     this.#service = service;

@@ -1,9 +1,10 @@
 import { loggable } from '../as-json.ts';
 import type { Clock } from '../clock.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors.ts';
 import { checkDuration } from '../protocol/arguments.ts';
 import type { LockState } from '../protocol/service.ts';
+import { checkSignal } from './options.ts';
 
 export interface WatchSettings {
   /** Stops the watch when this signal aborts. */
@@ -25,9 +26,7 @@ export async function* watch(
   checkOptions(settings, { signal: 1, everyMs: 1 });
   const { signal, everyMs = 200 } = settings;
   checkDuration('everyMs', everyMs, 1);
-  if (signal !== undefined && !(signal instanceof AbortSignal)) {
-    throw new InvalidArgumentError('signal', 'an AbortSignal', signal);
-  }
+  checkSignal(signal);
   let last: string | undefined;
   while (signal?.aborted !== true) {
     const state = await look().catch((error: unknown) => {

@@ -7,6 +7,7 @@ import {
   LeaseLostError,
   ReentrantAcquireError,
 } from '../errors.ts';
+import { checkFlag } from '../protocol/arguments.ts';
 import type { Lease } from './lease.ts';
 import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
 import type { Scope, Scopes } from './scope.ts';
@@ -40,7 +41,7 @@ type Result<T> = { readonly value: Awaited<T> } | { readonly error: unknown };
  */
 export function isFenced(settings: Pick<LockSettings, 'fenced'> | undefined): boolean {
   const fenced = settings?.fenced ?? false;
-  if (typeof fenced !== 'boolean') throw new InvalidArgumentError('fenced', 'true or false', fenced);
+  checkFlag('fenced', fenced);
   return fenced;
 }
 

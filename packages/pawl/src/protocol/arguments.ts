@@ -2,7 +2,8 @@ import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
 import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import type { Engine, EngineGuarantees } from '../engines/engine.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../errors.ts';
 
 /** Checks of arguments. Client and server both use them. */
 
@@ -22,6 +23,39 @@ export function checkName(name: unknown, parameter = 'name'): asserts name is st
   throw new InvalidArgumentError(parameter, `a string of 1 to 512 bytes of UTF-8 (it ${problem})`, name);
 }
 
+/** Whether `value` is a whole number from `least` to `most`. */
+export function isWhole(value: unknown, least: number, most: number): boolean {
+  return Number.isSafeInteger(value) && Number(value) >= least && Number(value) <= most;
+}
+
+/** @throws InvalidArgumentError unless `value` is a whole number from `least` to `most`. */
+export function checkWhole(
+  parameter: string,
+  value: unknown,
+  least: number,
+  most = Number.POSITIVE_INFINITY,
+): void {
+  if (isWhole(value, least, most)) return;
+  const range = most === Number.POSITIVE_INFINITY ? `, at least ${least}` : ` from ${least} to ${most}`;
+  throw new InvalidArgumentError(parameter, `a whole number${range}`, value);
+}
+
+/** @throws InvalidArgumentError unless `value` is `true` or `false`. */
+export function checkFlag(parameter: string, value: unknown): asserts value is boolean {
+  if (typeof value !== 'boolean') throw new InvalidArgumentError(parameter, 'true or false', value);
+}
+
+/** @throws InvalidArgumentError unless `engine` looks like an engine. */
+export function checkEngine(engine: Engine): void {
+  if (typeof engine?.commit === 'function') return;
+  throw new InvalidArgumentError('engine', 'an engine, such as await sqliteEngine({ path })', engine);
+}
+
+/** @throws TtlTooShortError if the store does not support a session with this TTL. */
+export function checkTtl(parameter: string, askedMs: number, { minTtlMs, engine }: EngineGuarantees): void {
+  if (askedMs < minTtlMs) throw new TtlTooShortError(parameter, askedMs, minTtlMs, engine);
+}
+
 /** @throws InvalidArgumentError unless `value` is a whole number from `leastMs` to `mostMs`. */
 export function checkDuration(
   parameter: string,
@@ -29,21 +63,20 @@ export function checkDuration(
   leastMs: number,
   mostMs = LONGEST_MS,
 ): asserts value is number {
-  if (Number.isSafeInteger(value) && Number(value) >= leastMs && Number(value) <= mostMs) return;
+  if (isWhole(value, leastMs, mostMs)) return;
   const most = mostMs === LONGEST_MS ? `${LONGEST_MS} (30 days)` : String(mostMs);
   throw new InvalidArgumentError(parameter, `a whole number of ms from ${leastMs} to ${most}`, value);
 }
 
 /** @throws InvalidArgumentError unless `value` is a time in whole ms since 1970. */
 export function checkTick(parameter: string, value: unknown): asserts value is number {
-  if (Number.isSafeInteger(value) && Number(value) >= 0 && Number(value) <= LAST_DATE_MS) return;
+  if (isWhole(value, 0, LAST_DATE_MS)) return;
   throw new InvalidArgumentError(parameter, 'a time since 1970, in whole ms', value);
 }
 
 /** @throws InvalidArgumentError unless `permits`, the size of a semaphore, is a whole number from 1 to {@link MAX_HOLDERS}. */
 export function checkPermits(permits: unknown): asserts permits is number {
-  if (Number.isSafeInteger(permits) && Number(permits) >= 1 && Number(permits) <= MAX_HOLDERS) return;
-  throw new InvalidArgumentError('permits', `a whole number from 1 to ${MAX_HOLDERS}`, permits);
+  checkWhole('permits', permits, 1, MAX_HOLDERS);
 }
 
 /**

@@ -2,7 +2,7 @@ import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { parseToken, type Token } from '../token.ts';
-import { checkDuration, checkName, checkOwner, LONGEST_MS } from './arguments.ts';
+import { checkDuration, checkName, checkOwner, isWhole, LONGEST_MS } from './arguments.ts';
 
 /** Describes one type of value in messages: how to read, check, write and document such a value. */
 export interface Kind<T> {
@@ -137,8 +137,7 @@ export const token: Kind<Token> = named('Token', {
 });
 
 export function integer(least: number, most = Number.MAX_SAFE_INTEGER): Kind<number> {
-  const fits = (value: unknown) =>
-    Number.isSafeInteger(value) && Number(value) >= least && Number(value) <= most;
+  const fits = (value: unknown) => isWhole(value, least, most);
   const schema = {
     type: 'integer',
     minimum: least,

@@ -1,3 +1,5 @@
+import { InvalidArgumentError } from '../errors.ts';
+
 /*
  * The functions of a tracer of `@opentelemetry/api` that Pawl uses. Pawl declares them itself, so that users need this package
  * only for tracing.
@@ -68,4 +70,10 @@ export function readTraceparent(value: unknown): SpanContext | undefined {
   if (traceId === undefined || spanId === undefined || flags === undefined) return undefined;
   if (version === '00' && more !== undefined) return undefined;
   return { traceId, spanId, traceFlags: Number.parseInt(flags, 16) };
+}
+
+/** @throws InvalidArgumentError if `tracer` is set and does not look like a tracer. */
+export function checkTracer(tracer: PawlTracer | undefined): void {
+  if (tracer === undefined || typeof tracer?.startSpan === 'function') return;
+  throw new InvalidArgumentError('tracer', 'a tracer of @opentelemetry/api', tracer);
 }

@@ -1,7 +1,8 @@
 import type { Clock } from '../clock.ts';
 import type { RequestId } from '../core/commands.ts';
-import { isPawlError, TtlTooShortError } from '../errors.ts';
+import { isPawlError } from '../errors.ts';
 import type { LockNode } from '../node/lock-node.ts';
+import { checkTtl } from '../protocol/arguments.ts';
 import { type AnswerOf, type CallOf, LONGEST_PAGE, type LockCall, lockState } from '../protocol/calls.ts';
 import { REFUSALS } from '../protocol/errors.ts';
 import { recordedAuthor } from '../protocol/recorded-author.ts';
@@ -126,12 +127,12 @@ export class Desk {
    * @throws ForbiddenError, LimitError, TtlTooShortError
    */
   #admit(request: Request): LockCall {
-    const { sessions, clock } = this.#options;
+    const { sessions, clock, node } = this.#options;
     const { principal, call } = request;
     switch (call.method) {
       case 'acquire':
         for (const { name } of call.locks) principal.require('acquire', name);
-        if (call.lockDelayMs > 0) this.#checkTtl('lockDelayMs', call.lockDelayMs);
+        if (call.lockDelayMs > 0) checkTtl('lockDelayMs', call.lockDelayMs, node.guarantees);
         request.fromMs = clock.monotonicMs();
         request.locks = call.locks.length;
         request.isNew = sessions.asked(call, request);
@@ -142,7 +143,7 @@ export class Desk {
         this.#noteRelease(call);
         return call;
       case 'openSession':
-        this.#checkTtl('ttlMs', call.ttlMs);
+        checkTtl('ttlMs', call.ttlMs, node.guarantees);
         sessions.checkRoom();
         return call;
       case 'cancel':
@@ -275,11 +276,6 @@ export class Desk {
     if (sessions.queueDepth === 0) return;
     const nowMs = clock.monotonicMs();
     for (const { name } of grants) metrics.released(name, nowMs);
-  }
-
-  #checkTtl(parameter: string, askedMs: number): void {
-    const { minTtlMs, engine } = this.#options.node.guarantees;
-    if (askedMs < minTtlMs) throw new TtlTooShortError(parameter, askedMs, minTtlMs, engine);
   }
 }
 

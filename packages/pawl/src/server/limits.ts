@@ -1,6 +1,7 @@
 import { isObject } from '../core/record-shapes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, LimitError } from '../errors.ts';
+import { checkWhole } from '../protocol/arguments.ts';
 
 /** The default limits of a server, so that no client can overload it. */
 export const DEFAULT_LIMITS = {
@@ -49,10 +50,7 @@ export type Limits = { readonly [N in keyof typeof DEFAULT_LIMITS]: number };
 export function checkLimits(given: Partial<Limits> = {}): Limits {
   if (!isObject(given)) throw new InvalidArgumentError('limits', 'an object of limits', given);
   checkOptions(given, DEFAULT_LIMITS);
-  for (const [name, value] of Object.entries(given)) {
-    if (!Number.isSafeInteger(value) || Number(value) < 1)
-      throw new InvalidArgumentError(`limits.${name}`, 'a whole number, at least 1', value);
-  }
+  for (const [name, value] of Object.entries(given)) checkWhole(`limits.${name}`, value, 1);
   return { ...DEFAULT_LIMITS, ...given };
 }
 

@@ -3,8 +3,9 @@ import { type Clock, systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { checkOptions as checkNames } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
+import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
-import type { PawlTracer } from '../protocol/tracer.ts';
+import { checkTracer, type PawlTracer } from '../protocol/tracer.ts';
 import { Authenticator, type KnownClient } from './authenticator.ts';
 import { isLoopback } from './http/origin.ts';
 import { checkLimits, type Limits } from './limits.ts';
@@ -78,11 +79,10 @@ export function checkOptions(options: ServeOptions) {
   });
   const { engine, host = '127.0.0.1', port = DEFAULT_PORT, tls, auth, graceMs = 1000 } = options;
   const { clock = systemClock, insecure = false, tracer } = options;
-  if (typeof engine?.commit !== 'function')
-    throw new InvalidArgumentError('engine', 'an engine, such as await sqliteEngine({ path })', engine);
+  checkEngine(engine);
   if (typeof host !== 'string' || host === '') throw new InvalidArgumentError('host', 'an address', host);
-  checkWhole('port', port, 65_535);
-  checkWhole('graceMs', graceMs, 3_600_000);
+  checkWhole('port', port, 0, 65_535);
+  checkWhole('graceMs', graceMs, 0, 3_600_000);
   if (auth === undefined && insecure !== true) {
     const otherwise = 'or set insecure: true to allow everybody everything';
     if (!isLoopback(host))
@@ -96,8 +96,7 @@ export function checkOptions(options: ServeOptions) {
       throw new InvalidArgumentError('auth', expected, auth);
     }
   }
-  if (tracer !== undefined && typeof tracer?.startSpan !== 'function')
-    throw new InvalidArgumentError('tracer', 'a tracer of @opentelemetry/api', tracer);
+  checkTracer(tracer);
   if (tls !== undefined) checkTls(tls);
   return {
     engine,
@@ -125,9 +124,4 @@ function checkTls(tls: ServerTls): void {
     const said = error instanceof Error ? error.message : 'they cannot be read';
     throw new InvalidArgumentError('tls', 'a certificate and its key in PEM', said);
   }
-}
-
-function checkWhole(parameter: string, value: unknown, most: number): void {
-  if (Number.isSafeInteger(value) && Number(value) >= 0 && Number(value) <= most) return;
-  throw new InvalidArgumentError(parameter, `a whole number from 0 to ${most}`, value);
 }
