@@ -127,6 +127,18 @@ export function sleep(clock: Clock, delayMs: number, options?: { keepProcess?: b
   });
 }
 
+/** Calls `run` every `everyMs`, until the caller cancels the timer. The timer does not keep the process running. */
+export function repeat(clock: Clock, everyMs: number, run: () => void): Timer {
+  const arm = () => clock.setTimer(everyMs, fire, { keepProcess: false });
+  const fire = () => {
+    // Set the next timer first, so that `run` can cancel it.
+    timer = arm();
+    run();
+  };
+  let timer = arm();
+  return { cancel: () => timer.cancel() };
+}
+
 /** Waits for one turn of the event loop, so that pending I/O events are handled. This takes no time, so it needs no clock. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

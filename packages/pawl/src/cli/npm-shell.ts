@@ -1,4 +1,4 @@
-import { sleep, systemClock } from '../clock.ts';
+import { repeat, systemClock } from '../clock.ts';
 
 /** How often to check whether npm's shell still runs, in ms. */
 const LOOK_EVERY_MS = 250;
@@ -18,18 +18,12 @@ const NAMES_PAWL = /(^|[\s'"&|;])pawl['"]?(\s|$)/;
  * @returns a function that stops watching the shell.
  */
 export function watchNpmShell(onGone: () => void): () => void {
+  if (!NAMES_PAWL.test(process.env.npm_lifecycle_script ?? '')) return () => {};
   const shell = process.ppid;
-  let stopped = !NAMES_PAWL.test(process.env.npm_lifecycle_script ?? '');
-  const watch = async () => {
-    while (!stopped) {
-      await sleep(systemClock, LOOK_EVERY_MS, { keepProcess: false });
-      if (stopped || process.ppid === shell) continue;
-      stopped = true;
-      onGone();
-    }
-  };
-  void watch();
-  return () => {
-    stopped = true;
-  };
+  const timer = repeat(systemClock, LOOK_EVERY_MS, () => {
+    if (process.ppid === shell) return;
+    timer.cancel();
+    onGone();
+  });
+  return () => timer.cancel();
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
-import type { Timer } from '../clock.ts';
+import { repeat, type Timer } from '../clock.ts';
 import { InvalidArgumentError, UnauthenticatedError } from '../errors.ts';
 import { SocketTransport } from '../protocol/socket-transport.ts';
 import { CLOSE_CODES, SESSION_PATH, SUBPROTOCOL } from '../protocol/transport.ts';
@@ -23,7 +23,7 @@ export class WebSockets {
   readonly #connections = new Set<ClientConnection>();
   readonly #silent = new WeakSet<WebSocket>();
   readonly #onEmpty = new Set<() => void>();
-  #beat: Timer | undefined;
+  readonly #beat: Timer;
   #stopping = false;
 
   constructor(parts: ServerParts, ws: typeof import('ws')) {
@@ -42,7 +42,7 @@ export class WebSockets {
       );
       this.#refuse(socket, new HttpError(400, expected));
     });
-    this.#armBeat();
+    this.#beat = repeat(parts.clock, BEAT_EVERY_MS, () => this.#pingAll());
   }
 
   /** Turns an HTTP connection into a WebSocket. */
@@ -72,7 +72,7 @@ export class WebSockets {
   }
 
   close(): void {
-    this.#beat?.cancel();
+    this.#beat.cancel();
     for (const connection of this.#connections) connection.close(CLOSE_CODES.goingAway, 'the server stops');
     this.#server.close();
   }
@@ -128,20 +128,16 @@ export class WebSockets {
     });
   }
 
-  #armBeat(): void {
-    const beat = () => {
-      for (const webSocket of this.#server.clients) {
-        // The server has stopped reading from this connection, so it cannot see the answer to a ping. Another time limit applies
-        // here.
-        if (webSocket.isPaused) continue;
-        if (this.#silent.has(webSocket)) webSocket.terminate();
-        else if (webSocket.readyState === webSocket.OPEN) {
-          this.#silent.add(webSocket);
-          webSocket.ping();
-        }
+  #pingAll(): void {
+    for (const webSocket of this.#server.clients) {
+      // The server has stopped reading from this connection, so it cannot see the answer to a ping. Another time limit applies
+      // here.
+      if (webSocket.isPaused) continue;
+      if (this.#silent.has(webSocket)) webSocket.terminate();
+      else if (webSocket.readyState === webSocket.OPEN) {
+        this.#silent.add(webSocket);
+        webSocket.ping();
       }
-      this.#armBeat();
-    };
-    this.#beat = this.#parts.clock.setTimer(BEAT_EVERY_MS, beat, { keepProcess: false });
+    }
   }
 }

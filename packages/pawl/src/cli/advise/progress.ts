@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../clock.ts';
+import { type Clock, repeat } from '../../clock.ts';
 
 const REFRESH_MS = 1000;
 const CLEAR_LINE = '\r\u001b[K';
@@ -19,18 +19,16 @@ export function showProgress(
     stream.write(`pawl: Measuring this machine for ${all} s.\n`);
     return () => {};
   }
-  let ended = false;
+
   const startedAtMs = clock.monotonicMs();
-  const show = async () => {
-    while (!ended) {
-      const seconds = Math.min(all, Math.floor((clock.monotonicMs() - startedAtMs) / 1000));
-      stream.write(`${CLEAR_LINE}Measuring this machine: ${seconds} of ${all} s`);
-      await sleep(clock, REFRESH_MS, { keepProcess: false });
-    }
+  const show = () => {
+    const seconds = Math.min(all, Math.floor((clock.monotonicMs() - startedAtMs) / 1000));
+    stream.write(`${CLEAR_LINE}Measuring this machine: ${seconds} of ${all} s`);
   };
-  void show();
+  show();
+  const timer = repeat(clock, REFRESH_MS, show);
   return () => {
-    ended = true;
+    timer.cancel();
     stream.write(CLEAR_LINE);
   };
 }

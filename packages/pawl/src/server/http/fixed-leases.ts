@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { repeat, type Timer } from '../../clock.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
 import { InvalidArgumentError, SessionEndedError } from '../../errors.ts';
@@ -69,7 +70,7 @@ export class FixedLeases {
     for (const { name } of call.locks) principal.require('acquire', name);
     const session = await desk.perform(principal, { method: 'openSession', ttlMs }, exchange);
     const id = { session, request: MARK + request };
-    const stopRenewing = this.#renew(session, ttlMs);
+    const renewals = this.#renew(session, ttlMs);
     try {
       const moved = given && (await this.#movedGrant({ ...call, ...id }, principal, exchange));
       const grant = moved || (await this.#polls.acquire({ ...call, ...id }, waitMs, principal, exchange));
@@ -83,7 +84,7 @@ export class FixedLeases {
       this.#end(session);
       throw error;
     } finally {
-      stopRenewing();
+      renewals.cancel();
     }
   }
 
@@ -117,21 +118,13 @@ export class FixedLeases {
     return moved.kind === 'transferred' ? moved.grants[0] : undefined;
   }
 
-  /** Renews a session until the caller calls the returned function. */
-  #renew(session: string, ttlMs: number): () => void {
+  /** Renews a session until the caller cancels the timer. */
+  #renew(session: string, ttlMs: number): Timer {
     const { clock, desk } = this.#parts;
-    const next = () =>
-      clock.setTimer(
-        ttlMs / 3,
-        () => {
-          timer = next();
-          // Ignore a failed renewal, since the next one may succeed. If all fail, the session ends, and the acquire fails.
-          desk.perform(ANYBODY, { method: 'keepAlive', session }).catch(() => {});
-        },
-        { keepProcess: false },
-      );
-    let timer = next();
-    return () => timer.cancel();
+    return repeat(clock, ttlMs / 3, () => {
+      // Ignore a failed renewal, since the next one may succeed. If all fail, the session ends, and the acquire fails.
+      desk.perform(ANYBODY, { method: 'keepAlive', session }).catch(() => {});
+    });
   }
 
   /** Ends a session without waiting for the result. If this fails, the session expires later. */

@@ -1,5 +1,5 @@
 import { watch } from '../../client/watching.ts';
-import type { Timer } from '../../clock.ts';
+import { repeat } from '../../clock.ts';
 import { lockState } from '../../protocol/calls.ts';
 import type { LockState } from '../../protocol/service.ts';
 import { checkLimit } from '../limits.ts';
@@ -37,12 +37,9 @@ export class Watches {
       log.note('warn', 'slowReaderCut', { bufferedBytes: response.writableLength });
       response.destroy();
     };
-    let timer: Timer | undefined;
-    const beat = () => {
+    const beat = repeat(clock, BEAT_EVERY_MS, () => {
       if (response.headersSent) write(': alive\n\n');
-      timer = clock.setTimer(BEAT_EVERY_MS, beat, { keepProcess: false });
-    };
-    beat();
+    });
     try {
       for await (const state of watch(look, clock, { signal: end.signal })) {
         // Without `x-accel-buffering`, the proxy nginx would wait for several kB of events before it passes them on.
@@ -58,7 +55,7 @@ export class Watches {
       if (response.headersSent) write(`event: problem\ndata: ${JSON.stringify(problemOf(error))}\n\n`);
       throw error;
     } finally {
-      timer?.cancel();
+      beat.cancel();
       this.#open.delete(end);
       if (response.headersSent) response.end();
     }
