@@ -1,12 +1,11 @@
 import { loggable } from '../as-json.ts';
-import type { Clock } from '../clock.ts';
+import { type Clock, sleep } from '../clock.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { LONGEST_PAGE } from '../protocol/calls.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
 import type { Pawl } from './pawl.ts';
 import { answerOf } from './settle.ts';
-import { pause } from './watching.ts';
 
 const OWN_LOCK = 'pawl oldest token';
 /** How long a new holder may be missing in the list of locks after it got its token, in ms. */
@@ -33,7 +32,7 @@ export async function* listLocks(
  */
 export function oldestToken(pawl: Pick<Pawl, 'withLock' | 'list'>, clock: Clock): Promise<Token> {
   return pawl.withLock(OWN_LOCK, async (lease) => {
-    await pause(clock, UNSEEN_MS, undefined);
+    await sleep(clock, UNSEEN_MS);
     let oldest = lease.token;
     for await (const { holders } of pawl.list())
       for (const { token } of holders) if (token < oldest) oldest = token;

@@ -8,7 +8,7 @@ import {
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { sleep } from '../clock.ts';
+import { within } from '../client/settle.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { loadWs } from '../protocol/load-ws.ts';
 import type { KnownClient } from './authenticator.ts';
@@ -109,12 +109,9 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
     polls.close();
     watches.close();
     server.closeIdleConnections();
-    await Promise.race([
-      Promise.all([webSockets.empty(), closed]),
-      sleep(clock, graceMs, { keepProcess: false }),
-    ]);
+    await within(clock, graceMs, Promise.all([webSockets.empty(), closed]));
     webSockets.close();
-    await Promise.race([closed, sleep(clock, FAREWELL_MS)]);
+    await within(clock, FAREWELL_MS, closed);
     for (const socket of sockets) socket.destroy();
     await closed;
     await parts.close();

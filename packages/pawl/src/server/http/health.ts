@@ -1,4 +1,4 @@
-import { sleep } from '../../clock.ts';
+import { within } from '../../client/settle.ts';
 import type { Engine } from '../../engines/engine.ts';
 import type { ServerParts } from '../parts.ts';
 
@@ -45,12 +45,8 @@ export class Health {
     };
     clock.setTimer(GOOD_FOR_MS, forget, { keepProcess: false });
     try {
-      const writing = this.#engine.commit(PROBE).then(() => undefined);
-      const silence = sleep(clock, ANSWER_LIMIT_MS, { keepProcess: false });
-      return await Promise.race([
-        writing,
-        silence.then(() => `the engine has not answered within ${ANSWER_LIMIT_MS} ms`),
-      ]);
+      const answer = await within(clock, ANSWER_LIMIT_MS, this.#engine.commit(PROBE));
+      return answer === undefined ? `the engine has not answered within ${ANSWER_LIMIT_MS} ms` : undefined;
     } catch (error) {
       return error instanceof Error ? error.message : 'the engine failed';
     }
