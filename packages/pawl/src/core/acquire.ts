@@ -1,6 +1,16 @@
 import type { AcquireCommand, AcquireOutcome, AskedLock, Grant } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
-import { admit, enter, hasRoom, highestToken, holderOf, isDone, isIdle, replaceHolder } from './holders.ts';
+import {
+  admit,
+  enter,
+  grantOf,
+  hasRoom,
+  highestToken,
+  holderOf,
+  isDone,
+  isIdle,
+  replaceHolder,
+} from './holders.ts';
 import { withdraw } from './leave.ts';
 import type { Holder, Mode, RequestedLock, RequestRecord, Waiter } from './records.ts';
 
@@ -133,7 +143,7 @@ function repeat(draft: Draft, repeated: AcquireCommand, known: RequestRecord): A
     const grants: Grant[] = [];
     for (const { name, holder } of holders) {
       if (holder === undefined) return { kind: 'finished', how: 'broken' };
-      grants.push({ name, mode: holder.mode, slot: holder.slot, token: holder.token });
+      grants.push(grantOf(name, holder));
     }
     if (known.inbox !== command.inbox) moveHolders(draft, command, known);
     return { kind: 'granted', grants };

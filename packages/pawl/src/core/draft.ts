@@ -67,7 +67,10 @@ export interface DraftLock {
 export const MAX_OTHER_SESSIONS = 32;
 
 export const IDLE: LockRecord = { permits: null, holders: [], nextTicket: 0, waiting: 0, nextShared: 0 };
-const NOTHING: LoadedLock = { version: null, record: null, head: [] };
+/** A lock that has no record in the store. */
+export const NO_LOCK: LoadedLock = { version: null, record: null, head: [] };
+/** A request that has no record in the store. */
+export const NO_REQUEST: LoadedRequest = { version: null, record: null };
 
 /** Collects the changes that commands make to locks and requests. {@link Draft.toWrite} then makes one write of all changes. */
 export class Draft {
@@ -96,7 +99,7 @@ export class Draft {
     if (lock === undefined) {
       const loaded = this.#loaded.locks.get(name);
       if (loaded === undefined) this.missing.push(name);
-      const { version, record, head } = loaded ?? NOTHING;
+      const { version, record, head } = loaded ?? NO_LOCK;
       const { permits, holders, nextTicket, waiting, nextShared, doneTickMs } = record ?? IDLE;
       lock = {
         name,
@@ -239,7 +242,7 @@ export class Draft {
   }
 
   #loadedLock(name: string): LoadedLock {
-    return this.#loaded.locks.get(name) ?? NOTHING;
+    return this.#loaded.locks.get(name) ?? NO_LOCK;
   }
 
   #conditions(): Condition[] {
@@ -267,5 +270,5 @@ function stateAt(lock: DraftLock, version: Version): LoadedLock {
     holder.token === undefined ? { ...holder, token: version } : holder,
   );
   const record = recordOf(lock, holders);
-  return record === null ? NOTHING : { version, record, head: lock.queue };
+  return record === null ? NO_LOCK : { version, record, head: lock.queue };
 }

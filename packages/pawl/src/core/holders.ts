@@ -95,6 +95,11 @@ export function holderOf(lock: DraftLock, id: RequestId): Holder | undefined {
   return lock.holders.find((holder) => isOf(holder, id));
 }
 
+/** The grant that a holder has of the lock `name`. */
+export function grantOf(name: string, { mode, slot, token }: Holder): Grant {
+  return { name, mode, slot, token };
+}
+
 function isOf(holder: Holder, id: RequestId): boolean {
   return holder.session === id.session && holder.request === id.request;
 }

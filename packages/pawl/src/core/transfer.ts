@@ -1,7 +1,6 @@
 import type { Grant, RequestId, TransferCommand, TransferOutcome } from './commands.ts';
 import type { Draft } from './draft.ts';
-import { highestToken, holderOf, replaceHolder } from './holders.ts';
-import type { Holder } from './records.ts';
+import { grantOf, highestToken, holderOf, replaceHolder } from './holders.ts';
 
 /**
  * Gives a lock to another session, for a lease that another process takes over. The new holder gets a higher token, so that
@@ -43,8 +42,4 @@ function transferred(draft: Draft, names: readonly string[], to: RequestId): Tra
     grants.push(grantOf(name, holder));
   }
   return { kind: 'transferred', grants };
-}
-
-function grantOf(name: string, holder: Holder): Grant {
-  return { name, mode: holder.mode, slot: holder.slot, token: holder.token };
 }

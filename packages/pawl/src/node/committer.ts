@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { type Clock, sleep } from '../clock.ts';
 import type { Command, OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
-import type { Loaded, LoadedLock, LoadedRequest } from '../core/draft.ts';
+import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
 import type { CommitResult, Engine, Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors.ts';
 import { CommandQueue, groupByTouch } from './command-queue.ts';
@@ -320,8 +320,7 @@ function partOf(loaded: Loaded, group: readonly Submission[]): Loaded {
       const lock = loaded.locks.get(name);
       if (lock !== undefined) locks.set(name, lock);
     }
-    for (const key of touch.requestKeys)
-      requests.set(key, loaded.requests.get(key) ?? { version: null, record: null });
+    for (const key of touch.requestKeys) requests.set(key, loaded.requests.get(key) ?? NO_REQUEST);
   }
   return { locks, requests };
 }

@@ -1,4 +1,11 @@
-import type { Known, Loaded, LoadedLock, LoadedRequest } from '../core/draft.ts';
+import {
+  type Known,
+  type Loaded,
+  type LoadedLock,
+  type LoadedRequest,
+  NO_LOCK,
+  NO_REQUEST,
+} from '../core/draft.ts';
 import { TransientMap } from '../transient-map.ts';
 import type { Pending } from './submission.ts';
 
@@ -6,9 +13,6 @@ import type { Pending } from './submission.ts';
 const ENTRIES = 10_000;
 /** If a cached lock was out of date, other nodes use the lock too. Then this many commands on the lock read the store first. */
 const DOUBTS = 16;
-
-const IDLE: LoadedLock = { version: null, record: null, head: [] };
-const NEW: LoadedRequest = { version: null, record: null };
 
 /**
  * Remembers what this node last read from the store or wrote. So most commands need no read. An old entry does no harm, because
@@ -39,7 +43,7 @@ export class LastKnown {
         locks.set(name, lock);
       }
       for (const key of touch.requestKeys) {
-        const request = this.#requests.get(key) ?? (guess ? NEW : undefined);
+        const request = this.#requests.get(key) ?? (guess ? NO_REQUEST : undefined);
         if (request === undefined) return undefined;
         requests.set(key, request);
       }
@@ -86,7 +90,7 @@ export class LastKnown {
       return undefined;
     }
     const known = this.#locks.get(name);
-    if (known === undefined) return guess ? IDLE : undefined;
+    if (known === undefined) return guess ? NO_LOCK : undefined;
     const waiting = known.record?.waiting ?? 0;
     return waiting === 0 || known.head.length > 0 ? known : undefined;
   }
