@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { messageOf } from '../engines/failures.ts';
 import { parseToken } from '../token.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec, type Parsed } from './options.ts';
 import { UsageError, usage, withValue } from './usage.ts';
@@ -60,7 +61,7 @@ function split(
     });
     return { values: values as Record<string, Given>, positionals };
   } catch (cause) {
-    const [said] = String(cause instanceof Error ? cause.message : cause).split(/\. |\n/);
+    const [said] = messageOf(cause).split(/\. |\n/);
     const known = Object.keys(spec.options).map((option) => `--${option}`);
     const advice = known.length === 0 ? 'has no options' : `has ${known.join(', ')}`;
     throw new UsageError(`${said}. pawl ${name} ${advice}.`, { cause });

@@ -1,6 +1,7 @@
 import { createPrivateKey, createSecretKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isObject } from '../core/record-shapes.ts';
+import { messageOf } from '../engines/failures.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
@@ -150,7 +151,10 @@ function readText(option: string, path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (cause) {
-    const said = cause instanceof Error ? cause.message : String(cause);
-    throw new StoreUnusableError(`The file of ${option}, ${path},`, `it cannot be read: ${said}`, { cause });
+    throw new StoreUnusableError(
+      `The file of ${option}, ${path},`,
+      `it cannot be read: ${messageOf(cause)}`,
+      { cause },
+    );
   }
 }

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { sleep, systemClock } from '../clock.ts';
+import { messageOf } from '../engines/failures.ts';
 import { openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { type LogEntry, type PawlServer, serve as startServer } from '../server/index.ts';
@@ -111,7 +112,7 @@ export function followAuthFile(
       if (last !== undefined) note('info', 'authChanged', {});
       last = text;
     } catch (error) {
-      const problem = error instanceof Error ? error.message : String(error);
+      const problem = messageOf(error);
       const seen = `${text}\n${problem}`;
       if (seen !== last)
         note('error', 'authNotChanged', { problem: `${problem} The rights stay as they were.` });

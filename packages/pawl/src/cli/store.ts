@@ -1,10 +1,11 @@
 import { mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { accessFromEnvironment, connect } from '../client/connect.ts';
+import { accessFromEnvironment, connect, isServerAddress } from '../client/connect.ts';
 import { open } from '../client/open.ts';
 import type { Pawl } from '../client/pawl.ts';
 import type { Engine } from '../engines/engine.ts';
+import { messageOf } from '../engines/failures.ts';
 import { openStore, schemeOf, withoutPassword } from '../engines/store-address.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { UsageError } from './usage.ts';
@@ -32,7 +33,7 @@ export async function withStore<T>(
 
 /** Refuses the address of a server in `--db`, because users confuse `--db` and `--server`. @throws UsageError */
 function refuseServer(db: string): void {
-  const isUrl = ['http', 'https', 'ws', 'wss'].includes(schemeOf(db) ?? '');
+  const isUrl = isServerAddress(db);
   if (!isUrl && !/^[\w.-]+:\d+$/.test(db)) return;
   const url = isUrl ? withoutPassword(db) : `http://${db}`;
   throw new UsageError(
@@ -72,7 +73,7 @@ export function defaultPath(): string {
     mkdirSync(dirname(path), { recursive: true });
     return path;
   } catch (cause) {
-    const detail = `its directory cannot be made (${cause instanceof Error ? cause.message : cause}); name another by --db`;
+    const detail = `its directory cannot be made (${messageOf(cause)}); name another by --db`;
     throw new StoreUnusableError('The default database', detail, { cause });
   }
 }

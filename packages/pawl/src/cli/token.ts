@@ -1,12 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '../clock.ts';
 import { hashToken, type KnownToken, type Right } from '../server/index.ts';
+import { RIGHTS } from '../server/principal.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 import { print } from './terminal.ts';
 import { UsageError } from './usage.ts';
-
-const RIGHTS: readonly Right[] = ['acquire', 'read', 'break', 'admin'];
 
 /**
  * Runs `pawl token`: creates an access token for a client, and prints the entry for the server's `--auth` file.

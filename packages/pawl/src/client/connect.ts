@@ -22,7 +22,10 @@ export type Where =
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
 
-const SERVER_SCHEMES: readonly (string | undefined)[] = ['http', 'https', 'ws', 'wss'];
+/** Whether an address names a Pawl server, and not a store. */
+export function isServerAddress(address: string): boolean {
+  return ['http', 'https', 'ws', 'wss'].includes(schemeOf(address) ?? '');
+}
 
 /**
  * Opens a client. Clients that use the same store or server see the same locks.
@@ -45,7 +48,7 @@ const SERVER_SCHEMES: readonly (string | undefined)[] = ['http', 'https', 'ws', 
  */
 export async function connect(where?: Where, options: ConnectOptions = {}): Promise<Pawl> {
   const { place, access } = where === undefined ? fromEnvironment() : { place: where, access: {} };
-  if (Array.isArray(place) || (typeof place === 'string' && SERVER_SCHEMES.includes(schemeOf(place)))) {
+  if (Array.isArray(place) || (typeof place === 'string' && isServerAddress(place))) {
     // Programs that do not use a Pawl server need not load the WebSocket code.
     const { connectToServer } = await import('./remote/connect-to-server.ts');
     return connectToServer([place].flat() as string[], { ...access, ...options });

@@ -8,7 +8,7 @@ import type { HolderState, LockState } from './service.ts';
 /** The maximum number of locks in one answer to `list`. */
 export const LONGEST_PAGE = 100;
 
-const mode = k.oneOf('exclusive', 'shared');
+export const mode = k.oneOf('exclusive', 'shared');
 const whole = k.integer(0);
 /** A time in ms since 1970. */
 export const time = k.integer(0, LAST_DATE_MS);

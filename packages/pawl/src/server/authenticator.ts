@@ -5,7 +5,7 @@ import { TLSSocket } from 'node:tls';
 import type { Clock } from '../clock.ts';
 import { nameProblem } from '../core/names.ts';
 import { InvalidArgumentError, UnauthenticatedError } from '../errors.ts';
-import { type Permission, Principal, type Rights } from './principal.ts';
+import { type Permission, Principal, RIGHTS, type Rights } from './principal.ts';
 
 /** A client with an access token. The server knows only the hash of the token. */
 export interface KnownToken extends Rights {
@@ -111,8 +111,6 @@ function replaced(
   for (const [key, principal] of before) if (!known.has(key)) principal.forget();
   return known;
 }
-
-const RIGHTS = ['acquire', 'read', 'break', 'admin'];
 
 /** The check for each field of an entry in `auth`. */
 const FIELDS: Readonly<Record<string, readonly [expected: string, fits: (value: unknown) => boolean]>> = {

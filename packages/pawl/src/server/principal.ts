@@ -7,6 +7,8 @@ import { ForbiddenError, UnauthenticatedError } from '../errors.ts';
  */
 export type Right = 'acquire' | 'read' | 'break' | 'admin';
 
+export const RIGHTS: readonly Right[] = ['acquire', 'read', 'break', 'admin'];
+
 /** Rights for all locks whose names start with `prefix` (`''`: all locks). */
 export interface Permission {
   readonly prefix: string;

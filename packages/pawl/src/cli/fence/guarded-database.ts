@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { notInstalled } from '../../engines/driver.ts';
-import { withoutPassword } from '../../engines/store-address.ts';
+import { schemeOf, withoutPassword } from '../../engines/store-address.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
 import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
@@ -37,7 +37,7 @@ export async function withDatabase<T>(
   fence: string | undefined,
   work: (database: GuardedDatabase) => Promise<T>,
 ): Promise<T> {
-  const scheme = /^([A-Za-z][\w+.-]*):\/\//.exec(address)?.[1]?.toLowerCase();
+  const scheme = schemeOf(address);
   const open = scheme === undefined ? withSqlite : withPostgres;
   if (scheme !== undefined && scheme !== 'postgres' && scheme !== 'postgresql') {
     throw new InvalidArgumentError('db', DATABASE_FORMS, withoutPassword(address));

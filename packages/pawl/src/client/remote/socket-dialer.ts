@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { ClientOptions } from 'ws';
+import { messageOf } from '../../engines/failures.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import {
   EngineUnavailableError,
@@ -100,9 +101,12 @@ function readPem(what: string, text: string): string {
   try {
     return readFileSync(text, 'utf8');
   } catch (cause) {
-    const said = cause instanceof Error ? cause.message : String(cause);
-    throw new StoreUnusableError(`The file of tls.${what}, ${text},`, `it cannot be read: ${said}`, {
-      cause,
-    });
+    throw new StoreUnusableError(
+      `The file of tls.${what}, ${text},`,
+      `it cannot be read: ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    );
   }
 }

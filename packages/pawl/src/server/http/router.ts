@@ -1,14 +1,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import type { LockCall } from '../../protocol/calls.ts';
-import { writeError } from '../../protocol/errors.ts';
 import { type Fields, object } from '../../protocol/kinds.ts';
 import type { ServerParts } from '../parts.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';
 import { Exchange } from './exchange.ts';
 import { checkOrigin } from './origin.ts';
-import { HttpError, notFound } from './problem.ts';
+import { notFound, problemOf } from './problem.ts';
 import type { Asked, Route } from './routes.ts';
 
 /** Answers all HTTP requests. Never throws. */
@@ -30,7 +29,7 @@ export class Router {
       await this.#serve(exchange, exchange.path());
     } catch (error) {
       const { metrics, log } = this.#parts;
-      const { code } = writeError(error instanceof HttpError ? error.cause : error);
+      const { code } = problemOf(error);
       metrics.refused.add(1, code);
       if (code === 'PAWL_SERVER_FAULT') log.fault('http', error);
       exchange.problem(error);

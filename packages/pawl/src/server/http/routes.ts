@@ -1,3 +1,4 @@
+import { DEFAULT_TTL_MS } from '../../client/options.ts';
 import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../errors.ts';
 import {
   type AnswerOf,
@@ -124,7 +125,7 @@ export function routesOf({ parts, polls, fixedLeases, watches, health }: RoutesO
     });
   const routes: Route[] = [
     route('POST /v1/sessions', 'Open a session', {
-      fields: { ttlMs: k.optional(k.duration(1), 10_000) },
+      fields: { ttlMs: k.optional(k.duration(1), DEFAULT_TTL_MS) },
       answer: k.object({ session: k.text, ttlMs: k.number }),
       serve: async ({ fields: { ttlMs }, ask }) => ({
         session: await ask({ method: 'openSession', ttlMs }),

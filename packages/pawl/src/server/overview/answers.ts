@@ -1,4 +1,4 @@
-import { holderFields } from '../../protocol/calls.ts';
+import { holderFields, mode } from '../../protocol/calls.ts';
 import {
   described,
   flag,
@@ -26,8 +26,6 @@ const lostGrant = {
   by: described('Who broke the lock; null if the session ended.', nullable(text)),
   reason: nullable(text),
 };
-
-const mode = oneOf('exclusive', 'shared');
 
 const lease = named(
   'Lease',
