@@ -1,3 +1,4 @@
+import { constants } from 'node:os';
 import { UnknownOptionError } from '../errors/unknown-option.ts';
 import {
   AcquireTimeoutError,
@@ -83,4 +84,9 @@ const CLASSES: readonly [number, readonly (abstract new (...args: never[]) => Er
 export function exitCodeOf(error: unknown): number {
   const found = CLASSES.find(([, classes]) => classes.some((each) => error instanceof each));
   return found?.[0] ?? EXIT.internal;
+}
+
+/** The exit code of a program that this signal has ended. */
+export function exitCodeOfSignal(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal];
 }

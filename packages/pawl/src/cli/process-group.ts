@@ -1,7 +1,6 @@
 import { spawn } from 'node:child_process';
-import { constants } from 'node:os';
 import { sleep, systemClock } from '../clock.ts';
-import { EXIT } from './exit-codes.ts';
+import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { paintError, print } from './terminal.ts';
 import { printable } from './text.ts';
 
@@ -40,7 +39,7 @@ export class ProcessGroup {
       });
       this.#pid = child.pid;
       child.once('error', (error) => resolve(startFailed(file, error)));
-      child.once('exit', (code, signal) => resolve(code ?? 128 + (signal ? constants.signals[signal] : 0)));
+      child.once('exit', (code, signal) => resolve(code ?? (signal ? exitCodeOfSignal(signal) : 128)));
     } catch (error) {
       // Node throws some errors when a program cannot start. Other errors arrive as the event `error`, which is handled above.
       resolve(startFailed(file, error));

@@ -1,6 +1,5 @@
-import { constants } from 'node:os';
 import type { Lease } from '../client/lease.ts';
-import { EXIT } from './exit-codes.ts';
+import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { environmentOfNested } from './nested-run.ts';
 import { watchNpmShell } from './npm-shell.ts';
 import type { Parsed } from './options.ts';
@@ -86,8 +85,8 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     );
   } catch (error) {
     if (error instanceof CommandFailed) return error.exitCode;
-    // A signal ended the wait for the lock. Return the exit code of a program that this signal has ended.
-    if (signals.received !== undefined) return 128 + constants.signals[signals.received];
+    // A signal ended the wait for the lock.
+    if (signals.received !== undefined) return exitCodeOfSignal(signals.received);
     throw error;
   } finally {
     stopWatching();

@@ -1,12 +1,12 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { constants, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { systemClock } from '../../clock.ts';
-import { EXIT } from '../exit-codes.ts';
+import { EXIT, exitCodeOfSignal } from '../exit-codes.ts';
 import { paint, print } from '../terminal.ts';
 import type { Report, Task } from './story.ts';
 
@@ -104,7 +104,7 @@ function onInterrupt(cleanUp: () => void): () => void {
   const undo = (['SIGINT', 'SIGTERM', 'SIGHUP'] as const).map((signal) => {
     const end = () => {
       cleanUp();
-      process.exit(128 + constants.signals[signal]);
+      process.exit(exitCodeOfSignal(signal));
     };
     process.once(signal, end);
     return () => process.off(signal, end);
