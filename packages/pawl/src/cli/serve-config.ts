@@ -1,11 +1,9 @@
 import { createPrivateKey, createSecretKey } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { isObject } from '../core/record-shapes.ts';
-import { messageOf } from '../engines/failures.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
-import { checkFlag } from '../protocol/arguments.ts';
+import { checkFlag, readFileOf } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import type { KnownClient, Limits, ServerTls } from '../server/index.ts';
 import type { Parsed } from './options.ts';
@@ -65,9 +63,9 @@ export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
     cert === undefined || key === undefined
       ? undefined
       : {
-          cert: readText('tls-cert', cert),
-          key: readText('tls-key', key),
-          ...(clientCa === undefined ? {} : { clientCa: readText('client-ca', clientCa) }),
+          cert: readFileOf('tls-cert', cert),
+          key: readFileOf('tls-key', key),
+          ...(clientCa === undefined ? {} : { clientCa: readFileOf('client-ca', clientCa) }),
         };
   const { port = file.port } = options;
   const flag = (key: 'insecure' | 'trace'): boolean => {
@@ -84,7 +82,7 @@ export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
     auth:
       options.auth === undefined
         ? (file.auth as readonly KnownClient[] | undefined)
-        : parseClients(options.auth, readText('--auth', options.auth)),
+        : parseClients(options.auth, readFileOf('--auth', options.auth)),
     insecure: flag('insecure'),
     limits: file.limits as Partial<Limits> | undefined,
     sign: signer(text(options['sequencer-key'], 'sequencerKey')),
@@ -99,7 +97,7 @@ export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
  */
 function signer(path: string | undefined): SignGrant | undefined {
   if (path === undefined) return undefined;
-  const text = readText('--sequencer-key', path);
+  const text = readFileOf('--sequencer-key', path);
   try {
     const key = text.includes('-----BEGIN')
       ? createPrivateKey(text)
@@ -128,7 +126,7 @@ export function parseClients(path: string, text: string): readonly KnownClient[]
 }
 
 function readObject(option: string, path: string): Record<string, unknown> {
-  const value = parseJson(option, path, readText(option, path));
+  const value = parseJson(option, path, readFileOf(option, path));
   if (isObject(value)) return value;
   throw new InvalidArgumentError(path, 'a JSON object', value);
 }
@@ -143,18 +141,6 @@ function parseJson(option: string, path: string, text: string): unknown {
       {
         cause,
       },
-    );
-  }
-}
-
-function readText(option: string, path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (cause) {
-    throw new StoreUnusableError(
-      `The file of ${option}, ${path},`,
-      `it cannot be read: ${messageOf(cause)}`,
-      { cause },
     );
   }
 }

@@ -1,16 +1,14 @@
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { ClientOptions } from 'ws';
-import { messageOf } from '../../engines/failures.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import {
   EngineUnavailableError,
   ForbiddenError,
   InvalidArgumentError,
-  StoreUnusableError,
   UnauthenticatedError,
 } from '../../errors.ts';
+import { readFileOf } from '../../protocol/arguments.ts';
 import { loadWs } from '../../protocol/load-ws.ts';
 import { SocketTransport } from '../../protocol/socket-transport.ts';
 import { SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
@@ -97,16 +95,5 @@ function refusal(status: number): Error {
 }
 
 function readPem(what: string, text: string): string {
-  if (text.includes('-----BEGIN')) return text;
-  try {
-    return readFileSync(text, 'utf8');
-  } catch (cause) {
-    throw new StoreUnusableError(
-      `The file of tls.${what}, ${text},`,
-      `it cannot be read: ${messageOf(cause)}`,
-      {
-        cause,
-      },
-    );
-  }
+  return text.includes('-----BEGIN') ? text : readFileOf(`tls.${what}`, text);
 }
