@@ -127,6 +127,35 @@ export function sleep(clock: Clock, delayMs: number, options?: { keepProcess?: b
   });
 }
 
+/**
+ * Waits for `work`, but not longer than `limitMs`, and not after `signal` has aborted. Meanwhile, the process does not exit.
+ *
+ * @returns `undefined` if the wait ended first. `work` then continues, and its error is ignored.
+ * @throws the error of `work`
+ */
+export function within<T>(
+  clock: Clock,
+  limitMs: number,
+  work: Promise<T>,
+  signal?: AbortSignal,
+): Promise<{ value: T } | undefined> {
+  const { promise, resolve, reject } = Promise.withResolvers<{ value: T } | undefined>();
+  const giveUp = () => resolve(undefined);
+  const timer = clock.setTimer(limitMs, giveUp);
+  signal?.addEventListener('abort', giveUp, { once: true });
+  if (signal?.aborted === true) giveUp();
+  work.then((value) => resolve({ value }), reject);
+  return promise.finally(() => {
+    timer.cancel();
+    signal?.removeEventListener('abort', giveUp);
+  });
+}
+
+/** Waits for `delayMs`, or until the signal aborts. */
+export async function pause(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+  await within(clock, delayMs, new Promise(() => {}), signal);
+}
+
 /** Calls `run` every `everyMs`, until the caller cancels the timer. The timer does not keep the process running. */
 export function repeat(clock: Clock, everyMs: number, run: () => void): Timer {
   const arm = () => clock.setTimer(everyMs, fire, { keepProcess: false });

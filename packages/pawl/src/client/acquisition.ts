@@ -1,4 +1,4 @@
-import type { Timer } from '../clock.ts';
+import { type Timer, within } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
@@ -14,7 +14,7 @@ import { refusalOf } from '../protocol/errors.ts';
 import type { CheckedSettings } from './options.ts';
 import { type ClientContext, newRequestId, Request } from './request.ts';
 import type { ClientSession } from './session.ts';
-import { isWorthARetry, keepAsking, NEVER_MS, type Question, within } from './settle.ts';
+import { isWorthARetry, keepAsking, NEVER_MS, type Question } from './settle.ts';
 
 /** How long an acquire waits for its first answer, in ms. If there is none, the acquire fails with an error (L5). */
 const ANSWER_LIMIT_MS = 10_000;

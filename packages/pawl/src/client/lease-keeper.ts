@@ -1,3 +1,4 @@
+import { within } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
@@ -15,7 +16,7 @@ import { type CheckedSettings, checkSettings } from './options.ts';
 import type { ClientContext, Request } from './request.ts';
 import { Resumption } from './resumption.ts';
 import { CLOSE_PATIENCE_MS, ClientSession } from './session.ts';
-import { answerOf, within } from './settle.ts';
+import { answerOf, withinOrAborted } from './settle.ts';
 
 /** How long an acquire waits for a session, or for the end of an earlier request with the same id, in ms. */
 const ENGINE_LIMIT_MS = 10_000;
@@ -223,7 +224,7 @@ export class LeaseKeeper {
   ): Promise<{ value: T } | undefined> {
     const { clock } = this.#context;
     const leftMs = untilMs === undefined ? ENGINE_LIMIT_MS : Math.max(0, untilMs - clock.monotonicMs());
-    return within(clock, Math.min(leftMs, ENGINE_LIMIT_MS), work, { lock, signal });
+    return withinOrAborted(clock, Math.min(leftMs, ENGINE_LIMIT_MS), work, { lock, signal });
   }
 }
 

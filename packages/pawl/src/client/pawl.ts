@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { loggable } from '../as-json.ts';
-import { type Clock, systemClock } from '../clock.ts';
+import { type Clock, pause, systemClock } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import type { Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
@@ -30,7 +30,7 @@ import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
 import { answerOf } from './settle.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
-import { pause, type WatchSettings, watch } from './watching.ts';
+import { type WatchSettings, watch } from './watching.ts';
 import type { LeaseWork, LockSettings } from './with-lock.ts';
 import { isFenced, LOCK_OPTIONS, optionsAndWork, optionsTooLate, runUnder, runWithin } from './with-lock.ts';
 

@@ -1,4 +1,4 @@
-import type { Timer } from '../clock.ts';
+import { type Timer, within } from '../clock.ts';
 import { highestToken } from '../core/holders.ts';
 import { type PawlError, RequestFinishedError, SessionEndedError, TickDoneError } from '../errors.ts';
 import type { StoredRequest } from '../protocol/calls.ts';
@@ -6,7 +6,7 @@ import type { SessionEvent } from '../protocol/messages.ts';
 import { TransientMap } from '../transient-map.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
 import type { ClientContext, Request } from './request.ts';
-import { answerOf, within } from './settle.ts';
+import { answerOf } from './settle.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const LONGEST_TICK_MS = 1000;

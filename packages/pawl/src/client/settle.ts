@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { type Clock, sleep } from '../clock.ts';
+import { type Clock, sleep, within } from '../clock.ts';
 import { AcquireAbortedError, PawlError } from '../errors.ts';
 
 /**
@@ -86,32 +86,18 @@ export function answerOf<T>(clock: Clock, attempt: () => Promise<T>): Promise<T>
 /** A delay of about 35 years, in ms. A timer with this delay keeps the process running until it is cancelled. */
 export const NEVER_MS = 2 ** 40;
 
-export interface Caller {
-  readonly lock: string;
-  readonly signal: AbortSignal | undefined;
-}
-
 /**
- * Waits for `work`, but not longer than `limitMs`.
+ * Like {@link within}, for a step of an acquire.
  *
- * @returns `undefined` if `work` takes longer. `work` then continues.
  * @throws AcquireAbortedError if the caller's signal aborts first
  */
-export function within<T>(
+export async function withinOrAborted<T>(
   clock: Clock,
   limitMs: number,
   work: Promise<T>,
-  caller?: Caller,
+  { lock, signal }: { readonly lock: string; readonly signal: AbortSignal | undefined },
 ): Promise<{ value: T } | undefined> {
-  const { promise, resolve, reject } = Promise.withResolvers<{ value: T } | undefined>();
-  const signal = caller?.signal;
-  const onAbort = () => reject(new AcquireAbortedError(caller?.lock ?? '', signal?.reason));
-  const timer = clock.setTimer(limitMs, () => resolve(undefined));
-  signal?.addEventListener('abort', onAbort, { once: true });
-  if (signal?.aborted === true) onAbort();
-  work.then((value) => resolve({ value }), reject);
-  return promise.finally(() => {
-    timer.cancel();
-    signal?.removeEventListener('abort', onAbort);
-  });
+  const answer = await within(clock, limitMs, work, signal);
+  if (answer === undefined && signal?.aborted === true) throw new AcquireAbortedError(lock, signal.reason);
+  return answer;
 }

@@ -1,5 +1,5 @@
 import { loggable } from '../as-json.ts';
-import type { Clock } from '../clock.ts';
+import { type Clock, pause } from '../clock.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { isPawlError } from '../errors.ts';
 import { checkDuration } from '../protocol/arguments.ts';
@@ -40,18 +40,4 @@ export async function* watch(
     }
     await pause(clock, everyMs, signal);
   }
-}
-
-/** Waits for `delayMs`, or until the signal aborts. */
-export function pause(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const wake = () => {
-      timer.cancel();
-      signal?.removeEventListener('abort', wake);
-      resolve();
-    };
-    const timer = clock.setTimer(delayMs, wake);
-    signal?.addEventListener('abort', wake, { once: true });
-    if (signal?.aborted === true) wake();
-  });
 }

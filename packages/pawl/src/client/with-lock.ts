@@ -11,7 +11,7 @@ import { checkFlag } from '../protocol/arguments.ts';
 import type { Lease } from './lease.ts';
 import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
 import type { Scope, Scopes } from './scope.ts';
-import { NEVER_MS, within } from './settle.ts';
+import { NEVER_MS, withinOrAborted } from './settle.ts';
 
 export interface LockSettings extends AcquireSettings {
   /**
@@ -127,7 +127,7 @@ async function turn(
 ): Promise<void> {
   if (waitMs === 0) throw new HeldError(name);
   const limitMs = waitMs ?? NEVER_MS;
-  if ((await within(clock, limitMs, before, { lock: name, signal })) === undefined)
+  if ((await withinOrAborted(clock, limitMs, before, { lock: name, signal })) === undefined)
     throw new AcquireTimeoutError(name, limitMs);
 }
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts';
+import { type Clock, within } from '../clock.ts';
 import { EngineUnavailableError, type ErrorOutcome } from '../errors.ts';
 import type { CommitResult } from './engine.ts';
 
@@ -18,16 +18,9 @@ export async function inTime<T>(
   answer: Promise<T>,
   errorFor = (why: string) => new Error(why),
 ): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
-  const fail = () => reject(errorFor(`no answer within ${ANSWER_LIMIT_MS} ms`));
-  const timer = clock.setTimer(ANSWER_LIMIT_MS, fail);
-  try {
-    return await Promise.race([answer, late]);
-  } finally {
-    timer.cancel();
-    // Ignore an error that arrives after the timeout.
-    answer.catch(() => {});
-  }
+  const answered = await within(clock, ANSWER_LIMIT_MS, answer);
+  if (answered === undefined) throw errorFor(`no answer within ${ANSWER_LIMIT_MS} ms`);
+  return answered.value;
 }
 
 export function messageOf(error: unknown): string {

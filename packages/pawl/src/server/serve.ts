@@ -8,7 +8,7 @@ import {
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { within } from '../client/settle.ts';
+import { within } from '../clock.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { loadWs } from '../protocol/load-ws.ts';
 import type { KnownClient } from './authenticator.ts';

@@ -1,8 +1,7 @@
-import { type Clock, systemClock } from '../../clock.ts';
+import { type Clock, systemClock, within } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors.ts';
 import { Pawl } from '../pawl.ts';
-import { within } from '../settle.ts';
 import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
 import { SocketDialer, type TlsSettings } from './socket-dialer.ts';

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from '../../clock.ts';
+import { type Clock, pause, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../errors.ts';
 import type { EngineGuarantees } from '../engine.ts';
@@ -158,15 +158,4 @@ class RedlockOverInstances implements Redlock {
     const keys = redlockKeys(name);
     return attempt(this.#instances, this.#settings.clock, { name, keys, ttlMs });
   }
-}
-
-async function pause(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const wake = () => resolve();
-  const timer = clock.setTimer(delayMs, wake);
-  signal?.addEventListener('abort', wake);
-  if (signal?.aborted) wake();
-  await promise;
-  timer.cancel();
-  signal?.removeEventListener('abort', wake);
 }

@@ -1,4 +1,4 @@
-import { within } from '../../client/settle.ts';
+import { within } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
 import type { ServerParts } from '../parts.ts';
 
