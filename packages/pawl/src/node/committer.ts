@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { dropOldest } from '../caches.ts';
 import { type Clock, sleep } from '../clock.ts';
 import type { Command, OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
@@ -83,10 +84,7 @@ export class Committer {
   /** Remembers that a session has ended, so that it gets no more locks. */
   noteEnded(session: string): void {
     this.#ended.add(session);
-    for (const oldest of this.#ended) {
-      if (this.#ended.size <= ENDED_MEMORY) break;
-      this.#ended.delete(oldest);
-    }
+    dropOldest(this.#ended, ENDED_MEMORY);
   }
 
   close(): void {

@@ -1,3 +1,4 @@
+import { remember } from '../caches.ts';
 import {
   type Known,
   type Loaded,
@@ -68,17 +69,17 @@ export class LastKnown {
   note({ locks, requests }: Known): void {
     for (const [name, lock] of locks) {
       const head = lock.head.length > this.#headWindow ? lock.head.slice(0, this.#headWindow) : lock.head;
-      remember(this.#locks, name, lock.record === null ? undefined : { ...lock, head });
+      update(this.#locks, name, lock.record === null ? undefined : { ...lock, head });
     }
     for (const [key, request] of requests)
-      remember(this.#requests, key, request.record === null ? undefined : request);
+      update(this.#requests, key, request.record === null ? undefined : request);
   }
 
   /** Removes locks and requests from the cache, because a failed write showed that they are out of date. */
   doubt({ locks, requests }: Known): void {
     for (const [name] of locks) {
       this.#locks.delete(name);
-      remember(this.#doubts, name, DOUBTS);
+      update(this.#doubts, name, DOUBTS);
     }
     for (const [key] of requests) this.#requests.delete(key);
   }
@@ -86,7 +87,7 @@ export class LastKnown {
   #lock(name: string, guess: boolean): LoadedLock | undefined {
     const doubts = this.#doubts.get(name) ?? 0;
     if (doubts > 0) {
-      remember(this.#doubts, name, doubts === 1 ? undefined : doubts - 1);
+      update(this.#doubts, name, doubts === 1 ? undefined : doubts - 1);
       return undefined;
     }
     const known = this.#locks.get(name);
@@ -97,11 +98,7 @@ export class LastKnown {
 }
 
 /** Sets an entry of the cache, or deletes it if `value` is `undefined`. If the cache is full, the oldest entry is removed. */
-function remember<T>(map: TransientMap<string, T>, key: string, value: T | undefined): void {
-  map.delete(key);
-  if (value === undefined) return;
-  map.set(key, value);
-  if (map.size <= ENTRIES) return;
-  const [oldest] = map.keys();
-  if (oldest !== undefined) map.delete(oldest);
+function update<T>(map: TransientMap<string, T>, key: string, value: T | undefined): void {
+  if (value === undefined) map.delete(key);
+  else remember(map, key, value, ENTRIES);
 }

@@ -1,3 +1,4 @@
+import { remember } from '../caches.ts';
 import { Activity } from './overview/activity.ts';
 
 /**
@@ -135,11 +136,7 @@ export class ServerMetrics {
 
   /** Notes that a lock was released, to measure how fast the next client in the queue gets it. */
   released(lock: string, nowMs: number): void {
-    this.#releasedAtMs.delete(lock);
-    this.#releasedAtMs.set(lock, nowMs);
-    if (this.#releasedAtMs.size <= MOST_RELEASES) return;
-    const [oldest = ''] = this.#releasedAtMs.keys();
-    this.#releasedAtMs.delete(oldest);
+    remember(this.#releasedAtMs, lock, nowMs, MOST_RELEASES);
   }
 
   /** Notes that a client got a lock after it had waited in the queue. */

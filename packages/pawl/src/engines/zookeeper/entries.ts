@@ -1,5 +1,5 @@
+import { remember } from '../../caches.ts';
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
-import { remember } from './caches.ts';
 import { unavailable } from './failures.ts';
 import { Floor } from './floor.ts';
 import { byteOrder, type Child, folderOfPrefix, inOrder, pathOfKey } from './keys.ts';

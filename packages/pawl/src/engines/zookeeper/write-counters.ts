@@ -1,5 +1,5 @@
+import { remember } from '../../caches.ts';
 import type { Version } from '../engine.ts';
-import { remember } from './caches.ts';
 
 /** The maximum number of keys in the cache for each write counter. */
 const KEYS_EACH = 64;

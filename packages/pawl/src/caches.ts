@@ -1,0 +1,28 @@
+/* Caches have a maximum size. A full cache drops its oldest entries. */
+
+/** A set or a map. It lists its oldest key first. */
+interface Cache {
+  readonly size: number;
+  keys(): Iterable<string>;
+  delete(key: string): unknown;
+}
+
+/** Deletes the oldest entries until the cache has at most `most` entries. */
+export function dropOldest(cache: Cache, most: number): void {
+  while (cache.size > most) {
+    const [oldest = ''] = cache.keys();
+    cache.delete(oldest);
+  }
+}
+
+/** Stores a value as the newest entry of a cache that has at most `most` entries. */
+export function remember<V>(
+  cache: Cache & { set(key: string, value: V): unknown },
+  key: string,
+  value: V,
+  most: number,
+): void {
+  cache.delete(key);
+  cache.set(key, value);
+  dropOldest(cache, most);
+}
