@@ -2,10 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type AdviseOptions, advise } from '../../src/cli/advise/advise.ts';
+import { type AdviseOptions, advise, showProgress } from '../../src/cli/advise/advise.ts';
 import { measureHost, quantile, stallsPerOperation } from '../../src/cli/advise/measure.ts';
 import { priceTtls } from '../../src/cli/advise/price.ts';
-import { showProgress } from '../../src/cli/advise/progress.ts';
 import { adviceText } from '../../src/cli/advise/report.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 

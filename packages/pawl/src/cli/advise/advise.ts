@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { systemClock } from '../../clock.ts';
+import { type Clock, repeat, systemClock } from '../../clock.ts';
 import type { Engine, EngineGuarantees } from '../../engines/engine.ts';
 import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
 import { EXIT } from '../exit-codes.ts';
@@ -10,7 +10,6 @@ import { print } from '../terminal.ts';
 import { toJson } from '../text.ts';
 import { type HostMeasurement, measureHost, quantile, stallsPerOperation } from './measure.ts';
 import { type Advice, priceTtls } from './price.ts';
-import { showProgress } from './progress.ts';
 import { adviceText } from './report.ts';
 import { type Sureness, surenessOf } from './sureness.ts';
 
@@ -148,4 +147,37 @@ function readLines(path: string): string {
   } catch {
     throw new InvalidArgumentError('pauses', 'a file that can be read', path);
   }
+}
+
+const REFRESH_MS = 1000;
+const CLEAR_LINE = '\r\u001b[K';
+
+/**
+ * Shows that a measurement is running. In a terminal, it is a line that counts the seconds. In a log, it is one plain line.
+ *
+ * @param forMs how long the measurement takes, in ms.
+ * @returns a function that stops counting and clears the line.
+ */
+export function showProgress(
+  clock: Clock,
+  forMs: number,
+  stream: { readonly isTTY?: boolean; write(text: string): unknown },
+): () => void {
+  const all = Math.ceil(forMs / 1000);
+  if (stream.isTTY !== true) {
+    stream.write(`pawl: Measuring this machine for ${all} s.\n`);
+    return () => {};
+  }
+
+  const startedAtMs = clock.monotonicMs();
+  const show = () => {
+    const seconds = Math.min(all, Math.floor((clock.monotonicMs() - startedAtMs) / 1000));
+    stream.write(`${CLEAR_LINE}Measuring this machine: ${seconds} of ${all} s`);
+  };
+  show();
+  const timer = repeat(clock, REFRESH_MS, show);
+  return () => {
+    timer.cancel();
+    stream.write(CLEAR_LINE);
+  };
 }
