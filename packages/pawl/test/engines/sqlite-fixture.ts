@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, onTestFinished } from 'vitest';
 import { type Clock, systemClock, type Timer } from '../../src/clock.ts';
-import type { ConditionalWrite, Engine } from '../../src/engines/engine.ts';
+import type { Engine } from '../../src/engines/engine.ts';
 import { type SqliteEngineOptions, sqliteEngine } from '../../src/engines/sqlite/index.ts';
+import { mustCommit, write } from '../../src/testing/conformance/subject.ts';
 
 const directories: string[] = [];
 
@@ -34,17 +35,11 @@ export async function open(path: string, options: Partial<SqliteEngineOptions> =
   return engine;
 }
 
-/** Makes a conditional write. Default: all parts empty. */
-export function write(parts: Partial<ConditionalWrite>): ConditionalWrite {
-  return { conditions: [], alive: [], puts: [], deletes: [], messages: [], ...parts };
-}
+export { write };
 
 /** Puts one value. @returns the version of the write. */
-export async function put(engine: Engine, key: string, value: string): Promise<bigint> {
-  const [result] = await engine.commit([write({ puts: [{ key, value }] })]);
-  if (result?.kind !== 'committed')
-    throw new Error(`A write without conditions was answered with ${result?.kind}.`);
-  return result.version;
+export function put(engine: Engine, key: string, value: string): Promise<bigint> {
+  return mustCommit(engine, write({ puts: [{ key, value }] }));
 }
 
 /** Waits until `condition` returns true. If this takes too long, the test times out. */
