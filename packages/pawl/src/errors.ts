@@ -5,25 +5,13 @@
  */
 
 import { loggable } from './as-json.ts';
+import { describe } from './errors/describe.ts';
 import { holdersText, type LockHolder } from './errors/holder-text.ts';
 import { type ErrorOutcome, PawlError } from './errors/pawl-error.ts';
 
 export type { LockHolder } from './errors/holder-text.ts';
 export { type ErrorOutcome, isPawlError, PawlError } from './errors/pawl-error.ts';
 export * from './errors/server.ts';
-
-/** Describes a value for an error message. Long texts are cut, and an object is only called "an object". */
-export function describe(value: unknown): string {
-  if (typeof value === 'string')
-    return `${JSON.stringify(value.length > 60 ? `${value.slice(0, 60)}…` : value)}`;
-  if (typeof value === 'bigint') return `${value}n`;
-  if (typeof value === 'number' || typeof value === 'boolean' || value === null || value === undefined) {
-    return String(value);
-  }
-  if (typeof value === 'function') return 'a function';
-  if (typeof value === 'symbol') return 'a symbol';
-  return Array.isArray(value) ? 'an array' : 'an object';
-}
 
 /** A parameter has the wrong type or is out of range. */
 export class InvalidArgumentError extends PawlError {

@@ -1,5 +1,6 @@
 import type { Mode } from '../../core/records.ts';
-import { describe, InvalidArgumentError } from '../../errors.ts';
+import { describe } from '../../errors/describe.ts';
+import { InvalidArgumentError } from '../../errors.ts';
 import { isToken, type Token } from '../../token.ts';
 
 /**
