@@ -90,6 +90,19 @@ describe('the documents tell the truth', () => {
     expect(classes).toBeGreaterThan(40);
   });
 
+  it('the documentation names everything that the lab imports from pawl', () => {
+    const lab = join(root, 'packages/lab/src');
+    const names = readdirSync(lab, { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.ts'))
+      .flatMap((path) => [
+        ...readFileSync(join(lab, path), 'utf8').matchAll(/^import (?:type )?\{([^}]*)\} from 'pawl\b/gm),
+      ])
+      .flatMap(([, list = '']) => list.match(/\b(?!type\b)\w+/g) ?? []);
+    const words = new Set(pages.flatMap((page) => readFileSync(join(root, page), 'utf8').split(/\W+/)));
+    expect(names).toContain('ManualLock');
+    expect([...new Set(names)].filter((name) => !words.has(name))).toEqual([]);
+  });
+
   it('every link to a file leads somewhere', () => {
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(root, page), 'utf8').matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g)]
