@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { LocalServer } from '../../../lab/src/torture/servers/local-server.ts';
 import { TcpProxy } from '../../../lab/src/torture/tcp-proxy.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { Arena } from './arena.ts';
@@ -60,5 +61,28 @@ export async function sufferFaults(store: HurtableStore): Promise<void> {
   } finally {
     arena.stop();
     proxy.close();
+  }
+}
+
+/**
+ * Like {@link sufferFaults}, for a store with one server. The server is killed, and starts again after `downMs`.
+ *
+ * @param start starts the server. The server must keep its data.
+ */
+export async function sufferFaultsOfOne(
+  server: LocalServer,
+  { address, ttlMs, downMs }: Pick<HurtableStore, 'address' | 'ttlMs'> & { readonly downMs: number },
+  start = () => server.start(),
+): Promise<void> {
+  const crash = async () => {
+    await server.kill();
+    await sleep(downMs);
+    await start();
+  };
+  try {
+    await start();
+    await sufferFaults({ address, port: server.port, ttlMs, injuries: [crash] });
+  } finally {
+    await server.stop();
   }
 }

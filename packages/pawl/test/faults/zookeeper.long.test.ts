@@ -1,28 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, it } from 'vitest';
 import { ensembleOf, haveZooKeeper, ZooKeeperServer } from '../engines/zookeeper-server.ts';
-import { sufferFaults } from './faults.ts';
+import { sufferFaults, sufferFaultsOfOne } from './faults.ts';
 
 describe.skipIf(!haveZooKeeper())('faults around ZooKeeper', () => {
   it('S1–S8: hold while nodes are paused, networks cut and the only server killed', async () => {
-    const server = new ZooKeeperServer();
-    await server.start();
-    try {
-      await sufferFaults({
-        address: (port) => `zookeeper://127.0.0.1:${port}/locks?minTtlMs=500`,
-        port: server.port,
-        ttlMs: 2000,
-        injuries: [
-          async () => {
-            await server.kill();
-            await sleep(2000);
-            await server.start();
-          },
-        ],
-      });
-    } finally {
-      await server.stop();
-    }
+    await sufferFaultsOfOne(new ZooKeeperServer(), {
+      address: (port) => `zookeeper://127.0.0.1:${port}/locks?minTtlMs=500`,
+      ttlMs: 2000,
+      downMs: 2000,
+    });
   }, 180_000);
 
   it('S1–S8: hold while of three servers one is stopped and another killed', async () => {
