@@ -102,6 +102,15 @@ export const GOOD: [string, Operation[]][] = [
     [acquire('a', 'unknown', [0, 3]), release('a', 7n, [4, 5]), acquire('b', 8n, [6, 7])],
   ],
   [
+    'an acquire of unknown outcome whose holder first released another token',
+    [
+      acquire('a', 'unknown', [0, 1]),
+      release('a', 7n, [2, 3], 'notHeld'),
+      release('a', 6n, [4, 5]),
+      acquire('b', 7n, [6, 7]),
+    ],
+  ],
+  [
     'an acquire of unknown outcome that never took effect',
     [acquire('a', 'unknown', [0, 5]), acquire('b', 1n, [6, 7])],
   ],
@@ -165,6 +174,32 @@ export const BAD: [promise: string, string, Operation[]][] = [
     'S4',
     'a holder that was told that it does not hold',
     [acquire('a', 1n, [0, 1]), release('a', 1n, [2, 3], 'notHeld')],
+  ],
+  [
+    'S4',
+    'a release with a token that the holder was told not to have',
+    [acquire('a', 'unknown', [0, 1]), release('a', 7n, [2, 3], 'notHeld'), release('a', 7n, [4, 5])],
+  ],
+  [
+    'S4',
+    'a shared holder that joins with a token that the other holder was told not to have',
+    [
+      ask('a', { mode: 'shared' }, 'unknown', [0, 1]),
+      release('a', 7n, [2, 3], 'notHeld'),
+      ask('b', { mode: 'shared' }, 7n, [4, 5]),
+      release('a', 7n, [6, 7]),
+    ],
+  ],
+  [
+    'S1',
+    'a token that is too low, because the last holder was told not to have the lowest tokens',
+    [
+      acquire('a', 'unknown', [0, 1]),
+      release('a', 2n, [2, 3], 'notHeld'),
+      release('a', 1n, [4, 5], 'notHeld'),
+      release('a', 'unknown', [6, 7]),
+      acquire('b', 3n, [8, 9]),
+    ],
   ],
   [
     'S3',

@@ -3,11 +3,14 @@ import type { Mode } from '../../core/records.ts';
 import {
   describeState,
   type LockState,
+  mayBe,
   type Sequence,
   sequenceOf,
   withHolds,
   withoutQueued,
+  withoutToken,
   withSequence,
+  withToken,
 } from './lock-state.ts';
 import type { Model } from './model.ts';
 import type {
@@ -115,10 +118,11 @@ export class LockModel implements Model<LockStep, LockState> {
   }
 
   key({ sequences, ended, queued, goesOn }: LockState): string {
-    const parts = sequences.map(({ slot, highest, isKnown, mode, holds }) => [
+    const parts = sequences.map(({ slot, highest, isKnown, ruledOut = [], mode, holds }) => [
       slot,
       `${highest}`,
       isKnown,
+      `${ruledOut}`,
       mode,
       ...holds.map(({ session, isOver }) => [session, isOver]),
     ]);
@@ -238,8 +242,7 @@ function enter(
   if (mode === 'shared' && sequence.mode === 'shared' && holds.length > 0) {
     const joined = withHolds(sequence, [...holds, hold]);
     if (reply === 'unknown') ways.push(joined);
-    else if (reply === highest || (!isKnown && reply > highest))
-      ways.push({ ...joined, highest: reply, isKnown: true });
+    else if (reply === highest || mayBe(sequence, reply)) ways.push(withToken(joined, reply));
   }
   if (holds.every(({ isOver }) => isOver)) {
     const alone = { slot, mode, holds: [hold] };
@@ -261,16 +264,20 @@ function release(
     (each) => isMeant(each) && each.holds.some((hold) => isLive(hold, session)),
   );
   const isCertain = ({ highest, isKnown }: Sequence) => token === 'unknown' || (isKnown && token === highest);
-  if (reply === 'notHeld') return held.some(isCertain) ? [] : [state];
+  if (reply === 'notHeld') {
+    if (held.some(isCertain)) return [];
+    if (token === 'unknown') return [state];
+    return [held.map((each) => withoutToken(each, token)).reduce(withSequence, state)];
+  }
   return held.flatMap((sequence) => {
-    const { highest, isKnown, holds } = sequence;
-    const isPossible = !isKnown && token !== 'unknown' && token >= highest;
+    const { holds } = sequence;
+    const isPossible = token !== 'unknown' && mayBe(sequence, token);
     if (!isCertain(sequence) && !isPossible) return [];
     const left = holds.toSpliced(
       holds.findIndex((each) => isLive(each, session)),
       1,
     );
-    const known = isPossible ? { ...sequence, highest: token, isKnown: true } : sequence;
+    const known = isPossible ? withToken(sequence, token) : sequence;
     return [withSequence(state, withHolds(known, left))];
   });
 }

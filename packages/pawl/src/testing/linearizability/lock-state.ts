@@ -19,6 +19,8 @@ export interface Sequence {
   /** The highest token so far. If the last token is unknown, this is the lowest value that it can have. */
   readonly highest: Token;
   readonly isKnown: boolean;
+  /** Values that an unknown last token cannot have, because the holder could not release the lock with them. Sorted. */
+  readonly ruledOut?: readonly Token[];
   /** The mode of all current holders. */
   readonly mode: Mode;
   /**
@@ -70,6 +72,25 @@ function isGivenBack(queued: ReadonlySet<AcquireOperation>): boolean {
 export function withHolds(sequence: Sequence, holds: readonly Hold[]): Sequence {
   if (holds.length === 0) return { ...UNTOUCHED, slot: sequence.slot, highest: sequence.highest };
   return { ...sequence, holds: holds.toSorted(byName) };
+}
+
+/** Whether the last token is unknown, and may be `token`. */
+export function mayBe({ highest, isKnown, ruledOut = [] }: Sequence, token: Token): boolean {
+  return !isKnown && token >= highest && !ruledOut.includes(token);
+}
+
+/** Returns the sequence after it is clear that its last token is `token`. */
+export function withToken({ slot, mode, holds }: Sequence, token: Token): Sequence {
+  return { slot, mode, holds, highest: token, isKnown: true };
+}
+
+/** Returns the sequence after it is clear that its last token is not `token`. */
+export function withoutToken(sequence: Sequence, token: Token): Sequence {
+  if (!mayBe(sequence, token)) return sequence;
+  const ruledOut = [...(sequence.ruledOut ?? []), token].sort((a, b) => Number(a - b));
+  let { highest } = sequence;
+  while (ruledOut.includes(highest)) highest += 1n;
+  return { ...sequence, highest, ruledOut };
 }
 
 function byName(a: Hold, b: Hold): number {
