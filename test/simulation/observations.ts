@@ -67,10 +67,23 @@ export class ObservedAcquire {
     this.#releasedAtMs = this.#time.nowMs;
   }
 
+  /** If the store lost writes while it had the grant: when the grant first ended there, in ms. Otherwise `Infinity`. */
+  get lostAtMs(): number {
+    const own = this.#own;
+    return own?.isShaken ? own.untilMs : Infinity;
+  }
+
+  /** What the store had of the client's grant. */
+  get #own(): StoredAcquire | undefined {
+    return this.#store
+      .acquires(this.owner.asked)
+      .find((each) => this.#grants.every((grant) => each.has(grant)));
+  }
+
   operations(): Operation[] {
     const stored = this.#store.acquires(this.owner.asked);
     if (this.#grants.length > 0) {
-      const own = stored.find((each) => this.#grants.every((grant) => each.has(grant)));
+      const own = this.#own;
       const others = stored.filter((each) => each !== own);
       if (own?.joinedRestored) return this.#unseen(stored);
       const grants = this.#grants.map((grant) => this.#granted(grant));

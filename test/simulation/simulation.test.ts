@@ -33,6 +33,10 @@ describe('the simulation', () => {
     FOR_MS + 120_000,
   );
 
+  it('L1, S2: hold if one failover loses a grant, and the next one brings it back', async () => {
+    expect((await simulate({ seed: 785_141_777, steps: STEPS })).violation).toBeUndefined();
+  });
+
   it('one seed is one run', async () => {
     const [first, second] = [
       await simulate({ seed: 7, steps: 100 }),

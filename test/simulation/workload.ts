@@ -146,7 +146,17 @@ export class Workload {
     const { asked } = owner;
     const delayed = new DelayedLease({ lease, asked, askedAtMs, ttlMs, lockDelayMs, process, time });
     if (lockDelayMs > 0) this.delayed.push(delayed);
-    await this.#work(process, client, lock, lease, seen, askedAtMs, delayed);
+    try {
+      await this.#work(process, client, lock, lease, seen, askedAtMs, delayed);
+    } catch (error) {
+      // One failover can lose a grant, and the next one can bring it back. Then the fence may refuse a client that has the lock.
+      // This client must release the lock. Otherwise its process renews the lease forever.
+      if (error instanceof StaleTokenError && (lease.state === 'held' || lease.state === 'atRisk')) {
+        delayed.givenBack();
+        await seen.release(() => lease.release());
+      }
+      throw error;
+    }
   }
 
   async #work(
@@ -192,7 +202,9 @@ export class Workload {
       );
       look();
     } finally {
-      if (process.alive && !cameTooLate) {
+      // If a failover has lost the grant, it ended then. It does not count again if another failover brings it back.
+      heldUntilMs = Math.min(heldUntilMs, seen.lostAtMs);
+      if (process.alive && !cameTooLate && heldUntilMs >= grantedAtMs) {
         this.grants.push({ lock, token: lease.token, client, askedAtMs, grantedAtMs, heldUntilMs });
       }
     }
