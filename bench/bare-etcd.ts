@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RETRY_MS } from '../packages/lab/src/torture/peers/peer.ts';
-import type { CommitResult, ConditionalWrite, Engine, Version } from '../packages/pawl/src/engines/engine.ts';
-import { etcdEngine } from '../packages/pawl/src/engines/etcd/index.ts';
+import type { CommitResult, ConditionalWrite, Engine, Version } from '../src/engines/engine.ts';
+import { etcdEngine } from '../src/engines/etcd/index.ts';
 import { ASKED_AGAIN, type Contestant } from './contestant.ts';
 
 /** TTL of the session, in ms. Nobody renews the session, so the TTL is longer than any measurement. */

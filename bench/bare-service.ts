@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { newRequestId } from '../packages/pawl/src/client/request.ts';
+import { newRequestId } from '../src/client/request.ts';
 import type { BareAnswer, BareRequest } from './bare-server.ts';
 import type { LockClient } from './contestant.ts';
 

@@ -6,7 +6,7 @@
 import { advisoryLocks } from '../packages/lab/src/torture/peers/advisory-locks.ts';
 import { etcd3Lock } from '../packages/lab/src/torture/peers/etcd3-lock.ts';
 import { redlockPackage } from '../packages/lab/src/torture/peers/redlock-package.ts';
-import { connect } from '../packages/pawl/src/client/connect.ts';
+import { connect } from '../src/client/connect.ts';
 import { barePostgres } from './bare-postgres.ts';
 import { type LockClient, TTL_MS } from './contestant.ts';
 import { cycle } from './measure.ts';

@@ -8,10 +8,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { EtcdServer, haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
-import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
-import { haveRedis, RedisServer } from '../packages/pawl/test/engines/redis-server.ts';
-import { endProcess } from '../packages/pawl/test/engines/server-tools.ts';
+import { EtcdServer, haveEtcd } from '../test/engines/etcd-server.ts';
+import { havePostgres, PostgresServer } from '../test/engines/postgres-server.ts';
+import { haveRedis, RedisServer } from '../test/engines/redis-server.ts';
+import { endProcess } from '../test/engines/server-tools.ts';
 import type { FleetReport, FleetRow } from './fleet-process.ts';
 import { medianRun, quantiles } from './measure.ts';
 import { connectPostgres } from './postgres-pool.ts';

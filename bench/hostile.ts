@@ -12,9 +12,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { connect } from '../packages/pawl/src/client/connect.ts';
-import { endProcess } from '../packages/pawl/test/engines/server-tools.ts';
-import { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
+import { connect } from '../src/client/connect.ts';
+import { endProcess } from '../test/engines/server-tools.ts';
+import { ServerProcess } from '../test/faults/server-process.ts';
 import { measureCycles } from './measure.ts';
 import { pawlClient } from './pawl-client.ts';
 

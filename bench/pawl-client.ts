@@ -1,6 +1,6 @@
-import { open } from '../packages/pawl/src/client/open.ts';
-import type { Pawl } from '../packages/pawl/src/client/pawl.ts';
-import type { Engine } from '../packages/pawl/src/engines/engine.ts';
+import { open } from '../src/client/open.ts';
+import type { Pawl } from '../src/client/pawl.ts';
+import type { Engine } from '../src/engines/engine.ts';
 import { type Contestant, type LockClient, TTL_MS } from './contestant.ts';
 
 export interface OpenEngine {

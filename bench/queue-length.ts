@@ -5,8 +5,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { sqliteEngine } from '../packages/pawl/src/engines/sqlite/index.ts';
-import { LockNode } from '../packages/pawl/src/node/lock-node.ts';
+import { sqliteEngine } from '../src/engines/sqlite/index.ts';
+import { LockNode } from '../src/node/lock-node.ts';
 
 const GRANTS = 1000;
 const ROUNDS = 10;

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../packages/pawl/src/client/connect.ts';
-import type { Pawl } from '../packages/pawl/src/client/pawl.ts';
-import type { ServerProcess } from '../packages/pawl/test/faults/server-process.ts';
+import { connect } from '../src/client/connect.ts';
+import type { Pawl } from '../src/client/pawl.ts';
+import type { ServerProcess } from '../test/faults/server-process.ts';
 import { quantiles } from './measure.ts';
 
 const SESSIONS = 10_000;

@@ -8,14 +8,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { open } from '../packages/pawl/src/client/open.ts';
-import { sqliteEngine } from '../packages/pawl/src/engines/sqlite/index.ts';
+import { open } from '../src/client/open.ts';
+import { sqliteEngine } from '../src/engines/sqlite/index.ts';
 
 const ROUNDS = 10;
 const TTL_MS = 1000;
 const SWEEP_MS = 250;
 
-const pawlCommand = fileURLToPath(new URL('../packages/pawl/bin/pawl.js', import.meta.url));
+const pawlCommand = fileURLToPath(new URL('../bin/pawl.js', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'pawl-bench-'));
 const path = join(folder, 'pawl.db');
 const engine = await sqliteEngine({ path });

@@ -1,11 +1,14 @@
 # To build the image, run this in the root of the repository: docker build -f deploy/Dockerfile -t pawl .
 FROM node:24-slim AS build
 WORKDIR /build
-COPY package.json package-lock.json tsconfig.json README.md SECURITY.md ./
+COPY package.json package-lock.json tsconfig.json tsconfig.build.json README.md SECURITY.md ./
 COPY docs docs
-COPY packages/pawl packages/pawl
+COPY bin bin
+COPY dashboard dashboard
+COPY packages packages
+COPY src src
 RUN npm ci --ignore-scripts
-RUN npm pack -w pawl
+RUN npm pack
 # Installs the server and the drivers of all stores, without the build tools.
 RUN npm install --prefix /app --ignore-scripts --omit=dev ./pawl-*.tgz @grpc/grpc-js@1 ioredis@6 pg@8
 

@@ -14,5 +14,5 @@ const tests = [
 // `model.test.ts` is left out: it takes too long to run for each of a thousand mutants.
 export default mutationOf(
   'core',
-  tests.map((name) => `packages/pawl/test/core/${name}.test.ts`),
+  tests.map((name) => `test/core/${name}.test.ts`),
 );

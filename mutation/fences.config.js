@@ -32,7 +32,7 @@ const tests = [
 
 const { mutate, ...settings } = mutationOf(
   'fences',
-  tests.map((name) => `packages/pawl/test/fences/${name}.test.ts`),
+  tests.map((name) => `test/fences/${name}.test.ts`),
 );
 
 // These files are not tested with mutants. The test servers for DynamoDB and S3 take too long to start for each mutant. The test
@@ -41,5 +41,5 @@ const without = ['aws-failure.ts', 'dynamodb/**', 's3/**', 'once/postgres-store.
 
 export default {
   ...settings,
-  mutate: [...mutate, ...without.map((path) => `!packages/pawl/src/fences/${path}`)],
+  mutate: [...mutate, ...without.map((path) => `!src/fences/${path}`)],
 };

@@ -2,12 +2,12 @@
  * Settings for Stryker. Stryker makes small changes to the code ("mutants"). The tests must notice each of them. For each mutant,
  * only the tests that reach the changed code run. Stryker works in a copy of the project below `coverage/`.
  *
- * @param {string} layer a folder of `packages/pawl/src`
+ * @param {string} layer a folder of `src`
  * @param {readonly string[]} testFiles the tests that must notice the changes
  */
 export function mutationOf(layer, testFiles) {
   return {
-    mutate: [`packages/pawl/src/${layer}/**/*.ts`],
+    mutate: [`src/${layer}/**/*.ts`],
     testFiles,
     testRunner: 'vitest',
     plugins: ['@stryker-mutator/vitest-runner'],

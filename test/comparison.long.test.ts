@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { haveRedis } from '../packages/pawl/test/engines/redis-server.ts';
 import { measureRows, rowsOfPage } from './comparison/compare.ts';
+import { haveRedis } from './engines/redis-server.ts';
 
 it.skipIf(!haveRedis())('S7: the table of docs/comparison.md is what the programs do', async () => {
   expect(rowsOfPage()).toEqual(await measureRows());

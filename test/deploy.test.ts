@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { memoryEngine } from '../packages/pawl/src/engines/memory/index.ts';
-import { type PawlServer, serve } from '../packages/pawl/src/server/index.ts';
-import { havePackage, works } from '../packages/pawl/test/engines/server-tools.ts';
+import { memoryEngine } from '../src/engines/memory/index.ts';
+import { type PawlServer, serve } from '../src/server/index.ts';
+import { havePackage, works } from './engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -33,13 +33,9 @@ describe('the files in deploy/', () => {
     '%s uses settings that pawl serve has',
     (file) => {
       const text = read(`deploy/${file}`).replaceAll(/^ *#.*/gm, '');
-      const help = execFileSync(
-        process.execPath,
-        [join(root, 'packages/pawl/bin/pawl.js'), 'serve', '--help'],
-        {
-          encoding: 'utf8',
-        },
-      );
+      const help = execFileSync(process.execPath, [join(root, 'bin/pawl.js'), 'serve', '--help'], {
+        encoding: 'utf8',
+      });
       const command = /\bpawl serve((?:.*\\\n)*.*)/.exec(text)?.[1] ?? '';
       const settings = [
         ...(file.endsWith('.sh') ? [] : text.matchAll(/\bPAWL_\w+/g)),

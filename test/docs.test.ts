@@ -4,7 +4,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
+import { saveProgram } from './engines/server-tools.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -65,9 +65,9 @@ describe('the documents tell the truth', () => {
   );
 
   it('docs/errors.md lists every code that the sources have, and no other', () => {
-    const sources = readdirSync(join(root, 'packages/pawl/src'), { recursive: true, encoding: 'utf8' })
+    const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((path) => path.endsWith('.ts'))
-      .map((path) => readFileSync(join(root, 'packages/pawl/src', path), 'utf8'));
+      .map((path) => readFileSync(join(root, 'src', path), 'utf8'));
     const codes = sources.flatMap((text) =>
       [...text.matchAll(/\bcode = '(PAWL_\w+)'/g)].map((match) => match[1]),
     );

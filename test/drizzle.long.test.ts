@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
-import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
-import { npmInstall } from '../packages/pawl/test/engines/server-tools.ts';
+import { PostgresDatabase } from './engines/postgres-database.ts';
+import { havePostgres } from './engines/postgres-server.ts';
+import { npmInstall } from './engines/server-tools.ts';
 
 const PROGRAM = `
 import { eq, sql } from 'drizzle-orm';

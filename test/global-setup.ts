@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { TestProject } from 'vitest/node';
-import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from './engines/postgres-server.ts';
 
 /** Starts the Postgres server that test files share. See `PostgresDatabase`. @returns a function that stops the server */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
@@ -19,7 +19,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
  * would compile the sources again, and so would each process that a test kills.
  */
 async function compileSources({ config }: TestProject): Promise<void> {
-  const files = globSync(['packages/pawl/src/**/index.ts', 'packages/pawl/src/cli/*.ts'], {
+  const files = globSync(['src/**/index.ts', 'src/cli/*.ts'], {
     cwd: config.root,
   });
   const program = files.map((file) => `import ${JSON.stringify(`./${file}`)};`).join('');

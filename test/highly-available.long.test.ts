@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { isPawlError } from '../packages/pawl/src/errors.ts';
-import { connect } from '../packages/pawl/src/index.ts';
-import { haveEtcd } from '../packages/pawl/test/engines/etcd-server.ts';
-import { endProcess, freePort, works } from '../packages/pawl/test/engines/server-tools.ts';
+import { isPawlError } from '../src/errors.ts';
+import { connect } from '../src/index.ts';
+import { haveEtcd } from './engines/etcd-server.ts';
+import { endProcess, freePort, works } from './engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 

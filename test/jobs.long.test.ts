@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
-import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
-import { saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
-import { until } from '../packages/pawl/test/server/setup.ts';
+import { PostgresDatabase } from './engines/postgres-database.ts';
+import { havePostgres } from './engines/postgres-server.ts';
+import { saveProgram } from './engines/server-tools.ts';
+import { until } from './server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const programs = [

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { havePostgres, PostgresServer } from '../packages/pawl/test/engines/postgres-server.ts';
+import { havePostgres, PostgresServer } from './engines/postgres-server.ts';
 import { followReadme } from './newcomer.ts';
 
 /*
@@ -104,7 +104,7 @@ process.exit();`;
 
   it('has all files of the dashboard', () => {
     const filesOf = (pawl: string) => readdirSync(join(pawl, 'dashboard'), { recursive: true }).sort();
-    const sources = filesOf(join(root, 'packages/pawl')).filter((file) => file !== 'tsconfig.json');
+    const sources = filesOf(root).filter((file) => file !== 'tsconfig.json');
     expect(filesOf(join(folder, 'node_modules/pawl'))).toEqual(sources);
   });
 

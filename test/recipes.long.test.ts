@@ -6,10 +6,10 @@ import { transform } from 'esbuild';
 import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PostgresDatabase } from '../packages/pawl/test/engines/postgres-database.ts';
-import { havePostgres } from '../packages/pawl/test/engines/postgres-server.ts';
-import { npmInstall, saveProgram } from '../packages/pawl/test/engines/server-tools.ts';
-import { until } from '../packages/pawl/test/server/setup.ts';
+import { PostgresDatabase } from './engines/postgres-database.ts';
+import { havePostgres } from './engines/postgres-server.ts';
+import { npmInstall, saveProgram } from './engines/server-tools.ts';
+import { until } from './server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const page = readFileSync(join(root, 'docs/recipes.md'), 'utf8');

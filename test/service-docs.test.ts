@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { memoryEngine } from '../packages/pawl/src/engines/memory/index.ts';
-import { type PawlServer, serve } from '../packages/pawl/src/server/index.ts';
-import { haveProgram } from '../packages/pawl/test/engines/server-tools.ts';
+import { memoryEngine } from '../src/engines/memory/index.ts';
+import { type PawlServer, serve } from '../src/server/index.ts';
+import { haveProgram } from './engines/server-tools.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));

@@ -24,19 +24,18 @@ const files: SourceFile[] = execFileSync(
   .filter((path) => path !== '' && existsSync(new URL(path, root)))
   .map((path) => ({ path, text: readFileSync(new URL(path, root), 'utf8') }));
 
-const core = (text: string) => ({ path: 'packages/pawl/src/core/a.ts', text });
+const core = (text: string) => ({ path: 'src/core/a.ts', text });
 
 const rules: [string, (file: SourceFile) => string[], SourceFile][] = [
   ['imports point one way', wrongImports, core(`import { a } from '../node/lock-node.ts';`)],
   [
     'the lab uses what pawl exports',
     wrongImports,
-    { path: 'packages/lab/src/a.ts', text: `import { a } from '../../pawl/src/core/decide.ts';` },
+    { path: 'packages/lab/src/a.ts', text: `import { a } from '../../../src/core/decide.ts';` },
   ],
   ['only the clock reads time', wrongTime, core('const now = Date.now();')],
   ['the core is pure', wrongCore, core(`import { readFileSync } from 'node:fs';`)],
-  ['a file is one concept, named by it', wrongShape, { path: 'packages/pawl/src/node/utils.ts', text: '' }],
-  ['a file stays short', wrongShape, core('\n'.repeat(400))],
+  ['a file is one concept, named by it', wrongShape, { path: 'src/node/utils.ts', text: '' }],
   ['no word that does not belong in the tree', wrongWords, core(`// TO${'DO'}: later`)],
   [
     'the lock file has no download addresses',

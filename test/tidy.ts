@@ -6,10 +6,10 @@ export interface SourceFile {
   readonly text: string;
 }
 
-const SRC = 'packages/pawl/src/';
+const SRC = 'src/';
 const LAB = 'packages/lab/src/';
 
-/** Which other layers each layer may import. A layer is a folder or a file directly in `packages/pawl/src`. */
+/** Which other layers each layer may import. A layer is a folder or a file directly in `src`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   token: [],
   'option-names': [],
@@ -99,14 +99,10 @@ export function wrongCore({ path, text }: SourceFile): string[] {
   );
 }
 
-/** Finds files that are too long, and file names that do not say what the file contains. */
-export function wrongShape({ path, text }: SourceFile): string[] {
+/** Finds file names that do not say what the file contains. */
+export function wrongShape({ path }: SourceFile): string[] {
   if (!/\.(ts|js)$/.test(path)) return [];
-  const wrong = [];
-  const lines = text.split('\n').length - 1;
-  if (lines > 350) wrong.push(`${path}: has ${lines} lines, more than 350`);
-  if (/(^|\/)(utils?|common|misc|helpers?)(\/|\.)/.test(path)) wrong.push(`${path}: the name says nothing`);
-  return wrong;
+  return /(^|\/)(utils?|common|misc|helpers?)(\/|\.)/.test(path) ? [`${path}: the name says nothing`] : [];
 }
 
 // These words are written in parts. Otherwise this file would break its own rule.

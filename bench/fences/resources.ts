@@ -7,20 +7,16 @@ import { join } from 'node:path';
 import { S3 } from '@aws-sdk/client-s3';
 import { Redis } from 'ioredis';
 import { createPool } from 'mysql2/promise';
-import { dynamodbFence } from '../../packages/pawl/src/fences/dynamodb/index.ts';
-import { fileFence } from '../../packages/pawl/src/fences/files/index.ts';
-import { fencedFetch, memoryFence, nodeFence } from '../../packages/pawl/src/fences/http/index.ts';
-import { mysqlFence } from '../../packages/pawl/src/fences/mysql/index.ts';
-import { redisFence } from '../../packages/pawl/src/fences/redis/index.ts';
-import { s3Fence } from '../../packages/pawl/src/fences/s3/index.ts';
-import { haveRedis, RedisServer } from '../../packages/pawl/test/engines/redis-server.ts';
-import { CEPH_KEY, CephServer, haveCeph } from '../../packages/pawl/test/fences/ceph-server.ts';
-import {
-  createTable,
-  DynamodbServer,
-  dynamodbClient,
-} from '../../packages/pawl/test/fences/dynamodb-server.ts';
-import { haveMariadb, MariadbServer } from '../../packages/pawl/test/fences/mariadb-server.ts';
+import { dynamodbFence } from '../../src/fences/dynamodb/index.ts';
+import { fileFence } from '../../src/fences/files/index.ts';
+import { fencedFetch, memoryFence, nodeFence } from '../../src/fences/http/index.ts';
+import { mysqlFence } from '../../src/fences/mysql/index.ts';
+import { redisFence } from '../../src/fences/redis/index.ts';
+import { s3Fence } from '../../src/fences/s3/index.ts';
+import { haveRedis, RedisServer } from '../../test/engines/redis-server.ts';
+import { CEPH_KEY, CephServer, haveCeph } from '../../test/fences/ceph-server.ts';
+import { createTable, DynamodbServer, dynamodbClient } from '../../test/fences/dynamodb-server.ts';
+import { haveMariadb, MariadbServer } from '../../test/fences/mariadb-server.ts';
 import { compare, report } from './compare.ts';
 
 /* Each function compares the same write with and without a fence. In all measured writes, the fence already knows the token. */

@@ -8,8 +8,8 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
-import { RedisServer } from '../../packages/pawl/test/engines/redis-server.ts';
-import { endProcess } from '../../packages/pawl/test/engines/server-tools.ts';
+import { RedisServer } from '../engines/redis-server.ts';
+import { endProcess } from '../engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const PAGE = join(root, 'docs/comparison.md');

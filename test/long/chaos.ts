@@ -7,7 +7,7 @@
  */
 import { createWriteStream } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { openStore } from '../../packages/pawl/src/engines/store-address.ts';
+import { openStore } from '../../src/engines/store-address.ts';
 import { runCaged } from './chaos/cage.ts';
 import { Fleet } from './chaos/fleet.ts';
 import { untilEmpty, untilFree } from './chaos/freedom.ts';

@@ -3,9 +3,9 @@
  * with 1 if a token was not higher than all earlier ones, or if a lock stayed closed.
  */
 import { parseArgs } from 'node:util';
-import { PostgresPair } from '../../packages/pawl/test/engines/postgres-pair.ts';
-import { RedisPair } from '../../packages/pawl/test/engines/redis-pair.ts';
-import { type ReplicatedStore, sufferFailovers } from '../../packages/pawl/test/faults/failovers.ts';
+import { PostgresPair } from '../engines/postgres-pair.ts';
+import { RedisPair } from '../engines/redis-pair.ts';
+import { type ReplicatedStore, sufferFailovers } from '../faults/failovers.ts';
 
 const stores: Readonly<
   Record<string, () => ReplicatedStore & { start(): Promise<void>; stop(): Promise<void> }>

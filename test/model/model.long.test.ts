@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { havePackage, works } from '../../packages/pawl/test/engines/server-tools.ts';
+import { havePackage, works } from '../engines/server-tools.ts';
 import { search, VARIANTS } from './model.ts';
 
 describe.skipIf(!haveSpin())('the model of the lock, all states of all variants but the longest', () => {

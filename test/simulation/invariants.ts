@@ -1,6 +1,6 @@
-import { nameOfKey } from '../../packages/pawl/src/core/names.ts';
-import { decodeLock } from '../../packages/pawl/src/core/records.ts';
-import type { MemoryStore } from '../../packages/pawl/src/testing/index.ts';
+import { nameOfKey } from '../../src/core/names.ts';
+import { decodeLock } from '../../src/core/records.ts';
+import type { MemoryStore } from '../../src/testing/index.ts';
 import { Violation } from './timeline.ts';
 
 /** The prefixes of the keys of all records for locks that are in use. */

@@ -1,5 +1,5 @@
-import type { Lease } from '../../packages/pawl/src/client/lease.ts';
-import type { SimulatedTime } from '../../packages/pawl/src/testing/index.ts';
+import type { Lease } from '../../src/client/lease.ts';
+import type { SimulatedTime } from '../../src/testing/index.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Granted, StoredAcquire, WatchedStore } from './stored-acquires.ts';
 import { Violation } from './timeline.ts';

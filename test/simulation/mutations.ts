@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 export interface Mutation {
   readonly defect: string;
-  /** The file, relative to `packages/pawl/src`. */
+  /** The file, relative to `src`. */
   readonly file: string;
   readonly from: string;
   readonly to: string;
@@ -198,7 +198,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The file with its defect. @throws Error if the code to replace is no longer there. */
 export function mutated({ defect, file, from, to }: Mutation): string {
-  const text = readFileSync(join(ROOT, 'packages/pawl/src', file), 'utf8');
+  const text = readFileSync(join(ROOT, 'src', file), 'utf8');
   if (!text.includes(from)) throw new Error(`The code for the defect "${defect}" is no longer in ${file}.`);
   return text.replace(from, to);
 }
@@ -207,12 +207,11 @@ export function mutated({ defect, file, from, to }: Mutation): string {
 async function findMutation(mutation: Mutation): Promise<string | undefined> {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-mutation-'));
   try {
-    cpSync(join(ROOT, 'packages/pawl/src'), join(folder, 'packages/pawl/src'), { recursive: true });
-    cpSync(join(ROOT, 'packages/pawl/package.json'), join(folder, 'packages/pawl/package.json'));
+    cpSync(join(ROOT, 'src'), join(folder, 'src'), { recursive: true });
     cpSync(join(ROOT, 'test/simulation'), join(folder, 'test/simulation'), { recursive: true });
     cpSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
     symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-    writeFileSync(join(folder, 'packages/pawl/src', mutation.file), mutated(mutation));
+    writeFileSync(join(folder, 'src', mutation.file), mutated(mutation));
     // The seeds are always the same, so that the result does not depend on luck.
     const options = ['--seconds', '60', '--from', '1'];
     return await played(join(folder, 'test/simulation/main.ts'), options);

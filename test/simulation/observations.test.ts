@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { lockKey, requestKey } from '../../packages/pawl/src/core/names.ts';
-import { encodeLock, type Holder } from '../../packages/pawl/src/core/records.ts';
-import { AcquireTimeoutError, HeldError, SessionEndedError } from '../../packages/pawl/src/errors.ts';
-import { checkLinearizable, SimulatedTime } from '../../packages/pawl/src/testing/index.ts';
+import { lockKey, requestKey } from '../../src/core/names.ts';
+import { encodeLock, type Holder } from '../../src/core/records.ts';
+import { AcquireTimeoutError, HeldError, SessionEndedError } from '../../src/errors.ts';
+import { checkLinearizable, SimulatedTime } from '../../src/testing/index.ts';
 import { type About, Observations, type ObservedAcquire } from './observations.ts';
 import { WatchedStore } from './stored-acquires.ts';
 

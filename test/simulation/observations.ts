@@ -1,5 +1,5 @@
-import { AcquireTimeoutError, HeldError } from '../../packages/pawl/src/errors.ts';
-import type { AcquireOperation, Operation, SimulatedTime } from '../../packages/pawl/src/testing/index.ts';
+import { AcquireTimeoutError, HeldError } from '../../src/errors.ts';
+import type { AcquireOperation, Operation, SimulatedTime } from '../../src/testing/index.ts';
 import type { Granted, StoredAcquire, WatchedStore } from './stored-acquires.ts';
 
 /** The options of an acquire. */

@@ -1,5 +1,5 @@
-import { Pawl } from '../../packages/pawl/src/client/pawl.ts';
-import { LockNode } from '../../packages/pawl/src/node/lock-node.ts';
+import { Pawl } from '../../src/client/pawl.ts';
+import { LockNode } from '../../src/node/lock-node.ts';
 import {
   type EngineMethod,
   type Fault,
@@ -8,7 +8,7 @@ import {
   memoryEngine,
   type SimulatedClock,
   type SimulatedTime,
-} from '../../packages/pawl/src/testing/index.ts';
+} from '../../src/testing/index.ts';
 import type { Chance } from './chance.ts';
 import type { FaultKind } from './fault-kinds.ts';
 import type { Timeline } from './timeline.ts';

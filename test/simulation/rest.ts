@@ -1,8 +1,4 @@
-import {
-  checkHistory,
-  checkLinearizable,
-  HistoryUndecidedError,
-} from '../../packages/pawl/src/testing/index.ts';
+import { checkHistory, checkLinearizable, HistoryUndecidedError } from '../../src/testing/index.ts';
 import type { StoreWatcher } from './invariants.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { WatchedStore } from './stored-acquires.ts';

@@ -1,4 +1,4 @@
-import { SimulatedTime } from '../../packages/pawl/src/testing/index.ts';
+import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';
 import { StoreWatcher } from './invariants.ts';

@@ -1,6 +1,6 @@
-import { nameOfKey, requestKey, waitPrefix } from '../../packages/pawl/src/core/names.ts';
-import { decodeLock, decodeWaiter, type Owner } from '../../packages/pawl/src/core/records.ts';
-import { MemoryStore } from '../../packages/pawl/src/testing/index.ts';
+import { nameOfKey, requestKey, waitPrefix } from '../../src/core/names.ts';
+import { decodeLock, decodeWaiter, type Owner } from '../../src/core/records.ts';
+import { MemoryStore } from '../../src/testing/index.ts';
 import { ClosedTimes } from './closed-times.ts';
 import { Violation } from './timeline.ts';
 

@@ -1,8 +1,8 @@
-import type { Lease, LeaseSet } from '../../packages/pawl/src/client/lease.ts';
-import { sleep } from '../../packages/pawl/src/clock.ts';
-import { HeldError, isPawlError } from '../../packages/pawl/src/errors.ts';
-import { Fence, StaleTokenError } from '../../packages/pawl/src/fences/index.ts';
-import type { GrantSeen, SimulatedTime } from '../../packages/pawl/src/testing/index.ts';
+import type { Lease, LeaseSet } from '../../src/client/lease.ts';
+import { sleep } from '../../src/clock.ts';
+import { HeldError, isPawlError } from '../../src/errors.ts';
+import { Fence, StaleTokenError } from '../../src/fences/index.ts';
+import type { GrantSeen, SimulatedTime } from '../../src/testing/index.ts';
 import type { Chance } from './chance.ts';
 import type { StoreWatcher } from './invariants.ts';
 import { DelayedLease } from './lock-delays.ts';

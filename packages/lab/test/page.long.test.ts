@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { BrowserPage, CHROMIUM } from '../../pawl/test/server/browser.ts';
-import { until } from '../../pawl/test/server/setup.ts';
+import { BrowserPage, CHROMIUM } from '../../../test/server/browser.ts';
+import { until } from '../../../test/server/setup.ts';
 import { verify } from '../src/verify/index.ts';
 
 const bin = fileURLToPath(new URL('../bin/pawl-lab.js', import.meta.url));

@@ -2,8 +2,8 @@ import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { Bench } from '../../pawl/test/cli/cli.ts';
-import { haveRedis } from '../../pawl/test/engines/redis-server.ts';
+import { Bench } from '../../../test/cli/cli.ts';
+import { haveRedis } from '../../../test/engines/redis-server.ts';
 
 const bench = new Bench(fileURLToPath(new URL('../bin/pawl-lab.js', import.meta.url)));
 

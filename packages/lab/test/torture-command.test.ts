@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { Bench } from '../../pawl/test/cli/cli.ts';
+import { Bench } from '../../../test/cli/cli.ts';
 import { HELP, main } from '../src/main.ts';
 import { choose } from '../src/torture/choice.ts';
 import { TARGET_NAMES } from '../src/torture/targets.ts';

@@ -1,4 +1,4 @@
-import type { Mode } from '../../../packages/pawl/src/core/records.ts';
+import type { Mode } from '../../../src/core/records.ts';
 
 /** The options of an acquire. Several names mean several locks at once. */
 export interface Ask {

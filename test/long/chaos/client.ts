@@ -6,10 +6,10 @@
 import { randomInt } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../../packages/pawl/src/client/connect.ts';
-import { open } from '../../../packages/pawl/src/client/open.ts';
-import type { Pawl } from '../../../packages/pawl/src/client/pawl.ts';
-import { openStore } from '../../../packages/pawl/src/engines/store-address.ts';
+import { connect } from '../../../src/client/connect.ts';
+import { open } from '../../../src/client/open.ts';
+import type { Pawl } from '../../../src/client/pawl.ts';
+import { openStore } from '../../../src/engines/store-address.ts';
 import type { Ask, Caller, Held } from './caller.ts';
 import { HttpCaller } from './http-caller.ts';
 import { ALL_LOCKS, anyOf, OWN, oneIn, somethingLike } from './locks.ts';

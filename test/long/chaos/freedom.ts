@@ -1,6 +1,6 @@
-import { open } from '../../../packages/pawl/src/client/open.ts';
-import type { Engine } from '../../../packages/pawl/src/engines/engine.ts';
-import { listLocks } from '../../../packages/pawl/src/node/inspection.ts';
+import { open } from '../../../src/client/open.ts';
+import type { Engine } from '../../../src/engines/engine.ts';
+import { listLocks } from '../../../src/node/inspection.ts';
 import { pause } from './cage.ts';
 import { LOCK_DELAY_MS, TTL_MS } from './fleet.ts';
 import { LOCKS, OWN, PERMITS } from './locks.ts';

@@ -2,9 +2,9 @@ import { randomInt } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { EtcdServer } from '../../../packages/pawl/test/engines/etcd-server.ts';
-import { PostgresServer } from '../../../packages/pawl/test/engines/postgres-server.ts';
-import { RedisServer } from '../../../packages/pawl/test/engines/redis-server.ts';
+import { EtcdServer } from '../../engines/etcd-server.ts';
+import { PostgresServer } from '../../engines/postgres-server.ts';
+import { RedisServer } from '../../engines/redis-server.ts';
 import { pause } from './cage.ts';
 
 /** A store for one run, and the faults that it can have. */

@@ -1,4 +1,4 @@
-import { checkHistory, type GrantSeen } from '../../../packages/pawl/src/testing/index.ts';
+import { checkHistory, type GrantSeen } from '../../../src/testing/index.ts';
 import { LOCKS } from './locks.ts';
 import type { Report } from './messages.ts';
 

@@ -1,0 +1,196 @@
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { describe, expect, it } from 'vitest';
+import { Bench } from './cli.ts';
+
+const bench = new Bench();
+
+describe('pawl run', () => {
+  it('gives the command its lock and token, over whatever it inherited, and exits with its code', async () => {
+    const script = 'echo "$PAWL_LOCK $PAWL_TOKEN"; exit 7';
+    const { code, stdout } = await bench.start(['run', 'a b', '--', 'sh', '-c', script], {
+      PAWL_TOKEN: '999',
+    }).ended;
+    expect(stdout).toBe('a b 1\n');
+    expect(code).toBe(7);
+  });
+
+  it('a nested lock’s token stands over the outer one', async () => {
+    const inner = '$PAWL run inner -- sh -c \'echo "$PAWL_LOCK $PAWL_TOKEN"\'; echo "$PAWL_LOCK $PAWL_TOKEN"';
+    const { stdout } = await bench.shell(
+      `export PAWL; $PAWL run outer -- sh -c '${inner.replaceAll("'", `'\\''`)}'`,
+    ).ended;
+    expect(stdout).toBe('inner 2\nouter 1\n');
+  });
+
+  it('waits for a lock that another holds, also inside another, and says once who holds it', async () => {
+    const goOn = bench.path('go-on');
+    const script = `echo ready; while [ ! -e ${goOn} ]; do sleep 0.05; done`;
+    const holder = bench.start(['run', 'x', '--', 'sh', '-c', script]);
+    await holder.prints('ready');
+    const waiter = bench.shell('$PAWL run y -- $PAWL run x -- true');
+    await expect.poll(() => waiter.stderr, { timeout: 30_000 }).toContain('\n');
+    writeFileSync(goOn, '');
+    const { code, stdout, stderr } = await waiter.ended;
+    expect({ code, stdout }).toEqual({ code: 0, stdout: '' });
+    expect(stderr).toMatch(
+      new RegExp(
+        `^pawl: Waiting for lock "x", held by ${hostname()}:${holder.child.pid} command=sh .* \\(token 1, since 20\\S+Z, expires within 10000 ms unless renewed\\)\\.\n$`,
+      ),
+    );
+  });
+
+  it('goes on where the shell that started it ends', async () => {
+    const done = bench.path('done');
+    const script = `sleep 1; echo "$PAWL_TOKEN" > ${done}`;
+    // This variable says that npm started another program. That program then started `pawl`.
+    const start = `export npm_lifecycle_script='node app.js'; nohup $PAWL run x -- sh -c '${script}'`;
+    await bench.shell(`${start} > ${bench.path('out')} 2>&1 &`).ended;
+    await expect.poll(() => existsSync(done) && readFileSync(done, 'utf8'), { timeout: 20_000 }).toBe('1\n');
+  });
+
+  it('J1: with --tick, one of several machines runs the job, and the others exit with 0', async () => {
+    const start = (tick: string, command = 'true') =>
+      bench.run('run', 'job', '--tick', tick, '--', 'sh', '-c', command);
+    const both = await Promise.all([start('2026-01-31', 'echo ran'), start('2026-01-31', 'echo ran')]);
+    expect(both.map(({ stdout }) => stdout).join('')).toBe('ran\n');
+    expect(both.map(({ code }) => code)).toEqual([0, 0]);
+    expect(both.map(({ stderr }) => stderr).join('')).toMatch(
+      /^pawl: This tick of "job" or a later one is done, [^\n]*\n$/,
+    );
+    expect((await start('2026-01-31T03+01:00', 'exit 3')).code).toBe(3);
+    expect((await start('2026-01-31T02:00Z', 'exit 3')).code).toBe(0);
+    await bench.start(['run', 'job', '--', 'sh', '-c', 'echo ready; sleep 30']).prints('ready');
+    expect(await start('2026-02-01')).toMatchObject({
+      code: 75,
+      stderr: expect.stringContaining('the lock is held'),
+    });
+    expect((await start('today')).code).toBe(64);
+  });
+
+  it('starts no shell in between', async () => {
+    const { stdout } = await bench.run('run', 'x', '--', 'printf', '%s|', '$HOME', '*', 'a b', ';');
+    expect(stdout).toBe('$HOME|*|a b|;|');
+  });
+
+  it('exits with 128 + n where signal n ended the command', async () => {
+    expect((await bench.run('run', 'x', '--', 'sh', '-c', 'kill -9 $$')).code).toBe(137);
+  });
+
+  it('exits with 127 or 126 where there is nothing to run, and releases the lock', async () => {
+    writeFileSync(bench.path('plain'), 'text');
+    chmodSync(bench.path('plain'), 0o644);
+    expect((await bench.run('run', 'x', '--', bench.path('missing'))).code).toBe(127);
+    expect((await bench.run('run', 'x', '--', bench.path('plain'))).code).toBe(126);
+    expect((await bench.run('run', 'x', '--wait', '0', '--', 'true')).code).toBe(0);
+  });
+
+  it('exits with 75 where the lock is held, at once or after the wait', async () => {
+    const holder = bench.start(['run', 'x', '--', 'sh', '-c', 'echo ready; sleep 30']);
+    await holder.prints('ready');
+    const { holders } = JSON.parse((await bench.run('inspect', 'x', '--json')).stdout);
+    const since = `token ${holders[0].token}, since ${new Date(holders[0].sinceMs).toISOString().slice(0, -5)}Z`;
+    expect((await bench.run('inspect', 'x')).stdout).toContain(since);
+    expect((await bench.run('ls')).stdout).toMatch(
+      new RegExp(`^x +${holders[0].token} +\\d+s +0 +\\S+:\\d+ command=sh `, 'm'),
+    );
+    for (const wait of ['0', '1s']) {
+      // The message must name the holder. Then the user can check the holder, or break the lock.
+      const { code, stderr } = await bench.run('run', 'x', '--wait', wait, '--', 'true');
+      expect(code).toBe(75);
+      expect(stderr).toContain(since);
+      if (wait === '0') expect(stderr).toContain('since --wait is 0.');
+    }
+    expect(JSON.parse((await bench.run('inspect', 'x', '--json')).stdout)).toMatchObject({ waiting: 0 });
+  });
+
+  it('shares a lock where it is asked to', async () => {
+    const holder = bench.start(['run', '-s', 'x', '--', 'sh', '-c', 'echo ready; sleep 30']);
+    await holder.prints('ready');
+    expect((await bench.run('run', '--shared', 'x', '-w', '0', '--', 'true')).code).toBe(0);
+    expect((await bench.run('run', 'x', '-w', '0', '--', 'true')).code).toBe(75);
+  });
+
+  it('passes every signal on', async () => {
+    const names = ['INT', 'HUP', 'QUIT', 'USR1', 'USR2'] as const;
+    const traps = names.map((name) => `trap 'echo got ${name}' ${name}`).join('; ');
+    const running = bench.start([
+      'run',
+      'x',
+      '--',
+      'sh',
+      '-c',
+      `${traps}; echo ready; while :; do sleep 0.05; done`,
+    ]);
+    await running.prints('ready');
+    for (const name of names) {
+      running.child.kill(`SIG${name}`);
+      await running.prints(`got ${name}`);
+    }
+    running.child.kill('SIGTERM');
+    expect((await running.ended).code).toBe(143);
+  });
+
+  it.skipIf(process.platform !== 'linux')('lets the command read from the terminal', async () => {
+    const typed = bench.shell(
+      `echo typed | script -qec "$PAWL run x -- sh -c 'read line && test -t 0 && echo read \\$line'" /dev/null`,
+    );
+    const { code, stdout } = await typed.ended;
+    expect(stdout).toContain('read typed');
+    expect(code).toBe(0);
+  });
+
+  it('passes signals on, and the command decides what they do', async () => {
+    const script = 'trap "echo got it; exit 5" TERM; echo ready; while :; do sleep 0.05; done';
+    const running = bench.start(['run', 'x', '--', 'sh', '-c', script]);
+    await running.prints('ready');
+    running.child.kill('SIGTERM');
+    const { code, stdout } = await running.ended;
+    expect(stdout).toContain('got it');
+    expect(code).toBe(5);
+  });
+
+  it('S6: a signal ends the wait and leaves no waiter behind', async () => {
+    const holder = bench.start(['run', 'x', '--', 'sh', '-c', 'echo ready; sleep 30']);
+    await holder.prints('ready');
+    const waiter = bench.start(['run', 'x', '--', 'true']);
+    await bench.untilWaiting('x');
+    waiter.child.kill('SIGINT');
+    expect((await waiter.ended).code).toBe(130);
+    expect(JSON.parse((await bench.run('inspect', 'x', '--json')).stdout)).toMatchObject({ waiting: 0 });
+  });
+
+  it('C3: ends the whole group when the lock was taken away, with SIGKILL where SIGTERM does not help', async () => {
+    const script =
+      'trap "" TERM; (trap "" TERM; while :; do sleep 0.05; done) & echo "group $$ ready"; wait; sleep 30';
+    const running = bench.start(['run', 'x', '--ttl', '5s', '--', 'sh', '-c', script]);
+    await running.prints('ready');
+    await bench.run('break', 'x', '--token', '1', '--reason', 'test');
+    const { code, stdout, stderr } = await running.ended;
+    expect(code).toBe(121);
+    expect(stderr).toMatch(/^pawl: .*broken \(test\).*\n$/);
+    const group = Number(/group (\d+)/.exec(stdout)?.[1]);
+    await gone(group);
+  });
+
+  it('ends what the command left behind in its group before it releases the lock', async () => {
+    const script = 'sleep 60 & echo "left $!"';
+    const { code, stdout } = await bench.run('run', 'x', '--', 'sh', '-c', script);
+    expect(code).toBe(0);
+    await gone(Number(/left (\d+)/.exec(stdout)?.[1]));
+  });
+});
+
+/** Waits until a process has ended. */
+async function gone(pid: number): Promise<void> {
+  expect(pid).toBeGreaterThan(1);
+  for (;;) {
+    try {
+      process.kill(pid, 0);
+      if (/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))) return;
+    } catch {
+      return;
+    }
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+}

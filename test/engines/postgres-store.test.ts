@@ -1,0 +1,115 @@
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { open } from '../../src/client/open.ts';
+import { encodeLock } from '../../src/core/records.ts';
+import { ownPool } from '../../src/engines/postgres/connection.ts';
+import { prepareSchema, STEPS } from '../../src/engines/postgres/schema.ts';
+import { PostgresDatabase } from './postgres-database.ts';
+import { look, PostgresFixture, put } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
+
+const PATIENT = { timeout: 30_000 };
+
+describe.skipIf(!havePostgres())('a store in Postgres', () => {
+  const database = new PostgresDatabase();
+  const postgres = new PostgresFixture(database);
+  beforeAll(() => database.create());
+  afterAll(() => postgres.stop());
+
+  it('L4: a commit waits for others of the same keys, and for no others', async () => {
+    const store = postgres.newStore();
+    const engine = await store.open();
+    await engine.commit([put('a')]);
+    const other = await store.admin.connect();
+    await other.query(`BEGIN; SELECT FROM ${store.schema}.entry FOR UPDATE`);
+    let done = false;
+    const waiting = engine.commit([put('a')]).finally(() => {
+      done = true;
+    });
+    expect(await engine.commit([put('b')])).toMatchObject([{ kind: 'committed' }]);
+    expect(done).toBe(false);
+    await other.query('COMMIT');
+    other.release();
+    expect(await waiting).toMatchObject([{ kind: 'committed' }]);
+  });
+
+  it('a commit that only looks, or that is refused, has nothing to flush and takes no version', async () => {
+    const store = postgres.newStore();
+    const engine = await store.open();
+    await engine.openSession('healthy', 60_000);
+    const [written] = await engine.commit([put('x')]);
+    const position = async () =>
+      (await store.admin.query('SELECT pg_current_wal_insert_lsn()::text AS at')).rows[0].at;
+    const looks = async () => {
+      const before = await position();
+      for (let i = 0; i < 5; i += 1) {
+        expect(await engine.commit([look('healthy')])).toEqual([written]);
+        expect(
+          await engine.commit([{ ...look(), conditions: [{ key: 'x', version: 1000n }] }]),
+        ).toMatchObject([{ kind: 'conflict' }]);
+      }
+      return (await position()) === before;
+    };
+    // Sometimes Postgres itself writes something at the same time. Then the test tries again.
+    await expect.poll(looks, PATIENT).toBe(true);
+  });
+
+  it('S1, S2: a store of format 1 is upgraded with its locks, and its tokens go on', async () => {
+    const store = postgres.newStore();
+    const { schema, admin } = store;
+    const id = { session: 's', request: 'r', mode: 'exclusive', slot: 0, token: undefined } as const;
+    const holder = { ...id, owner: {}, inbox: 'i', delaySession: null, lost: false, sinceMs: 0 };
+    const record = encodeLock({
+      permits: null,
+      holders: [holder],
+      nextTicket: 0,
+      waiting: 0,
+      nextShared: 0,
+    });
+    await admin.query(`CREATE SCHEMA ${schema}; ${STEPS[0]?.(schema)}`);
+    await admin.query(`INSERT INTO ${schema}.entry VALUES ('lock/x', $1, 41)`, [Buffer.from(record)]);
+    await admin.query(`UPDATE ${schema}.meta SET version = 42`);
+    await admin.query(`INSERT INTO ${schema}.session VALUES ('s', 60000, now() + interval '1 minute')`);
+    // Several nodes may start at the same moment, and all try to upgrade the store.
+    const [engine] = await Promise.all([store.open(), store.open(), store.open()]);
+    const pawl = open(engine);
+    expect(await pawl.tryAcquire('x')).toBeNull();
+    expect(await pawl.inspect('x')).toMatchObject({ holders: [{ token: 41n }] });
+    expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+    expect((await pawl.acquire('y')).token).toBeGreaterThan(42n);
+    await pawl.close();
+  });
+
+  it('a node that still runs when a newer Pawl upgrades the store is refused at its next call', async () => {
+    const store = postgres.newStore();
+    const old = await store.open();
+    await old.commit([put('x')]);
+    const next = (schema: string) => `ALTER TABLE ${schema}.entry ADD COLUMN news text`;
+    const pool = ownPool(store.admin);
+    await prepareSchema(pool, store.schema, [...STEPS, next]);
+    await pool.end();
+    const refusal = { code: 'PAWL_STORE_VERSION' };
+    await expect(old.commit([put('x')])).rejects.toMatchObject(refusal);
+    await expect(old.read({ keys: ['x'], ranges: [] })).rejects.toMatchObject(refusal);
+    await expect(old.keepAlive(['s'])).rejects.toMatchObject(refusal);
+    await expect(old.openSession('s', 1000)).rejects.toMatchObject(refusal);
+    await expect(store.open()).rejects.toMatchObject(refusal);
+  });
+
+  it('an account that may not make tables is told to have them made, and can use them then', async () => {
+    const store = postgres.newStore('pawl');
+    const { admin } = store;
+    const user = `app_in_${database.name}`;
+    await admin.query(`CREATE ROLE ${user} LOGIN`);
+    const pool = postgres.connect({ user });
+    const refusal = { code: 'PAWL_STORE_UNUSABLE', message: expect.stringContaining('pawl migrate') };
+    await expect(store.open(undefined, pool)).rejects.toMatchObject(refusal);
+    await store.open();
+    const page = readFileSync(new URL('../../docs/engines.md', import.meta.url), 'utf8');
+    const [, documented = ''] = /^```sql\n(GRANT .*?)^```/ms.exec(page) ?? [];
+    await admin.query(documented.replaceAll('TO app', `TO ${user}`));
+    const engine = await store.open(undefined, pool);
+    await engine.raiseVersion(1000n);
+    expect(await engine.commit([put('x')])).toEqual([{ kind: 'committed', version: 1001n }]);
+  });
+});

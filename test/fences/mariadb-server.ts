@@ -1,0 +1,51 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
+import { madeOnce } from '../engines/made-once.ts';
+import { freePort, havePackage, works } from '../engines/server-tools.ts';
+
+/** Whether this machine has MariaDB. If it is missing, this function tries to install Debian's package first. */
+export function haveMariadb(): boolean {
+  return havePackage('mariadb-server-core mariadb-client-core', () =>
+    works('mariadbd', ['--no-defaults', '--version']),
+  );
+}
+
+/** A MariaDB server for one test. */
+export class MariadbServer extends LocalServer {
+  constructor() {
+    super('MariaDB', 'nobody');
+  }
+
+  /** The address of the database `test` on this server. */
+  get address(): string {
+    return `mysql://root@127.0.0.1:${this.port}/test`;
+  }
+
+  async start(): Promise<void> {
+    this.port = await freePort();
+    const { data, spawnOptions: options } = this;
+    // Users need no password, because the server listens only on this machine and only during the test. The server does not use
+    // the kernel's asynchronous I/O, because all servers of the machine share its limit.
+    const common = [
+      '--no-defaults',
+      `--datadir=${data}`,
+      '--innodb-log-file-size=8M',
+      '--skip-innodb-use-native-aio',
+    ];
+    const install = [...common, '--auth-root-authentication-method=normal'];
+    const version = execFileSync('mariadbd', ['--no-defaults', '--version'], { encoding: 'utf8' });
+    madeOnce(`${version.trim()}.2.${options.uid ?? ''}`, data, () =>
+      execFileSync('mariadb-install-db', install, { ...options, stdio: ['ignore', 'ignore', 'pipe'] }),
+    );
+    const args = [
+      ...common,
+      `--port=${this.port}`,
+      '--bind-address=127.0.0.1',
+      `--socket=${join(this.folder, 'mysqld.sock')}`,
+      `--pid-file=${join(this.folder, 'mysqld.pid')}`,
+      '--innodb-flush-log-at-trx-commit=0',
+    ];
+    await this.run('mariadbd', args, /ready for connections/);
+  }
+}
