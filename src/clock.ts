@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
+import { withResolvers } from './builtins.ts';
 
 /** A timer that was set. If it has fired or was cancelled, `cancel` does nothing. */
 export interface Timer {
@@ -139,7 +140,7 @@ export function within<T>(
   work: Promise<T>,
   signal?: AbortSignal,
 ): Promise<{ value: T } | undefined> {
-  const { promise, resolve, reject } = Promise.withResolvers<{ value: T } | undefined>();
+  const { promise, resolve, reject } = withResolvers<{ value: T } | undefined>();
   const giveUp = () => resolve(undefined);
   const timer = clock.setTimer(limitMs, giveUp);
   signal?.addEventListener('abort', giveUp, { once: true });

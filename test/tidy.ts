@@ -9,8 +9,9 @@ export interface SourceFile {
 const SRC = 'src/';
 const LAB = 'packages/lab/src/';
 
-/** Which other layers each layer may import. A layer is a folder or a file directly in `src`. */
+/** Which other layers each layer may import, besides `builtins`. A layer is a folder or a file directly in `src`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
+  builtins: [],
   token: [],
   'option-names': [],
   'as-json': [],
@@ -66,7 +67,7 @@ export function wrongImports({ path, text }: SourceFile): string[] {
   const wrong = [];
   for (const specifier of importsOf(text)) {
     const target = layerOf(fileAt(specifier, path));
-    if (target !== layer && !allowed.includes(target))
+    if (target !== layer && target !== 'builtins' && !allowed.includes(target))
       wrong.push(`${path}: ${layer} may not import ${target}`);
   }
   return wrong;

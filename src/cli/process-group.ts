@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process';
+import { withResolvers } from '../builtins.ts';
 import { sleep, systemClock } from '../clock.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { paintError, print } from './terminal.ts';
@@ -29,7 +30,7 @@ export class ProcessGroup {
    */
   constructor(command: readonly string[], environment: Readonly<Record<string, string>>) {
     const [file = '', ...args] = command;
-    const { promise, resolve } = Promise.withResolvers<number>();
+    const { promise, resolve } = withResolvers<number>();
     this.exited = promise;
     try {
       const child = spawn(file, args, {

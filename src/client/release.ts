@@ -1,3 +1,4 @@
+import { withResolvers } from '../builtins.ts';
 import { isPawlError, OutcomeUnknownError } from '../errors.ts';
 import type { Request } from './request.ts';
 import { answerOf, keepAsking } from './settle.ts';
@@ -20,7 +21,7 @@ export function release(lease: Request): Promise<void> {
   const { session, id, grants, forget, context } = lease;
   const { request, traceparent } = id;
   const { clock, service } = context;
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const { promise, resolve, reject } = withResolvers<void>();
   lease.leaving = promise;
   const onUnknown = (cause?: unknown) =>
     reject(lease.loss ?? new OutcomeUnknownError(`the release of lock "${lease.first.name}"`, { cause }));

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { withResolvers } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 import type { RequestId } from '../core/commands.ts';
 import { LeaseAtRiskError, LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
@@ -46,7 +47,7 @@ export abstract class Request {
   /** Set while the locks are being released. Settles when the release is confirmed, or when the store does not answer in time. */
   leaving: Promise<unknown> | undefined;
   #state: 'asked' | 'queued' | 'failed' | LeaseState = 'asked';
-  readonly #result = Promise.withResolvers<void>();
+  readonly #result = withResolvers<void>();
   #grantedAtMs = 0;
   /** Only created when somebody reads `signal`, because most leases do not need it. */
   #abort: AbortController | undefined;

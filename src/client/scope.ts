@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { withResolvers } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 import type { Lease } from './lease.ts';
 import { NEVER_MS } from './settle.ts';
@@ -32,7 +33,7 @@ export class Scope {
    */
   enter(): { readonly before: Promise<void> | undefined; readonly leave: () => void } {
     const before = this.#busy;
-    const { promise: left, resolve: leave } = Promise.withResolvers<void>();
+    const { promise: left, resolve: leave } = withResolvers<void>();
     const busy = Promise.all([before, left]).then(() => {
       if (this.#busy === busy) this.#busy = undefined;
     });

@@ -185,7 +185,7 @@ export class ClientSession {
    */
   #renewalDueInMs(): number {
     const { clock } = this.#context;
-    const isAwaited = this.#requests.values().some((request) => request.isQueued);
+    const isAwaited = [...this.#requests.values()].some((request) => request.isQueued);
     const afterMs = this.#owed.size > 0 ? 0 : this.ttlMs / (isAwaited ? 6 : 3);
     const dueInMs = afterMs - elapsedMs(clock, this.#renewedAt);
     return Math.max(dueInMs, this.ttlMs / 12 - elapsedMs(clock, this.#triedAt));

@@ -1,3 +1,4 @@
+import { groupBy } from '../builtins.ts';
 import type { Pending, Touch } from './submission.ts';
 
 /** Locks and requests that earlier commands use. Later commands on them must wait. */
@@ -109,7 +110,7 @@ export function groupByTouch<P extends Pending>(pending: readonly P[]): P[][] {
     touch(item.touch.requestKeys, i, requests);
   }
   if (!shared) return pending.map((item) => [item]);
-  return [...Map.groupBy(pending.entries(), ([i]) => find(i)).values()].map((group) =>
+  return [...groupBy(pending.entries(), ([i]) => find(i)).values()].map((group) =>
     group.map(([, item]) => item),
   );
 }

@@ -8,6 +8,7 @@ import {
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { withResolvers } from '../builtins.ts';
 import { within } from '../clock.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { loadWs } from '../protocol/load-ws.ts';
@@ -171,7 +172,7 @@ function httpServer({ tls, limits }: CheckedOptions, listener: RequestListener):
 }
 
 function listen(server: Server, port: number, host: string): Promise<AddressInfo> {
-  const { promise, resolve, reject } = Promise.withResolvers<AddressInfo>();
+  const { promise, resolve, reject } = withResolvers<AddressInfo>();
   server.once('error', reject);
   server.listen(port, host, () => {
     server.off('error', reject);

@@ -1,3 +1,4 @@
+import { groupBy } from '../builtins.ts';
 import type { Token } from '../token.ts';
 
 /** An exclusive grant, as its client saw it. Times are in ms of a clock that all clients share. */
@@ -40,10 +41,10 @@ export interface History {
  */
 export function checkHistory({ grants, effects }: History): string[] {
   const wrong: string[] = [];
-  for (const [lock, all] of Map.groupBy(grants, (grant) => grant.lock)) {
+  for (const [lock, all] of groupBy(grants, (grant) => grant.lock)) {
     wrong.push(...checkTokens(lock, all), ...checkExclusion(lock, all));
   }
-  for (const [resource, all] of Map.groupBy(effects, (effect) => effect.resource)) {
+  for (const [resource, all] of groupBy(effects, (effect) => effect.resource)) {
     for (const [i, { token }] of all.entries()) {
       const before = all[i - 1];
       if (before !== undefined && before.token > token) {
@@ -71,7 +72,7 @@ function checkTokens(lock: string, grants: readonly GrantSeen[]): string[] {
       wrong.push(`S1: ${describe(grant)} on "${lock}" came after ${describe(highest)}`);
     }
   }
-  for (const [token, same] of Map.groupBy(grants, (grant) => grant.token)) {
+  for (const [token, same] of groupBy(grants, (grant) => grant.token)) {
     if (same.length > 1) {
       wrong.push(
         `S1: token ${token} of "${lock}" came to ${same.map((grant) => grant.client).join(' and ')}`,

@@ -1,3 +1,4 @@
+import { withResolvers } from '../../builtins.ts';
 import { type Clock, sleep } from '../../clock.ts';
 import type { EngineGuarantees } from '../../engines/engine.ts';
 import {
@@ -63,7 +64,7 @@ interface Listener {
 export class RemoteService implements LockService {
   readonly #options: RemoteServiceOptions;
   readonly #requests: Requests;
-  readonly #greeting = Promise.withResolvers<void>();
+  readonly #greeting = withResolvers<void>();
   readonly #listeners = new Map<string, Listener>();
   /** Sessions whose events the client has asked for, while the server has not answered yet. */
   readonly #subscribing = new Set<string>();
@@ -200,7 +201,7 @@ export class RemoteService implements LockService {
 
   /** Waits for the server's first message, then uses this connection. */
   #greet(transport: Transport): Promise<void> {
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const { promise, resolve, reject } = withResolvers<void>();
     const silent = () => {
       transport.cut();
       reject(new EngineUnavailableError('The server did not greet.', 'definite'));

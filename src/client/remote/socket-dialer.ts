@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { ClientOptions } from 'ws';
+import { withResolvers } from '../../builtins.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import {
   EngineUnavailableError,
@@ -54,7 +55,7 @@ export class SocketDialer implements Dialer {
 
   async dial(url: string): Promise<Transport> {
     const { WebSocket } = await loadWs();
-    const { promise, resolve, reject } = Promise.withResolvers<Transport>();
+    const { promise, resolve, reject } = withResolvers<Transport>();
     const options: ClientOptions & { closeTimeout: number } = {
       ...this.#tls,
       ...(this.#token === undefined ? {} : { headers: { authorization: `Bearer ${this.#token}` } }),

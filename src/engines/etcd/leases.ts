@@ -1,5 +1,6 @@
 import { createHash, randomInt } from 'node:crypto';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
+import { type Resolvers, withResolvers } from '../../builtins.ts';
 import type { Clock, Timer } from '../../clock.ts';
 import { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
@@ -81,7 +82,7 @@ class RenewalStream {
   readonly #clock: Clock;
   readonly #silenceMs: number;
   readonly #onEnd: () => void;
-  readonly #waiting: PromiseWithResolvers<boolean>[] = [];
+  readonly #waiting: Resolvers<boolean>[] = [];
   #timer: Timer | undefined;
   #failure: EngineUnavailableError | undefined;
 
@@ -100,7 +101,7 @@ class RenewalStream {
 
   renew(id: number): Promise<boolean> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    const renewal = Promise.withResolvers<boolean>();
+    const renewal = withResolvers<boolean>();
     this.#waiting.push(renewal);
     this.#stream.write(id);
     if (this.#waiting.length === 1) this.#watch();

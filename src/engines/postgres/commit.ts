@@ -1,3 +1,4 @@
+import { groupBy } from '../../builtins.ts';
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 
 /** The answer of the SQL function `commit`. With `behind` or `doubtful`, Postgres has committed nothing. */
@@ -56,7 +57,7 @@ export class Batch {
 
   /** The result of each write, in the order of the batch. */
   results({ differing, versions }: Committed): CommitResult[] {
-    const conflicts = Map.groupBy(differing, (row) => this.#writes[row - 1]);
+    const conflicts = groupBy(differing, (row) => this.#writes[row - 1]);
     return this.#roundOfWrite.map((round, write) => {
       const keys = conflicts.get(write)?.map((row) => this.#keys[row - 1] ?? '');
       if (keys !== undefined) return { kind: 'conflict', keys };

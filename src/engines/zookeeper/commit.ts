@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { withResolvers } from '../../builtins.ts';
 import { sleep } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
@@ -70,7 +71,7 @@ export class Commits {
   async commit(batch: readonly ConditionalWrite[]): Promise<CommitResult[]> {
     for (const write of batch) checkSize(this.#options.layout, write);
     const answers = batch.map((write) => {
-      const { promise, resolve, reject } = Promise.withResolvers<CommitResult>();
+      const { promise, resolve, reject } = withResolvers<CommitResult>();
       this.#queue.push({ write, missingInboxes: undefined, attempts: 0, settled: false, resolve, reject });
       return promise;
     });

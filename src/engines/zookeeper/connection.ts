@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { withResolvers } from '../../builtins.ts';
 import type { Clock, Timer } from '../../clock.ts';
 import type { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
@@ -150,7 +151,7 @@ export class ZooKeeperConnection {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#outbox.length === 0) queueMicrotask(() => this.#flush());
     this.#outbox.push(frame(new JuteWriter().int(xid).int(type).bytes(), body));
-    const { promise, resolve, reject } = Promise.withResolvers<Reply>();
+    const { promise, resolve, reject } = withResolvers<Reply>();
     const isPing = xid === XID.ping;
     const dueMs = this.#options.clock.monotonicMs() + (isPing ? this.#pingLimitMs : this.#answerLimitMs);
     if (!isPing) this.#socket.ref();

@@ -1,5 +1,6 @@
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { withResolvers } from '../../builtins.ts';
 import { sleep } from '../../clock.ts';
 import { EngineUnavailableError } from '../../errors.ts';
 import { messageOf } from '../failures.ts';
@@ -87,7 +88,7 @@ async function dialOne(server: Server, options: DialOptions): Promise<ZooKeeperC
 
 function shakeHands(server: Server, options: DialOptions): Promise<ZooKeeperConnection | 'expired'> {
   const { access, clock, session, timeoutMs, lastZxid, welcomeLimitMs } = options;
-  const { promise, resolve, reject } = Promise.withResolvers<ZooKeeperConnection | 'expired'>();
+  const { promise, resolve, reject } = withResolvers<ZooKeeperConnection | 'expired'>();
   const socket =
     access.tls === undefined ? connectPlain({ ...server }) : connectTls({ ...access.tls, ...server });
   socket.setNoDelay(true);

@@ -1,3 +1,4 @@
+import { withResolvers } from '../../builtins.ts';
 import { type Bearer, checkResource } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkOptions } from '../unknown-option.ts';
@@ -64,7 +65,7 @@ export class Turns {
   /** Waits until all earlier requests with this `name` have finished. @returns a function that lets the next request start */
   async take(name: string): Promise<() => void> {
     const before = this.#last.get(name);
-    const { promise: over, resolve } = Promise.withResolvers<void>();
+    const { promise: over, resolve } = withResolvers<void>();
     this.#last.set(name, over);
     void over.then(() => {
       if (this.#last.get(name) === over) this.#last.delete(name);

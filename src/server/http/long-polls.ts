@@ -1,3 +1,4 @@
+import { withResolvers } from '../../builtins.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
 import {
@@ -53,7 +54,7 @@ export class LongPolls {
     const { clock, limits, desk, sessions } = this.#parts;
     const name = call.locks[0]?.name ?? '';
     if (call.wait) checkLimit(limits, 'longPolls', this.#polls.size, 'try again later');
-    const { promise, resolve, reject } = Promise.withResolvers<readonly GrantedLock[]>();
+    const { promise, resolve, reject } = withResolvers<readonly GrantedLock[]>();
     const { response } = exchange;
     const stop = sessions.subscribe(call.session, {
       heard: (event) => {

@@ -1,3 +1,4 @@
+import { groupBy } from '../../builtins.ts';
 import type { Clock } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
 import type { Loss } from '../../node/lost-grants.ts';
@@ -132,7 +133,7 @@ function judge(
   nowMs: number,
   agoMs: number,
 ): Judged[] {
-  const lostOf = Map.groupBy(losses, ({ name }) => name);
+  const lostOf = groupBy(losses, ({ name }) => name);
   const judged = locks.map((lock) => {
     const lost = lostOf.get(lock.name) ?? [];
     lostOf.delete(lock.name);

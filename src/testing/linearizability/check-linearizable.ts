@@ -1,3 +1,4 @@
+import { groupBy } from '../../builtins.ts';
 import { InvalidArgumentError, PawlError } from '../../errors.ts';
 import type { Token } from '../../token.ts';
 import { LockModel, type LockStep } from './lock-model.ts';
@@ -122,12 +123,12 @@ export function checkLinearizable(
 
 function byLock(operations: readonly Operation[]): Map<string, LockStep[]> {
   const asked = operations.filter((each) => each.kind === 'acquire' || each.kind === 'release');
-  const ends = Map.groupBy(
+  const ends = groupBy(
     operations.filter((each) => each.kind === 'end'),
     ({ session }) => session,
   );
   const locks = new Map<string, LockStep[]>();
-  for (const [lock, own] of Map.groupBy(asked, (each) => each.lock)) {
+  for (const [lock, own] of groupBy(asked, (each) => each.lock)) {
     const shapes = new Set(own.flatMap((each) => (each.kind === 'acquire' ? [each.permits] : [])));
     if (shapes.size > 1) {
       throw new InvalidArgumentError(
@@ -165,7 +166,7 @@ function byResource(operations: readonly Operation[]): Map<string, FencedOperati
   const fenced = operations.filter(
     (each): each is FencedOperation => each.kind === 'write' || each.kind === 'raise',
   );
-  return Map.groupBy(fenced, ({ resource }) => resource);
+  return groupBy(fenced, ({ resource }) => resource);
 }
 
 /** Whether the step is an operation that the caller recorded. This module adds the other steps. */

@@ -1,3 +1,4 @@
+import { groupBy } from '../../builtins.ts';
 import { MAX_HOLDERS } from '../../core/holders.ts';
 import type { Mode } from '../../core/records.ts';
 import {
@@ -78,7 +79,7 @@ export class LockModel implements Model<LockStep, LockState> {
     const left = acquires.filter(({ reply, leftAtMs }) => reply === 'refused' && leftAtMs !== undefined);
     this.#leftovers = new Map(left.map((each) => [each, { ...each }]));
     this.#ids = new Map([...acquires, ...this.#leftovers.values()].map((each, i) => [each, i]));
-    const bySession = Map.groupBy(acquires, ({ session }) => session);
+    const bySession = groupBy(acquires, ({ session }) => session);
     this.#singles = new Set([...bySession].filter(([, own]) => own.length === 1).map(([session]) => session));
   }
 
