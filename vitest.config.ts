@@ -28,6 +28,7 @@ export default defineConfig({
       { test: { name: 'long', include: LONG } },
     ],
     globalSetup: 'test/global-setup.ts',
+    setupFiles: 'test/seed.ts',
     pool: 'forks',
     // Node loads the files itself, as it does for users. This is faster than Vite's loader, but `vi.mock` does not work.
     experimental: { viteModuleRunner: false, nodeLoader: false },

@@ -1,5 +1,11 @@
-# What `npm run test:long` runs after the long tests. It ends after the first group in which a program finds something.
+# What `npm run test:long` runs. It ends after the first group in which a program finds something.
 set -eu
+
+export PAWL_SEED="${PAWL_SEED:-$(node -p 'crypto.randomInt(2 ** 31)')}"
+echo "PAWL_SEED=$PAWL_SEED"
+vitest run --project long
+# The property tests of `npm test` again, with the new seed.
+vitest run --project short $(grep -rlE 'fast-check|seed\.ts|random-play' test --include='*.test.ts')
 
 # Runs several programs at the same time, because most of them wait for much of their time.
 together() {

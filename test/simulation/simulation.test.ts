@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { SEED } from '../seed.ts';
 import { FAULT_KINDS } from './fault-kinds.ts';
 import { MUTATIONS, mutated } from './mutations.ts';
 import { simulate } from './simulation.ts';
@@ -13,12 +14,11 @@ describe('the simulation', () => {
   it(
     'S1–S8, L1, C1, C4, C6: hold whatever goes wrong',
     async () => {
-      const first = Date.now() % 2 ** 31;
       const until = performance.now() + FOR_MS;
       let [grants, operations] = [0, 0];
       const missing = new Set<string>([...FAULT_KINDS, 'lostRelease']);
       const goesOn = () => performance.now() < until + (missing.size > 0 ? EXTRA_MS : 0);
-      for (let seed = first; goesOn(); seed += 1) {
+      for (let seed = SEED; goesOn(); seed += 1) {
         const result = await simulate({ seed, steps: STEPS });
         const again = `npm run sim -- --seed ${seed} --steps ${STEPS}`;
         expect(result.violation, `${again}\n${result.timeline}`).toBeUndefined();
