@@ -21,7 +21,7 @@ const files: SourceFile[] = execFileSync(
   },
 )
   .split('\0')
-  .filter((path) => path !== '' && existsSync(new URL(path, root)))
+  .filter((path) => path !== '' && !/\.t?gz$/.test(path) && existsSync(new URL(path, root)))
   .map((path) => ({ path, text: readFileSync(new URL(path, root), 'utf8') }));
 
 const core = (text: string) => ({ path: 'src/core/a.ts', text });
