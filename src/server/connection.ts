@@ -14,10 +14,10 @@ import {
 } from '../protocol/messages.ts';
 import { Outbox } from '../protocol/outbox.ts';
 import { CLOSE_CODES, type Transport } from '../protocol/transport.ts';
-import { Inlet } from './intake.ts';
-import type { ServerParts } from './parts.ts';
+import { ConnectionQueue } from './admission.ts';
+import type { ServerContext } from './context.ts';
 import type { Principal } from './principal.ts';
-import { type Answer, Request, type Sender } from './request.ts';
+import { type Answer, type Sender, ServerCall } from './server-call.ts';
 import { UsedSessions } from './used-sessions.ts';
 
 /** How long a client may take to authenticate, in ms. */
@@ -35,12 +35,12 @@ const GOODBYE = JSON.stringify({ event: 'goaway' });
 
 /** The connection of one client: reads its requests, and sends answers and events. */
 export class ClientConnection implements Sender {
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   readonly #transport: Transport;
   readonly #outbox: Outbox;
   readonly #onClosed: (connection: ClientConnection) => void;
   readonly #sessions: UsedSessions;
-  readonly #inlet: Inlet<Message>;
+  readonly #queue: ConnectionQueue<Message>;
   #principal: Principal | undefined;
   #authenticationTimer: Timer | undefined;
   /** A running timer if the client reads too slowly. When the timer fires, the server closes the connection. */
@@ -52,26 +52,26 @@ export class ClientConnection implements Sender {
    *   client, and the client must then send its access token.
    */
   constructor(
-    parts: ServerParts,
+    context: ServerContext,
     transport: Transport,
     who: Principal | UnauthenticatedError,
     onClosed: (connection: ClientConnection) => void = () => {},
   ) {
-    this.#parts = parts;
+    this.#context = context;
     this.#transport = transport;
     this.#onClosed = onClosed;
-    this.#sessions = new UsedSessions(parts.sessions, parts.limits, (session, event) =>
+    this.#sessions = new UsedSessions(context.sessions, context.limits, (session, event) =>
       this.#tell(session, event),
     );
-    this.#inlet = new Inlet(
-      parts.intake,
+    this.#queue = new ConnectionQueue(
+      context.admission,
       transport,
-      parts.limits.requestsInFlight,
+      context.limits.requestsInFlight,
       (message) => this.#onRequest(message),
       () => this.#slowTimer === undefined && !this.#closed,
     );
     // The limit on messages in a frame is only for frames that the client sends.
-    const limits = { frameBytes: parts.limits.frameBytes, messagesPerFrame: Number.POSITIVE_INFINITY };
+    const limits = { frameBytes: context.limits.frameBytes, messagesPerFrame: Number.POSITIVE_INFINITY };
     this.#outbox = new Outbox(transport, limits, () => this.#checkReader());
     if (who instanceof UnauthenticatedError) this.#awaitAuthentication(who);
     else this.#welcome(who);
@@ -97,7 +97,7 @@ export class ClientConnection implements Sender {
   /** Closes the connection if the client has lost its rights. */
   closeIfUnknown(): void {
     try {
-      this.#principal?.checkTime(this.#parts.clock);
+      this.#principal?.checkTime(this.#context.clock);
     } catch {
       this.#closeUnknown();
     }
@@ -115,7 +115,7 @@ export class ClientConnection implements Sender {
 
   #awaitAuthentication(unknown: UnauthenticatedError): void {
     this.#outbox.post(JSON.stringify({ event: 'error', error: writeError(unknown) }));
-    this.#authenticationTimer = this.#parts.clock.setTimer(
+    this.#authenticationTimer = this.#context.clock.setTimer(
       AUTHENTICATION_LIMIT_MS,
       () => this.#dismiss('no token was sent'),
       { keepProcess: false },
@@ -125,7 +125,7 @@ export class ClientConnection implements Sender {
   #welcome(principal: Principal): void {
     this.#authenticationTimer?.cancel();
     this.#principal = principal;
-    const { guarantees, limits } = this.#parts;
+    const { guarantees, limits } = this.#context;
     const { frameBytes, messagesPerFrame, requestsInFlight } = limits;
     const told = { frameBytes, messagesPerFrame, requestsInFlight };
     this.#outbox.post(hello.write({ event: 'hello', protocol: PROTOCOL, guarantees, limits: told }));
@@ -133,7 +133,7 @@ export class ClientConnection implements Sender {
 
   #onFrame(frame: string): void {
     if (this.#closed) return;
-    const messages = readFrame(frame, this.#parts.limits.messagesPerFrame);
+    const messages = readFrame(frame, this.#context.limits.messagesPerFrame);
     if (messages === undefined) {
       this.#breakOff(
         CLOSE_CODES.malformed,
@@ -141,7 +141,7 @@ export class ClientConnection implements Sender {
       );
       return;
     }
-    this.#inlet.add(messages);
+    this.#queue.add(messages);
   }
 
   #onRequest(message: Message): void {
@@ -161,7 +161,7 @@ export class ClientConnection implements Sender {
   }
 
   #authenticate(id: number, call: Call): void {
-    const { authenticator } = this.#parts;
+    const { authenticator } = this.#context;
     try {
       if (call.method !== 'authenticate') throw new UnauthenticatedError('no token was sent');
       const principal = authenticator?.authenticate(call.token) ?? this.#principal;
@@ -171,7 +171,7 @@ export class ClientConnection implements Sender {
       else this.#principal = principal;
     } catch (error) {
       this.#refuse(id, error);
-      this.#parts.log.note('warn', 'authenticationFailed', { protocol: 'websocket' });
+      this.#context.log.note('warn', 'authenticationFailed', { protocol: 'websocket' });
       this.#dismiss(error instanceof Error ? error.message.slice(0, 100) : '');
     }
   }
@@ -187,22 +187,22 @@ export class ClientConnection implements Sender {
         this.#sessions.detach(call.session);
         break;
       default: {
-        const request = new Request(this.#parts.desk, this, principal, call, id);
+        const request = new ServerCall(this.#context.handler, this, principal, call, id);
         this.#sessions.begin(request);
         try {
-          this.#inlet.begin(call.method);
+          this.#queue.begin(call.method);
         } catch (error) {
           this.#sessions.over(request, false);
           throw error;
         }
-        this.#parts.desk.ask(request);
+        this.#context.handler.ask(request);
         return;
       }
     }
     this.#outbox.post(writeAnswer(id, call.method, null));
   }
 
-  reply(request: Request, answer: Answer): void {
+  reply(request: ServerCall, answer: Answer): void {
     const { method } = request.call;
     if (method === 'openSession' && !this.#closed) this.#sessions.opened(String(answer));
     const message = writeAnswer(request.number, method, answer);
@@ -210,19 +210,19 @@ export class ClientConnection implements Sender {
     if (!this.#closed) this.#outbox.post(message);
   }
 
-  refuse(request: Request, error: unknown): void {
+  refuse(request: ServerCall, error: unknown): void {
     this.#over(request, false);
     this.#refuse(request.number, error);
     if (error instanceof UnauthenticatedError) this.#closeUnknown();
   }
 
-  #over(request: Request, answered: boolean): void {
-    this.#inlet.end();
+  #over(request: ServerCall, answered: boolean): void {
+    this.#queue.end();
     this.#sessions.over(request, answered);
     if (!this.#sessions.areTooManyDead || this.#closed) return;
     const reason = 'too many requests for sessions that do not exist';
     const close = () => this.#transport.close(CLOSE_CODES.limit, reason);
-    this.#parts.clock.setTimer(GUESSER_MS, close, { keepProcess: false });
+    this.#context.clock.setTimer(GUESSER_MS, close, { keepProcess: false });
     this.#onClose();
   }
 
@@ -232,14 +232,14 @@ export class ClientConnection implements Sender {
 
   #refuse(id: number, error: unknown): void {
     const told = writeError(error);
-    this.#parts.metrics.refused.add(1, told.code);
-    if (!isPawlError(error)) this.#parts.log.fault('connection', error);
+    this.#context.metrics.refused.add(1, told.code);
+    if (!isPawlError(error)) this.#context.log.fault('connection', error);
     if (!this.#closed) this.#outbox.post(JSON.stringify({ id, error: told }));
   }
 
   /** Closes the connection of a client that violates the protocol. */
   #breakOff(code: number, error: PawlError): void {
-    this.#parts.metrics.refused.add(1, error.code);
+    this.#context.metrics.refused.add(1, error.code);
     this.#outbox.post(JSON.stringify({ event: 'error', error: writeError(error) }));
     this.close(code, error.code);
     this.#onClose();
@@ -250,7 +250,7 @@ export class ClientConnection implements Sender {
    * is closed.
    */
   #checkReader(): void {
-    const { limits, clock } = this.#parts;
+    const { limits, clock } = this.#context;
     const { bufferedBytes } = this.#outbox;
     if (this.#closed) return;
     if (bufferedBytes > limits.bufferedBytes) this.#cutReader();
@@ -264,12 +264,12 @@ export class ClientConnection implements Sender {
     this.#slowTimer?.cancel();
     this.#slowTimer = undefined;
     if (this.#closed) return;
-    if (!this.#inlet.isFull) this.#transport.resume();
+    if (!this.#queue.isFull) this.#transport.resume();
     this.#outbox.flush();
   }
 
   #cutReader(): void {
-    this.#parts.log.note('warn', 'slowReaderCut', { bufferedBytes: this.#outbox.bufferedBytes });
+    this.#context.log.note('warn', 'slowReaderCut', { bufferedBytes: this.#outbox.bufferedBytes });
     this.#transport.cut();
     this.#onClose();
   }
@@ -279,7 +279,7 @@ export class ClientConnection implements Sender {
     this.#closed = true;
     this.#authenticationTimer?.cancel();
     this.#slowTimer?.cancel();
-    this.#inlet.stop();
+    this.#queue.stop();
     this.#sessions.detachAll();
     this.#onClosed(this);
   }

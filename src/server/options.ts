@@ -1,7 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import { type Clock, systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
-import { checkOptions as checkNames } from '../errors/unknown-option.ts';
+import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
@@ -59,11 +59,11 @@ export interface ServeOptions {
 }
 
 /** The options of a server after the check, with their default values. */
-export type CheckedOptions = ReturnType<typeof checkOptions>;
+export type CheckedOptions = ReturnType<typeof checkServeOptions>;
 
 /** Checks the options of a server, and adds the default values. @throws InvalidArgumentError, UnknownOptionError */
-export function checkOptions(options: ServeOptions) {
-  checkNames(options, {
+export function checkServeOptions(options: ServeOptions) {
+  checkOptions(options, {
     engine: 1,
     host: 1,
     port: 1,
@@ -114,7 +114,7 @@ export function checkOptions(options: ServeOptions) {
 }
 
 function checkTls(tls: ServerTls): void {
-  checkNames(tls, { cert: 1, key: 1, clientCa: 1 });
+  checkOptions(tls, { cert: 1, key: 1, clientCa: 1 });
   const { cert, key, clientCa } = tls;
   try {
     if (cert.length === 0 || key.length === 0) throw new RangeError('one of them is empty');

@@ -13,6 +13,7 @@ import { within } from '../clock.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { loadWs } from '../protocol/load-ws.ts';
 import type { KnownClient } from './authenticator.ts';
+import { serverContext } from './context.ts';
 import { FixedLeases } from './http/fixed-leases.ts';
 import { Health } from './http/health.ts';
 import { LongPolls } from './http/long-polls.ts';
@@ -20,8 +21,7 @@ import { malformed, refuseConnection } from './http/problem.ts';
 import { Router } from './http/router.ts';
 import { routesOf } from './http/routes.ts';
 import { Watches } from './http/watches.ts';
-import { type CheckedOptions, checkOptions, type ServeOptions } from './options.ts';
-import { serverParts } from './parts.ts';
+import { type CheckedOptions, checkServeOptions, type ServeOptions } from './options.ts';
 import { WebSockets } from './web-sockets.ts';
 
 export interface PawlServer extends AsyncDisposable {
@@ -54,16 +54,16 @@ const FAREWELL_MS = 100;
  *   EngineUnavailableError; the error of Node if the server cannot listen, such as one with the code `EADDRINUSE`.
  */
 export async function serve(options: ServeOptions): Promise<PawlServer> {
-  const checked = checkOptions(options);
+  const checked = checkServeOptions(options);
   const ws = await loadWs();
   const { engine, clock, host, port, log, graceMs } = checked;
-  const parts = serverParts(checked);
-  const health = new Health(engine, parts);
-  const polls = new LongPolls(engine, parts);
-  const fixedLeases = new FixedLeases(engine, parts, polls);
-  const watches = new Watches(parts);
-  const router = new Router(parts, routesOf({ parts, polls, fixedLeases, watches, health }));
-  const webSockets = new WebSockets(parts, ws);
+  const context = serverContext(checked);
+  const health = new Health(engine, context);
+  const polls = new LongPolls(engine, context);
+  const fixedLeases = new FixedLeases(engine, context, polls);
+  const watches = new Watches(context);
+  const router = new Router(context, routesOf({ context, polls, fixedLeases, watches, health }));
+  const webSockets = new WebSockets(context, ws);
   /**
    * The answer that is being sent on each connection. If a connection fails, this tells whether an error message can still be
    * sent.
@@ -94,7 +94,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
 
   const address = await listen(server, port, host).catch(async (error: unknown) => {
     webSockets.close();
-    await parts.close();
+    await context.close();
     throw error;
   });
   const scheme = checked.tls === undefined ? 'http' : 'https';
@@ -115,7 +115,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
     await within(clock, FAREWELL_MS, closed);
     for (const socket of sockets) socket.destroy();
     await closed;
-    await parts.close();
+    await context.close();
     log.note('info', 'stopped');
   };
   const closeOnce = () => {

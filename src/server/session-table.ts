@@ -5,7 +5,7 @@ import type { SessionEvent } from '../protocol/messages.ts';
 import type { LockService } from '../protocol/service.ts';
 import { TransientMap } from '../transient-map.ts';
 import { checkLimit, type Limits } from './limits.ts';
-import type { Request } from './request.ts';
+import type { ServerCall } from './server-call.ts';
 import type { CallEnd } from './tracing.ts';
 
 /**
@@ -22,7 +22,7 @@ export interface Subscriber {
 /** What this server knows about one session of a client. */
 class Entry {
   /** The acquires of this session that hold locks or wait, by request id. */
-  readonly requests = new TransientMap<string, Request>();
+  readonly requests = new TransientMap<string, ServerCall>();
   readonly subscribers = new Set<Subscriber>();
   /** Whether the session was alive when it last used this server. */
   proven = false;
@@ -84,7 +84,7 @@ export class SessionTable {
    *
    * @returns the acquires that hold locks if the renewal was late; otherwise nothing.
    */
-  renewedLate(session: string, nowMs: number): readonly Request[] {
+  renewedLate(session: string, nowMs: number): readonly ServerCall[] {
     const entry = this.#entries.get(session);
     if (entry === undefined) return [];
     const isLate = entry.renewedMs > 0 && nowMs - entry.renewedMs > ttlOf(session) / 2;
@@ -103,7 +103,7 @@ export class SessionTable {
    *   one.
    * @throws LimitError if there are too many sessions, or if this session has too many locks or requests.
    */
-  asked({ session, request: id }: RequestId, request: Request): boolean {
+  asked({ session, request: id }: RequestId, request: ServerCall): boolean {
     const entry = this.#entry(session);
     const earlier = entry.requests.get(id);
     if (earlier === undefined) {
@@ -128,13 +128,13 @@ export class SessionTable {
     return earlier === undefined;
   }
 
-  waits(request: Request): void {
+  waits(request: ServerCall): void {
     request.waits = true;
     this.queueDepth += 1;
   }
 
   /** Notes that a request no longer waits. @param end the result for the request's trace, if the trace is still open. */
-  settle(request: Request, end?: CallEnd): void {
+  settle(request: ServerCall, end?: CallEnd): void {
     if (!request.waits) return;
     request.waits = false;
     this.queueDepth -= 1;
@@ -197,7 +197,7 @@ export class SessionTable {
         this.over({ session, request: event.request }, false, how);
       } else if (request?.waits) {
         this.settle(request);
-        request.desk.grantedLater(request, event.grants);
+        request.handler.grantedLater(request, event.grants);
       }
       for (const each of [...entry.subscribers]) each.heard(event);
     });

@@ -15,7 +15,7 @@ import {
 } from '../protocol/tracer.ts';
 import { statusOf } from './http/problem.ts';
 import type { Log } from './log.ts';
-import type { Answer, Request } from './request.ts';
+import type { Answer, ServerCall } from './server-call.ts';
 
 /** The lowest HTTP status code that means a fault of the server. */
 const LEAST_SERVER_ERROR = 500;
@@ -69,7 +69,7 @@ export class Tracing {
   }
 
   /** Starts the span of a request. @returns `undefined` if this call gets no span, or if the tracer fails. */
-  start({ call, exchange }: Request): CallSpan | undefined {
+  start({ call, exchange }: ServerCall): CallSpan | undefined {
     if (!TRACED.has(call.method)) return undefined;
     const method = `pawl/${call.method}`;
     const attributes = {

@@ -1,6 +1,6 @@
 import type { SessionEvent } from '../protocol/messages.ts';
 import { checkLimit, type Limits } from './limits.ts';
-import type { Request } from './request.ts';
+import type { ServerCall } from './server-call.ts';
 import type { SessionTable } from './session-table.ts';
 
 /**
@@ -17,7 +17,7 @@ export class UsedSessions {
   readonly #attached = new Map<string, () => void>();
   #opening = 0;
   /** For each session that the server does not know yet, the first request that named it. */
-  readonly #unknown = new Map<string, Request>();
+  readonly #unknown = new Map<string, ServerCall>();
   #dead = 0;
 
   constructor(table: SessionTable, limits: Limits, tell: (session: string, event: SessionEvent) => void) {
@@ -59,7 +59,7 @@ export class UsedSessions {
    *
    * @throws LimitError if the connection uses too many sessions.
    */
-  begin(request: Request): void {
+  begin(request: ServerCall): void {
     const { call } = request;
     if (call.method === 'openSession') {
       this.#checkRoom();
@@ -75,7 +75,7 @@ export class UsedSessions {
    *
    * @param answered whether the store has answered. Then the server knows if the session is alive.
    */
-  over({ call }: Request, answered: boolean): void {
+  over({ call }: ServerCall, answered: boolean): void {
     if (call.method === 'openSession') this.#opening -= 1;
     if (this.#unknown.size === 0 || !('session' in call) || this.#unknown.get(call.session)?.call !== call)
       return;

@@ -6,9 +6,9 @@ import { InvalidArgumentError, UnauthenticatedError } from '../errors.ts';
 import { SocketTransport } from '../protocol/socket-transport.ts';
 import { CLOSE_CODES, SESSION_PATH, SUBPROTOCOL } from '../protocol/transport.ts';
 import { ClientConnection } from './connection.ts';
+import type { ServerContext } from './context.ts';
 import { checkOrigin } from './http/origin.ts';
 import { HttpError, notFound, problemOf, refuseConnection } from './http/problem.ts';
-import type { ServerParts } from './parts.ts';
 import { ANYBODY, type Principal } from './principal.ts';
 
 /**
@@ -18,7 +18,7 @@ const BEAT_EVERY_MS = 15_000;
 
 /** All WebSocket connections. */
 export class WebSockets {
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   readonly #server: WebSocketServer;
   readonly #connections = new Set<ClientConnection>();
   readonly #silent = new WeakSet<WebSocket>();
@@ -26,11 +26,11 @@ export class WebSockets {
   readonly #beat: Timer;
   #stopping = false;
 
-  constructor(parts: ServerParts, ws: typeof import('ws')) {
-    this.#parts = parts;
+  constructor(context: ServerContext, ws: typeof import('ws')) {
+    this.#context = context;
     this.#server = new ws.WebSocketServer({
       noServer: true,
-      maxPayload: parts.limits.frameBytes,
+      maxPayload: context.limits.frameBytes,
       perMessageDeflate: false,
       handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
     });
@@ -42,7 +42,7 @@ export class WebSockets {
       );
       this.#refuse(socket, new HttpError(400, expected));
     });
-    this.#beat = repeat(parts.clock, BEAT_EVERY_MS, () => this.#pingAll());
+    this.#beat = repeat(context.clock, BEAT_EVERY_MS, () => this.#pingAll());
   }
 
   /** Turns an HTTP connection into a WebSocket. */
@@ -78,7 +78,7 @@ export class WebSockets {
   }
 
   #refuse(socket: Duplex, error: unknown): void {
-    this.#parts.metrics.refused.add(1, problemOf(error).code);
+    this.#context.metrics.refused.add(1, problemOf(error).code);
     refuseConnection(socket, error);
   }
 
@@ -88,7 +88,7 @@ export class WebSockets {
    * @returns the client; or an error if the client must still send its access token, in its first message.
    */
   #admit(request: IncomingMessage): Principal | UnauthenticatedError {
-    const { authenticator, log } = this.#parts;
+    const { authenticator, log } = this.#context;
     const path = request.url?.split('?')[0] ?? '';
     if (path !== SESSION_PATH) throw notFound('GET', path);
     checkOrigin(request.headers, authenticator === undefined);
@@ -112,8 +112,8 @@ export class WebSockets {
     const alive = () => this.#silent.delete(webSocket);
     webSocket.on('pong', alive);
     webSocket.on('message', alive);
-    const { metrics, log } = this.#parts;
-    const connection = new ClientConnection(this.#parts, new SocketTransport(webSocket), who, (closed) => {
+    const { metrics, log } = this.#context;
+    const connection = new ClientConnection(this.#context, new SocketTransport(webSocket), who, (closed) => {
       this.#connections.delete(closed);
       metrics.connections = this.#connections.size;
       log.note('debug', 'connectionClosed');

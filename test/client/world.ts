@@ -5,9 +5,9 @@ import { RemoteService } from '../../src/client/remote/remote-service.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import type { PawlError } from '../../src/errors.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
+import { serverContext } from '../../src/server/context.ts';
 import { checkLimits } from '../../src/server/limits.ts';
 import { Log } from '../../src/server/log.ts';
-import { serverParts } from '../../src/server/parts.ts';
 import { ANYBODY } from '../../src/server/principal.ts';
 import {
   MemoryFaults,
@@ -62,7 +62,7 @@ export class World {
   #connect(engine: Engine, clock: SimulatedClock, waitersPerLock = 100_000): Pawl {
     const serverClock = this.time.clock();
     const limits = checkLimits({ waitersPerLock });
-    const parts = serverParts({ engine, clock: serverClock, limits, log: new Log(serverClock) });
+    const parts = serverContext({ engine, clock: serverClock, limits, log: new Log(serverClock) });
     const dial = async () => {
       const [near, far] = loopback();
       new ClientConnection(parts, far, ANYBODY);

@@ -6,9 +6,9 @@ import { memoryEngine, memoryGuarantees } from '../../src/engines/memory/index.t
 import { isPawlError } from '../../src/errors.ts';
 import type { Transport } from '../../src/protocol/transport.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
+import { serverContext } from '../../src/server/context.ts';
 import { checkLimits } from '../../src/server/limits.ts';
 import { Log } from '../../src/server/log.ts';
-import { serverParts } from '../../src/server/parts.ts';
 import { ANYBODY } from '../../src/server/principal.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { loopback } from '../loopback.ts';
@@ -21,7 +21,7 @@ const spoilt = fc.array(fc.tuple(fc.nat(25), place), { minLength: 1, maxLength: 
 function open(spoils: ReadonlyMap<number, Place>, time: SimulatedTime) {
   const clock = time.clock();
   const engine = memoryEngine({ clock });
-  const parts = serverParts({ engine, clock, limits: checkLimits(), log: new Log(clock) });
+  const parts = serverContext({ engine, clock, limits: checkLimits(), log: new Log(clock) });
   let frames = 0;
   const spoil = (transport: Transport): Transport => ({
     start: (events) => transport.start(events),

@@ -11,7 +11,7 @@ import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { UnknownOptionError } from '../../src/errors/unknown-option.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../../src/errors.ts';
 import { DEFAULT_LIMITS } from '../../src/server/limits.ts';
-import { checkOptions } from '../../src/server/options.ts';
+import { checkServeOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serve.ts';
 import { anyJson, mutatedBytes, mutatedText } from './mutations.ts';
 
@@ -36,7 +36,7 @@ function read(options: Partial<Parsed<'serve'>['options']>): ServeConfig | undef
   try {
     const config = serveConfig({ ...parseCommand('serve', []).options, ...options });
     const { db: _db, trace: _trace, ...settings } = config;
-    checkOptions({ ...settings, engine });
+    checkServeOptions({ ...settings, engine });
     return config;
   } catch (error) {
     expect(error).toSatisfy((each) =>

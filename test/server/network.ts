@@ -5,9 +5,9 @@ import { memoryGuarantees } from '../../src/engines/memory/index.ts';
 import { UnauthenticatedError } from '../../src/errors.ts';
 import type { Transport, TransportEvents } from '../../src/protocol/transport.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
+import { type ServerContext, serverContext } from '../../src/server/context.ts';
 import { checkLimits, type Limits } from '../../src/server/limits.ts';
 import { Log } from '../../src/server/log.ts';
-import { type ServerParts, serverParts } from '../../src/server/parts.ts';
 import { ANYBODY } from '../../src/server/principal.ts';
 import { MemoryFaults, MemoryStore, memoryEngine, SimulatedTime } from '../../src/testing/index.ts';
 import { loopback } from '../loopback.ts';
@@ -22,7 +22,7 @@ export class Wire {
   readonly #near: Transport;
   readonly #kept: (() => void)[] = [];
 
-  constructor(parts: ServerParts, onUse: (transport: Transport) => void) {
+  constructor(parts: ServerContext, onUse: (transport: Transport) => void) {
     const [near, far] = loopback();
     this.#near = near;
     onUse(this.#filtered(near, () => this.holdReplies, false));
@@ -73,7 +73,7 @@ export class Wire {
 export class Network {
   readonly time = new SimulatedTime();
   readonly store = new MemoryStore();
-  readonly servers = new Map<string, ServerParts>();
+  readonly servers = new Map<string, ServerContext>();
   readonly faults = new Map<string, MemoryFaults>();
   /** The addresses of the servers that cannot be reached. */
   readonly down = new Set<string>();
@@ -83,11 +83,11 @@ export class Network {
   /** All connections since the start, in order, with the address of the server. */
   readonly wires: { readonly url: string; readonly wire: Wire }[] = [];
 
-  server(url: string, limits: Partial<Limits> = {}): ServerParts {
+  server(url: string, limits: Partial<Limits> = {}): ServerContext {
     const clock = this.time.clock();
     const faults = new MemoryFaults();
     const engine = memoryEngine({ store: this.store, clock, faults });
-    const parts = serverParts({ engine, clock, limits: checkLimits(limits), log: new Log(clock) });
+    const parts = serverContext({ engine, clock, limits: checkLimits(limits), log: new Log(clock) });
     this.servers.set(url, parts);
     this.faults.set(url, faults);
     onTestFinished(async () => {

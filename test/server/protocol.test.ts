@@ -7,9 +7,9 @@ import { readError, writeError } from '../../src/protocol/errors.ts';
 import { readAnswer, readCall, writeAnswer, writeCall } from '../../src/protocol/messages.ts';
 import { Outbox } from '../../src/protocol/outbox.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
+import { serverContext } from '../../src/server/context.ts';
 import { checkLimits } from '../../src/server/limits.ts';
 import { Log, type LogEntry } from '../../src/server/log.ts';
-import { serverParts } from '../../src/server/parts.ts';
 import { ANYBODY } from '../../src/server/principal.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
 import { loopback } from '../loopback.ts';
@@ -161,7 +161,7 @@ describe('the protocol', () => {
     const clock = new SimulatedClock();
     const entries: LogEntry[] = [];
     const log = new Log(clock, (entry) => void entries.push(entry));
-    const parts = serverParts({ engine: memoryEngine({ clock }), clock, limits: checkLimits(), log });
+    const parts = serverContext({ engine: memoryEngine({ clock }), clock, limits: checkLimits(), log });
     const methods =
       'acquire release cancel transfer keepAlive openSession closeSession list inspect breakHold'.split(' ');
     const message = fc.record(

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import type { Transport, TransportEvents } from '../../src/protocol/transport.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
+import { type ServerContext, serverContext } from '../../src/server/context.ts';
 import { checkLimits } from '../../src/server/limits.ts';
 import { Log } from '../../src/server/log.ts';
-import { type ServerParts, serverParts } from '../../src/server/parts.ts';
 import { ANYBODY } from '../../src/server/principal.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
 
@@ -50,10 +50,10 @@ class Reluctant implements Transport {
 
 const PINGS = Array.from({ length: 10_000 }, (_, id) => ({ id, method: 'ping' }));
 
-async function connected(bufferedBytes: number): Promise<[Reluctant, SimulatedClock, ServerParts]> {
+async function connected(bufferedBytes: number): Promise<[Reluctant, SimulatedClock, ServerContext]> {
   const clock = new SimulatedClock();
   const limits = checkLimits({ bufferedBytes, requestsInFlight: 20_000 });
-  const parts = serverParts({ engine: memoryEngine({ clock }), clock, limits, log: new Log(clock) });
+  const parts = serverContext({ engine: memoryEngine({ clock }), clock, limits, log: new Log(clock) });
   const reluctant = new Reluctant();
   new ClientConnection(parts, reluctant, ANYBODY);
   for (let round = 0; round < 3; round += 1) {

@@ -6,7 +6,7 @@ import { InvalidArgumentError, SessionEndedError } from '../../errors.ts';
 import { findGrant } from '../../node/inspection.ts';
 import type { CallOf } from '../../protocol/calls.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
-import type { ServerParts } from '../parts.ts';
+import type { ServerContext } from '../context.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import type { Exchange } from './exchange.ts';
 import type { LongPolls } from './long-polls.ts';
@@ -40,12 +40,12 @@ export interface FixedAcquire {
  */
 export class FixedLeases {
   readonly #engine: Engine;
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   readonly #polls: LongPolls;
 
-  constructor(engine: Engine, parts: ServerParts, polls: LongPolls) {
+  constructor(engine: Engine, context: ServerContext, polls: LongPolls) {
     this.#engine = engine;
-    this.#parts = parts;
+    this.#context = context;
     this.#polls = polls;
   }
 
@@ -66,16 +66,16 @@ export class FixedLeases {
       throw new InvalidArgumentError('request', 'a new UUID, unless there is a session', request);
     if (ttlMs === undefined)
       throw new InvalidArgumentError('ttlMs', 'the duration of the lease, unless there is a session', ttlMs);
-    const { desk, clock } = this.#parts;
+    const { handler, clock } = this.#context;
     for (const { name } of call.locks) principal.require('acquire', name);
-    const session = await desk.perform(principal, { method: 'openSession', ttlMs }, exchange);
+    const session = await handler.perform(principal, { method: 'openSession', ttlMs }, exchange);
     const id = { session, request: MARK + request };
     const renewals = this.#renew(session, ttlMs);
     try {
       const moved = given && (await this.#movedGrant({ ...call, ...id }, principal, exchange));
       const grant = moved || (await this.#polls.acquire({ ...call, ...id }, waitMs, principal, exchange));
       const endsAtMs = clock.wallMs() + ttlMs;
-      const { alive } = await desk.perform(ANYBODY, { method: 'keepAlive', session });
+      const { alive } = await handler.perform(ANYBODY, { method: 'keepAlive', session });
       if (!alive) throw new SessionEndedError('it expired before the answer');
       // The client has disconnected, so it would not release the lock.
       if (exchange.response.destroyed) this.#end(session);
@@ -91,7 +91,7 @@ export class FixedLeases {
   /** Call this after a client has released a lock. If the lease had a fixed end, the server soon ends the lease's session. */
   released({ session, request }: RequestId): void {
     if (!request.startsWith(MARK)) return;
-    this.#parts.clock.setTimer(REPEAT_MS, () => this.#end(session), { keepProcess: false });
+    this.#context.clock.setTimer(REPEAT_MS, () => this.#end(session), { keepProcess: false });
   }
 
   /**
@@ -110,25 +110,25 @@ export class FixedLeases {
     const name = call.locks[0]?.name ?? '';
     const earlier = await findGrant(this.#engine, name, request);
     if (earlier?.token === undefined) return undefined;
-    const { desk } = this.#parts;
+    const { handler } = this.#context;
     const from = { session: earlier.session, request, grants: [{ name, token: earlier.token }] };
     const transfer = { method: 'transfer', ...from, to: { session, request }, owner, forget: true } as const;
-    const moved = await desk.perform(principal, transfer, exchange);
+    const moved = await handler.perform(principal, transfer, exchange);
     this.#end(earlier.session);
     return moved.kind === 'transferred' ? moved.grants[0] : undefined;
   }
 
   /** Renews a session until the caller cancels the timer. */
   #renew(session: string, ttlMs: number): Timer {
-    const { clock, desk } = this.#parts;
+    const { clock, handler } = this.#context;
     return repeat(clock, ttlMs / 3, () => {
       // Ignore a failed renewal, since the next one may succeed. If all fail, the session ends, and the acquire fails.
-      desk.perform(ANYBODY, { method: 'keepAlive', session }).catch(() => {});
+      handler.perform(ANYBODY, { method: 'keepAlive', session }).catch(() => {});
     });
   }
 
   /** Ends a session without waiting for the result. If this fails, the session expires later. */
   #end(session: string): void {
-    this.#parts.desk.endSession(session).catch(() => {});
+    this.#context.handler.endSession(session).catch(() => {});
   }
 }

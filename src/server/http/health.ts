@@ -1,6 +1,6 @@
 import { within } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
-import type { ServerParts } from '../parts.ts';
+import type { ServerContext } from '../context.ts';
 
 /** How long to wait until the store answers, in ms. */
 const ANSWER_LIMIT_MS = 2000;
@@ -18,13 +18,13 @@ const PROBE = [
 /** Finds out whether the server can grant locks. This is so if the server is not stopping and its store accepts writes. */
 export class Health {
   readonly #engine: Engine;
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   #asking: Promise<string | undefined> | undefined;
   isStopping = false;
 
-  constructor(engine: Engine, parts: ServerParts) {
+  constructor(engine: Engine, context: ServerContext) {
     this.#engine = engine;
-    this.#parts = parts;
+    this.#context = context;
   }
 
   /** The answer to a health check. Everybody may ask, so the reason for a problem goes only to the log. */
@@ -33,13 +33,13 @@ export class Health {
     this.#asking ??= this.#ask();
     const problem = await this.#asking;
     if (problem === undefined) return [200, 'ok\n'];
-    this.#parts.log.note('warn', 'notReady', { problem });
+    this.#context.log.note('warn', 'notReady', { problem });
     return [503, 'the engine does not accept writes\n'];
   }
 
   /** @returns why the store does not accept writes; `undefined` if it accepts them. */
   async #ask(): Promise<string | undefined> {
-    const { clock } = this.#parts;
+    const { clock } = this.#context;
     const forget = () => {
       this.#asking = undefined;
     };

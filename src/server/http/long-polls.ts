@@ -12,10 +12,10 @@ import { findGrant } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
 import { refusalOf } from '../../protocol/errors.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
+import type { ServerContext } from '../context.ts';
 import { checkLimit } from '../limits.ts';
-import type { ServerParts } from '../parts.ts';
 import type { Principal } from '../principal.ts';
-import { Request } from '../request.ts';
+import { ServerCall } from '../server-call.ts';
 import { endOf } from '../tracing.ts';
 import type { Exchange } from './exchange.ts';
 
@@ -30,13 +30,13 @@ const REPEAT_MS = 1000;
  */
 export class LongPolls {
   readonly #engine: Engine;
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   /** For each acquire that waits, a function that ends its newest HTTP request. The key has the session and the request id. */
   readonly #polls = new Map<string, () => void>();
 
-  constructor(engine: Engine, parts: ServerParts) {
+  constructor(engine: Engine, context: ServerContext) {
     this.#engine = engine;
-    this.#parts = parts;
+    this.#context = context;
   }
 
   /**
@@ -51,7 +51,7 @@ export class LongPolls {
     principal: Principal,
     exchange: Exchange,
   ): Promise<GrantedLock> {
-    const { clock, limits, desk, sessions } = this.#parts;
+    const { clock, limits, handler, sessions } = this.#context;
     const name = call.locks[0]?.name ?? '';
     if (call.wait) checkLimit(limits, 'longPolls', this.#polls.size, 'try again later');
     const { promise, resolve, reject } = withResolvers<readonly GrantedLock[]>();
@@ -98,17 +98,17 @@ export class LongPolls {
     if (call.wait && response.destroyed) onClose();
     else if (call.wait) response.once('close', onClose);
 
-    const reply = (_: Request, result: unknown) => {
+    const reply = (_: ServerCall, result: unknown) => {
       const answer = result as AnswerOf<'acquire'>;
       isQueued = answer.kind === 'queued';
       if (answer.kind === 'granted') resolve(answer.grants);
       else if (answer.kind === 'queued') checkTime();
       else reject(refusalOf(answer, call.request));
     };
-    const sender = { reply, refuse: (_: Request, error: unknown) => reject(error) };
-    const request = new Request(desk, sender, principal, call, 0, exchange);
+    const sender = { reply, refuse: (_: ServerCall, error: unknown) => reject(error) };
+    const request = new ServerCall(handler, sender, principal, call, 0, exchange);
     try {
-      desk.ask(request);
+      handler.ask(request);
       const [grant] = await promise;
       if (grant === undefined) throw new Error('a grant without a lock');
       return grant;
@@ -149,13 +149,13 @@ export class LongPolls {
    */
   async #giveUp(principal: Principal, id: RequestId, timeout: AcquireTimeoutError): Promise<PawlError> {
     const { lock, waitedMs } = timeout;
-    const { desk } = this.#parts;
+    const { handler } = this.#context;
     try {
-      if ((await desk.giveUp(id, lock)).was === 'elsewhere') return unknownOutcome(lock);
+      if ((await handler.giveUp(id, lock)).was === 'elsewhere') return unknownOutcome(lock);
     } catch (cause) {
       return unknownOutcome(lock, cause);
     }
-    const state = await desk.perform(principal, { method: 'inspect', name: lock }).catch(() => undefined);
+    const state = await handler.perform(principal, { method: 'inspect', name: lock }).catch(() => undefined);
     return new AcquireTimeoutError(lock, waitedMs, state?.holders);
   }
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import type { LockCall } from '../../protocol/calls.ts';
 import { type Fields, object } from '../../protocol/kinds.ts';
-import type { ServerParts } from '../parts.ts';
+import type { ServerContext } from '../context.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';
 import { Exchange } from './exchange.ts';
@@ -12,11 +12,11 @@ import type { Asked, Route } from './routes.ts';
 
 /** Answers all HTTP requests. Never throws. */
 export class Router {
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   readonly #routes: readonly Route[];
 
-  constructor(parts: ServerParts, routes: readonly Route[]) {
-    this.#parts = parts;
+  constructor(context: ServerContext, routes: readonly Route[]) {
+    this.#context = context;
     this.#routes = routes;
   }
 
@@ -28,7 +28,7 @@ export class Router {
     try {
       await this.#serve(exchange, exchange.path());
     } catch (error) {
-      const { metrics, log } = this.#parts;
+      const { metrics, log } = this.#context;
       const { code } = problemOf(error);
       metrics.refused.add(1, code);
       if (code === 'PAWL_SERVER_FAULT') log.fault('http', error);
@@ -37,7 +37,7 @@ export class Router {
   }
 
   async #serve(exchange: Exchange, path: readonly string[]): Promise<void> {
-    const { desk, limits, authenticator } = this.#parts;
+    const { handler, limits, authenticator } = this.#context;
     const { method, request } = exchange;
     const isLocks = path[0] === 'v1';
     if (isLocks) checkOrigin(request.headers, authenticator === undefined);
@@ -58,13 +58,13 @@ export class Router {
     checkOptions(given, route.fields);
     for (const [i, part] of route.parts.entries()) if (part[0] === '{') given[part.slice(1, -1)] = path[i];
     const fields = object(route.fields).read(given, 'body');
-    const ask = <C extends LockCall>(call: C) => desk.perform(principal, call, exchange);
+    const ask = <C extends LockCall>(call: C) => handler.perform(principal, call, exchange);
     const answer = await route.serve({ fields, principal, exchange, ask } as Asked<Fields>);
     if (route.answer !== undefined) exchange.answer(200, 'application/json', route.answer.write(answer));
   }
 
   #identify(request: IncomingMessage): Principal {
-    const { authenticator, log } = this.#parts;
+    const { authenticator, log } = this.#context;
     if (authenticator === undefined) return ANYBODY;
     try {
       return authenticator.identify(request);

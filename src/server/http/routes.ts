@@ -17,8 +17,8 @@ import {
   time,
 } from '../../protocol/calls.ts';
 import * as k from '../../protocol/kinds.ts';
+import type { ServerContext } from '../context.ts';
 import { activityView, lockPage, overviewPage } from '../overview/answers.ts';
-import type { ServerParts } from '../parts.ts';
 import type { Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';
 import type { Exchange } from './exchange.ts';
@@ -104,7 +104,7 @@ const unusedInRelease = {
 };
 
 export interface RoutesOptions {
-  readonly parts: ServerParts;
+  readonly context: ServerContext;
   readonly polls: LongPolls;
   readonly fixedLeases: FixedLeases;
   readonly watches: Watches;
@@ -112,8 +112,8 @@ export interface RoutesOptions {
 }
 
 /** All HTTP routes: sessions and locks below `/v1`, and routes for operators. */
-export function routesOf({ parts, polls, fixedLeases, watches, health }: RoutesOptions): readonly Route[] {
-  const { limits, sessions, metrics } = parts;
+export function routesOf({ context, polls, fixedLeases, watches, health }: RoutesOptions): readonly Route[] {
+  const { limits, sessions, metrics } = context;
   const ready = (at: string) =>
     route(at, 'Whether the engine accepts writes', {
       answer: 'text/plain',
@@ -267,23 +267,23 @@ export function routesOf({ parts, polls, fixedLeases, watches, health }: RoutesO
         limit: k.optional(k.integer(1, LONGEST_PAGE), LONGEST_PAGE),
       },
       answer: overviewPage,
-      serve: ({ fields, principal }) => parts.overview.page(principal, fields),
+      serve: ({ fields, principal }) => context.overview.page(principal, fields),
     }),
     route('GET /v1/timeline', 'One lock: its leases, waiters and events', {
       fields: { lock: k.name },
       answer: lockPage,
-      serve: ({ fields, principal }) => parts.overview.lock(principal, fields.lock),
+      serve: ({ fields, principal }) => context.overview.lock(principal, fields.lock),
     }),
     route('GET /v1/activity', 'The activity of this server in the last 15 minutes', {
       answer: activityView,
       serve: ({ principal }) => {
-        principal.checkTime(parts.clock);
-        return metrics.activity.view(parts.clock.monotonicMs(), parts.clock.wallMs());
+        principal.checkTime(context.clock);
+        return metrics.activity.view(context.clock.monotonicMs(), context.clock.wallMs());
       },
     }),
     route('GET /v1/guarantees', 'The engine and its guarantees', {
       answer: guarantees,
-      serve: () => parts.guarantees,
+      serve: () => context.guarantees,
     }),
     route('GET /', 'The dashboard, for browsers', {
       answer: 'text/html',

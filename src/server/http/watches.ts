@@ -2,8 +2,8 @@ import { watch } from '../../client/watching.ts';
 import { repeat } from '../../clock.ts';
 import { lockState } from '../../protocol/calls.ts';
 import type { LockState } from '../../protocol/service.ts';
+import type { ServerContext } from '../context.ts';
 import { checkLimit } from '../limits.ts';
-import type { ServerParts } from '../parts.ts';
 import type { Exchange } from './exchange.ts';
 import { problemOf } from './problem.ts';
 
@@ -12,11 +12,11 @@ const BEAT_EVERY_MS = 15_000;
 
 /** Lets clients watch a lock by HTTP. They get changes of the lock as server-sent events. */
 export class Watches {
-  readonly #parts: ServerParts;
+  readonly #context: ServerContext;
   readonly #open = new Set<AbortController>();
 
-  constructor(parts: ServerParts) {
-    this.#parts = parts;
+  constructor(context: ServerContext) {
+    this.#context = context;
   }
 
   /**
@@ -26,7 +26,7 @@ export class Watches {
    * @throws LimitError if too many clients watch; errors of the first `look`.
    */
   async follow(look: () => Promise<LockState>, { response }: Exchange): Promise<void> {
-    const { limits, clock, log } = this.#parts;
+    const { limits, clock, log } = this.#context;
     checkLimit(limits, 'watches', this.#open.size, 'watch less, or ask another server');
     const end = new AbortController();
     this.#open.add(end);

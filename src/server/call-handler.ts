@@ -12,14 +12,14 @@ import type { Log } from './log.ts';
 import type { ServerMetrics } from './metrics.ts';
 import type { RecentEvents } from './overview/recent-events.ts';
 import type { Principal } from './principal.ts';
-import { type Answer, Request } from './request.ts';
+import { type Answer, ServerCall } from './server-call.ts';
 import type { SessionTable } from './session-table.ts';
 import { endOf, endOfAnswer, type Tracing } from './tracing.ts';
 
 /** The longest page of a list of locks, in characters of JSON. */
 const PAGE_LENGTH = 512 * 1024;
 
-export interface DeskOptions {
+export interface CallHandlerOptions {
   readonly node: LockNode;
   readonly sessions: SessionTable;
   readonly clock: Clock;
@@ -33,15 +33,15 @@ export interface DeskOptions {
  * Handles all requests, from WebSocket and from HTTP. {@link ask} checks rights and limits, and passes the request to the node,
  * which runs the lock algorithm. Later, {@link answered} or {@link failed} records the result and answers the client.
  */
-export class Desk {
-  readonly #options: DeskOptions;
+export class CallHandler {
+  readonly #options: CallHandlerOptions;
 
-  constructor(options: DeskOptions) {
+  constructor(options: CallHandlerOptions) {
     this.#options = options;
   }
 
   /** Checks a request and passes it to the node. Nothing here waits, so the requests of one client keep their order. */
-  ask(request: Request): void {
+  ask(request: ServerCall): void {
     const { clock, tracing, node } = this.#options;
     request.span = tracing?.start(request);
     try {
@@ -63,21 +63,21 @@ export class Desk {
     exchange?: Exchange,
   ): Promise<AnswerOf<C['method']>> {
     return new Promise((resolve, refuse) => {
-      // All calls share the type `Request`. So TypeScript does not know the type of this answer.
-      const reply = (_: Request, answer: Answer) => resolve(answer as AnswerOf<C['method']>);
-      const sender = { reply, refuse: (_: Request, error: unknown) => refuse(error) };
-      this.ask(new Request(this, sender, principal, call, 0, exchange));
+      // All calls share the type `ServerCall`. So TypeScript does not know the type of this answer.
+      const reply = (_: ServerCall, answer: Answer) => resolve(answer as AnswerOf<C['method']>);
+      const sender = { reply, refuse: (_: ServerCall, error: unknown) => refuse(error) };
+      this.ask(new ServerCall(this, sender, principal, call, 0, exchange));
     });
   }
 
-  answered(request: Request, answer: Answer): void {
+  answered(request: ServerCall, answer: Answer): void {
     const told = this.#note(request, answer);
     const isQueued = request.call.method === 'acquire' && (answer as AnswerOf<'acquire'>).kind === 'queued';
     if (request.span !== undefined && !isQueued) request.span.end(endOfAnswer(answer));
     request.sender.reply(request, told);
   }
 
-  failed(request: Request, error: unknown): void {
+  failed(request: ServerCall, error: unknown): void {
     const { sessions, metrics, clock } = this.#options;
     const { call } = request;
     if (isPawlError(error) && error.code === 'PAWL_ENGINE_UNAVAILABLE')
@@ -92,7 +92,7 @@ export class Desk {
   }
 
   /** Records that an acquire was granted after it had waited in the queue. */
-  grantedLater(request: Request, grants: readonly GrantedLock[]): void {
+  grantedLater(request: ServerCall, grants: readonly GrantedLock[]): void {
     const { metrics, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#noteGrants(request, grants, nowMs);
@@ -126,7 +126,7 @@ export class Desk {
    * @returns the call that the node must handle.
    * @throws ForbiddenError, LimitError, TtlTooShortError
    */
-  #admit(request: Request): LockCall {
+  #admit(request: ServerCall): LockCall {
     const { sessions, clock, node } = this.#options;
     const { principal, call } = request;
     switch (call.method) {
@@ -174,7 +174,7 @@ export class Desk {
   }
 
   /** Records what an answer means for sessions, metrics and events. @returns the answer without what the client may not see. */
-  #note(request: Request, answer: Answer): Answer {
+  #note(request: ServerCall, answer: Answer): Answer {
     const { sessions, metrics, clock, events } = this.#options;
     const { call } = request;
     switch (call.method) {
@@ -218,7 +218,7 @@ export class Desk {
     }
   }
 
-  #noteAcquired(request: Request, id: RequestId, answer: AnswerOf<'acquire'>): AnswerOf<'acquire'> {
+  #noteAcquired(request: ServerCall, id: RequestId, answer: AnswerOf<'acquire'>): AnswerOf<'acquire'> {
     const { sessions, metrics, clock } = this.#options;
     if (answer.kind === 'queued') {
       metrics.waits.add();
@@ -240,7 +240,7 @@ export class Desk {
     return { ...answer, holders: [] };
   }
 
-  #noteGrants(request: Request, grants: readonly GrantedLock[], nowMs: number): void {
+  #noteGrants(request: ServerCall, grants: readonly GrantedLock[], nowMs: number): void {
     if (request.isCounted) return;
     request.isCounted = true;
     this.#options.metrics.granted(grants.length, request.fromMs, nowMs);

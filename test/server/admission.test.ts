@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest';
 import type { Transport } from '../../src/protocol/transport.ts';
-import { Inlet, Intake } from '../../src/server/intake.ts';
+import { AdmissionControl, ConnectionQueue } from '../../src/server/admission.ts';
 import { checkLimits } from '../../src/server/limits.ts';
 import { loopback } from '../loopback.ts';
 
 /** Makes connections whose messages are handled in turns. The test decides when the next turn begins. */
-function setup(work: (inlet: Inlet<string>) => void = () => {}) {
+function setup(work: (queue: ConnectionQueue<string>) => void = () => {}) {
   const handled: string[] = [];
   const turns: (() => void)[] = [];
   const paused = new Set<string>();
-  const intake = new Intake(checkLimits());
+  const admission = new AdmissionControl(checkLimits());
   let mayRead = true;
   const share = (name: string) => {
     const transport: Transport = {
@@ -19,17 +19,17 @@ function setup(work: (inlet: Inlet<string>) => void = () => {}) {
       pause: () => void paused.add(name),
       resume: () => void paused.delete(name),
     };
-    const inlet: Inlet<string> = new Inlet(
-      intake,
+    const queue: ConnectionQueue<string> = new ConnectionQueue(
+      admission,
       transport,
       5,
       (message) => {
         handled.push(message);
-        work(inlet);
+        work(queue);
       },
       () => mayRead,
     );
-    return inlet;
+    return queue;
   };
   const nextTurn = () => {
     for (const run of turns.splice(0)) run();
@@ -77,9 +77,9 @@ it.each([
   ['acquire', 256],
   ['keepAlive', 256],
 ] as const)('a flood of %s lets other connections wait for only %i calls', (method, most) => {
-  const { handled, share, nextTurn } = setup((inlet) => {
-    inlet.begin(method);
-    inlet.end();
+  const { handled, share, nextTurn } = setup((queue) => {
+    queue.begin(method);
+    queue.end();
   });
   share('greedy').add(messages('g', 1000));
   expect(handled).toHaveLength(most);
@@ -110,7 +110,7 @@ it('nothing is handled after the end', () => {
 });
 
 it('one with too many requests under way waits for their answers, and loses nothing', () => {
-  const { paused, share, nextTurn, handled } = setup((inlet) => inlet.begin('inspect'));
+  const { paused, share, nextTurn, handled } = setup((queue) => queue.begin('inspect'));
   const connection = share('x');
   connection.add(messages('a', 12));
   for (const answered of [5, 10, 12]) {

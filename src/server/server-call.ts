@@ -1,6 +1,6 @@
 import type { Asker } from '../node/submission.ts';
 import type { AnswerOf, LockCall, LockMethod } from '../protocol/calls.ts';
-import type { Desk } from './desk.ts';
+import type { CallHandler } from './call-handler.ts';
 import type { Exchange } from './http/exchange.ts';
 import type { Principal } from './principal.ts';
 import type { CallSpan } from './tracing.ts';
@@ -9,16 +9,16 @@ export type Answer = AnswerOf<LockMethod>;
 
 /** Receives the answer to a request. For each request, one of the two methods is called, once. */
 export interface Sender {
-  reply(request: Request, answer: Answer): void;
-  refuse(request: Request, error: unknown): void;
+  reply(request: ServerCall, answer: Answer): void;
+  refuse(request: ServerCall, error: unknown): void;
 }
 
 /**
  * One request of a client. Limits, metrics and traces all use this object. For an acquire, the server keeps it as long as the
  * client waits for the lock or holds it.
  */
-export class Request implements Asker {
-  readonly desk: Desk;
+export class ServerCall implements Asker {
+  readonly handler: CallHandler;
   readonly sender: Sender;
   readonly principal: Principal;
   readonly call: LockCall;
@@ -41,14 +41,14 @@ export class Request implements Asker {
   span: CallSpan | undefined;
 
   constructor(
-    desk: Desk,
+    handler: CallHandler,
     sender: Sender,
     principal: Principal,
     call: LockCall,
     number: number,
     exchange?: Exchange,
   ) {
-    this.desk = desk;
+    this.handler = handler;
     this.sender = sender;
     this.principal = principal;
     this.call = call;
@@ -57,10 +57,10 @@ export class Request implements Asker {
   }
 
   answered(answer: Answer): void {
-    this.desk.answered(this, answer);
+    this.handler.answered(this, answer);
   }
 
   failed(error: unknown): void {
-    this.desk.failed(this, error);
+    this.handler.failed(this, error);
   }
 }

@@ -1,6 +1,6 @@
 import { LockNode } from '../node/lock-node.ts';
-import { Desk } from './desk.ts';
-import { Intake } from './intake.ts';
+import { AdmissionControl } from './admission.ts';
+import { CallHandler } from './call-handler.ts';
 import { ServerMetrics } from './metrics.ts';
 import type { CheckedOptions } from './options.ts';
 import { Overview } from './overview/overview.ts';
@@ -9,16 +9,16 @@ import { SessionTable } from './session-table.ts';
 import { Tracing } from './tracing.ts';
 
 type Needed = Pick<CheckedOptions, 'engine' | 'clock' | 'limits' | 'log'>;
-type PartsOptions = Needed & Partial<Pick<CheckedOptions, 'authenticator' | 'sign' | 'tracer'>>;
+type ContextOptions = Needed & Partial<Pick<CheckedOptions, 'authenticator' | 'sign' | 'tracer'>>;
 
 /** The objects that the WebSocket side and the HTTP side of a server share. */
-export type ServerParts = ReturnType<typeof serverParts>;
+export type ServerContext = ReturnType<typeof serverContext>;
 
 /**
  * Creates the objects that WebSocket and HTTP share. One of them is the node, which runs the lock algorithm and stores the locks
  * in `engine`.
  */
-export function serverParts({ engine, clock, limits, log, authenticator, sign, tracer }: PartsOptions) {
+export function serverContext({ engine, clock, limits, log, authenticator, sign, tracer }: ContextOptions) {
   const metrics = new ServerMetrics(clock.monotonicMs());
   const node = new LockNode(engine, {
     clock,
@@ -44,8 +44,8 @@ export function serverParts({ engine, clock, limits, log, authenticator, sign, t
     guarantees: engine.guarantees,
     metrics,
     sessions,
-    desk: new Desk({ node, sessions, clock, metrics, log, tracing, events }),
-    intake: new Intake(limits),
+    handler: new CallHandler({ node, sessions, clock, metrics, log, tracing, events }),
+    admission: new AdmissionControl(limits),
     overview: new Overview(engine, clock, events),
     /** `undefined` if the server has no authentication. Then everybody may do everything. */
     authenticator,

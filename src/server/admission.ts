@@ -18,7 +18,7 @@ const READ_COST = 16;
 const PRECEDENCE: ReadonlySet<Method> = new Set(['keepAlive', 'release', 'cancel', 'closeSession']);
 
 /** Counts the requests of all connections together. */
-export class Intake {
+export class AdmissionControl {
   readonly #limits: Limits;
   #requests = 0;
   /** How many connections have messages in this turn of the event loop. */
@@ -49,8 +49,8 @@ export class Intake {
  * The messages that one connection has received, in order. If a client sends too many, its own messages wait here, and other
  * clients are not delayed. While messages wait, the server does not read from the connection.
  */
-export class Inlet<M> {
-  readonly #intake: Intake;
+export class ConnectionQueue<M> {
+  readonly #admission: AdmissionControl;
   readonly #transport: Transport;
   readonly #most: number;
   readonly #handle: (message: M) => void;
@@ -67,13 +67,13 @@ export class Inlet<M> {
    * @param mayRead returns whether the caller has no other reason to stop reading from the connection.
    */
   constructor(
-    intake: Intake,
+    admission: AdmissionControl,
     transport: Transport,
     most: number,
     handle: (message: M) => void,
     mayRead: () => boolean,
   ) {
-    this.#intake = intake;
+    this.#admission = admission;
     this.#transport = transport;
     this.#most = most;
     this.#handle = handle;
@@ -92,13 +92,13 @@ export class Inlet<M> {
   }
 
   begin(method: Method): void {
-    this.#intake.begin(method);
+    this.#admission.begin(method);
     this.#underWay += 1;
     if (READS.has(method)) this.#handled += READ_COST - 1;
   }
 
   end(): void {
-    this.#intake.end();
+    this.#admission.end();
     this.#underWay -= 1;
     if (!this.#stalled) return;
     this.#stalled = false;
@@ -115,9 +115,9 @@ export class Inlet<M> {
     const messages = this.#waiting;
     let next = 0;
     for (const message of messages) {
-      if (this.#handled >= this.#intake.share || this.#underWay >= this.#most) break;
+      if (this.#handled >= this.#admission.share || this.#underWay >= this.#most) break;
       if (this.#handled === 0) {
-        this.#intake.busy += 1;
+        this.#admission.busy += 1;
         this.#transport.yieldTo(() => this.#nextTurn());
       }
       this.#handled += 1;
@@ -133,7 +133,7 @@ export class Inlet<M> {
 
   #nextTurn(): void {
     this.#handled = 0;
-    this.#intake.busy -= 1;
+    this.#admission.busy -= 1;
     this.#goOn();
   }
 
