@@ -6,6 +6,7 @@ COPY docs docs
 COPY bin bin
 COPY dashboard dashboard
 COPY packages packages
+COPY scripts scripts
 COPY src src
 RUN npm ci --ignore-scripts
 RUN npm pack

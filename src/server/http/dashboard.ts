@@ -73,8 +73,7 @@ const read = new Map<string, Promise<string | undefined>>();
 export async function dashboardFile(path: string): Promise<{ type: string; text: string } | undefined> {
   const [file, type] = FILES.get(path) ?? [];
   // In a CommonJS bundle, `url` is undefined. Such a bundle has no dashboard.
-  const { url } = import.meta;
-  if (file === undefined || type === undefined || url === undefined) return undefined;
+  if (file === undefined || type === undefined || import.meta.url === undefined) return undefined;
   let reading = read.get(file);
   if (reading === undefined) {
     reading = (async () => readFile(placeOf(file), 'utf8'))().catch(() => undefined);
@@ -84,8 +83,9 @@ export async function dashboardFile(path: string): Promise<{ type: string; text:
   return text === undefined ? undefined : { type, text };
 }
 
-/** The place of a file of the dashboard. The relative path is correct for this source file and for the built file. */
-function placeOf(file: string): string | URL {
-  if (file.startsWith('uplot/')) return createRequire(import.meta.url).resolve(file);
-  return new URL(`../../../dashboard/${file}`, import.meta.url);
+/** The path of a file of the dashboard. The relative path is correct for this source file and for the built files. */
+function placeOf(file: string): string {
+  return createRequire(import.meta.url).resolve(
+    file.startsWith('uplot/') ? file : `../../../dashboard/${file}`,
+  );
 }
