@@ -3,7 +3,7 @@
 // static imports of old modules here.
 import { existsSync } from 'node:fs';
 
-var NEEDED = [22, 13];
+var NEEDED = [20, 19];
 var UNAVAILABLE = 69;
 
 var version = process.versions.node.split('.').map(Number);
@@ -25,7 +25,10 @@ if (version[0] < NEEDED[0] || (version[0] === NEEDED[0] && version[1] < NEEDED[1
 function start() {
   silenceSqliteWarning();
   var source = new URL('../src/cli/main.ts', import.meta.url);
-  var main = existsSync(source) ? source : new URL('../dist/cli/main.js', import.meta.url);
+  var main =
+    process.features.typescript && existsSync(source)
+      ? source
+      : new URL('../dist/cli/main.js', import.meta.url);
   import(main.href)
     .then((cli) => cli.main(process.argv.slice(2)))
     .then(

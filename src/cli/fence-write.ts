@@ -1,5 +1,6 @@
 import { StoreUnusableError } from '../errors.ts';
 import { fileFence } from '../fences/files/index.ts';
+import { sqliteResultCode } from '../sqlite-driver.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 
@@ -21,5 +22,5 @@ export async function fenceWrite({ options, positionals }: Parsed<'fence-write'>
  * defect of `pawl`.
  */
 function isOfSystem(error: unknown): error is Error {
-  return error instanceof Error && ('syscall' in error || 'errcode' in error);
+  return error instanceof Error && ('syscall' in error || sqliteResultCode(error) !== undefined);
 }

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors.ts';
 import { notInstalled } from './driver.ts';
 import type { Engine } from './engine.ts';
 
@@ -39,7 +39,7 @@ export async function openStore(address: string): Promise<OpenedStore> {
         `written with its scheme, such as http://${address}`,
         address,
       );
-    const { sqliteEngine } = await import('./sqlite/index.ts').catch(nodeTooOld);
+    const { sqliteEngine } = await import('./sqlite/index.ts');
     return alone(await sqliteEngine({ path: address }));
   }
   const opener = Object.hasOwn(OPENERS, scheme) ? OPENERS[scheme] : undefined;
@@ -51,12 +51,6 @@ export async function openStore(address: string): Promise<OpenedStore> {
 /** The scheme of an address in lower case, such as `redis` for `redis://…`. `undefined` if the address is the path of a file. */
 export function schemeOf(address: string): string | undefined {
   return /^([A-Za-z][\w+.-]*):\/\//.exec(address)?.[1]?.toLowerCase();
-}
-
-function nodeTooOld(cause: unknown): never {
-  if ((cause as NodeJS.ErrnoException).code !== 'ERR_UNKNOWN_BUILTIN_MODULE') throw cause;
-  const detail = `SQLite needs Node 22.13 or newer, and this is Node ${process.versions.node}`;
-  throw new StoreUnusableError('The store', detail, { cause });
 }
 
 function alone(engine: Engine): OpenedStore {

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -222,19 +222,4 @@ function kill(pid: number): void {
   } catch {
     // The process has already ended.
   }
-}
-
-/** The path of a Node.js that is too old for Pawl. `undefined` if this machine has none. */
-export function oldNode(): string | undefined {
-  for (const folder of (process.env.PATH ?? '').split(':').filter((each) => !each.includes('node_modules'))) {
-    try {
-      const path = join(folder, 'node');
-      const version = execFileSync(path, ['-p', 'process.versions.node'], { encoding: 'utf8' });
-      const [major = 0, minor = 0] = version.split('.').map(Number);
-      if (major < 22 || (major === 22 && minor < 13)) return path;
-    } catch {
-      // No Node in this folder.
-    }
-  }
-  return undefined;
 }

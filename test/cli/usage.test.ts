@@ -23,7 +23,7 @@ import {
   StoreVersionError,
   TtlTooShortError,
 } from '../../src/errors.ts';
-import { Bench, oldNode, PAWL } from './cli.ts';
+import { Bench, PAWL } from './cli.ts';
 
 const bench = new Bench();
 
@@ -147,17 +147,17 @@ describe('the help', () => {
 });
 
 describe('an old Node', () => {
-  const node = oldNode();
-  it.skipIf(node === undefined)('is told in one line which Node it needs', () => {
+  it('is told in one line which Node it needs', () => {
     let failure: unknown;
     try {
-      execFileSync(node ?? '', [PAWL, 'ls'], { encoding: 'utf8', stdio: 'pipe' });
+      const old = "data:text/javascript,Object.defineProperty(process.versions,'node',{value:'18.20.0'})";
+      execFileSync(process.execPath, ['--import', old, PAWL, 'ls'], { encoding: 'utf8', stdio: 'pipe' });
     } catch (error) {
       failure = error;
     }
     expect(failure).toMatchObject({
       status: 69,
-      stderr: expect.stringMatching(/^pawl needs Node 22\.13 .*\n$/),
+      stderr: expect.stringMatching(/^pawl needs Node 20\.19 .*\n$/),
     });
   });
 });

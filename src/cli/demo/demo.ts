@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { systemClock } from '../../clock.ts';
+import { openSqlite } from '../../sqlite-driver.ts';
 import { EXIT, exitCodeOfSignal } from '../exit-codes.ts';
 import { paint, print } from '../terminal.ts';
 import type { Report, Task } from './story.ts';
@@ -63,7 +63,7 @@ async function tellStory(fenced: boolean): Promise<{ balance: number; refused: b
   const forget = onInterrupt(cleanUp);
   try {
     const ledger = join(folder, 'ledger.db');
-    const db = new DatabaseSync(ledger);
+    const db = openSqlite(ledger);
     db.exec(`CREATE TABLE account (balance INTEGER NOT NULL); INSERT INTO account VALUES (${START})`);
     const gate = join(folder, 'gate');
     const shared = { locks: join(folder, 'locks.db'), ledger, ttlMs: TTL_MS, fenced };

@@ -3,19 +3,19 @@
  * JSON. It sends reports to its parent process.
  */
 import { existsSync } from 'node:fs';
-import { DatabaseSync } from 'node:sqlite';
 import type { Lease } from '../../client/lease.ts';
 import { open } from '../../client/open.ts';
 import { sqliteEngine } from '../../engines/sqlite/index.ts';
 import { LeaseLostError } from '../../errors.ts';
 import { StaleTokenError } from '../../fences/index.ts';
 import { sqliteFence } from '../../fences/sqlite/index.ts';
+import { openSqlite } from '../../sqlite-driver.ts';
 import type { Report, Task } from './story.ts';
 
 const task: Task = JSON.parse(process.argv[2] ?? '{}');
 const engine = await sqliteEngine({ path: task.locks });
 const pawl = open(engine);
-const ledger = new DatabaseSync(task.ledger);
+const ledger = openSqlite(task.ledger);
 const fence = sqliteFence(ledger);
 
 const settings = { ttlMs: task.ttlMs, fenced: task.fenced };

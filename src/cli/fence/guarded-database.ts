@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
-import { DatabaseSync } from 'node:sqlite';
 import { notInstalled } from '../../engines/driver.ts';
 import { schemeOf, withoutPassword } from '../../engines/store-address.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
 import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
+import { openSqlite } from '../../sqlite-driver.ts';
 import type { Token } from '../../token.ts';
 
 /** A database whose tables can have guards. A guard is a trigger that checks the token of each write. */
@@ -64,8 +64,9 @@ async function withSqlite<T>(
     '../../fences/sqlite/index.ts'
   );
   const own = fenceTable === undefined ? {} : { fenceTable };
-  const db = new DatabaseSync(path, { timeout: 5000 });
+  const db = openSqlite(path);
   try {
+    db.exec('PRAGMA busy_timeout = 5000');
     return await work({
       install: async (options) => installGuard(db, { ...options, ...own }),
       remove: async (table) => removeGuard(db, { table, ...own }),

@@ -5,6 +5,7 @@ import {
   StoreCorruptError,
   StoreUnusableError,
 } from '../../errors.ts';
+import { sqliteResultCode } from '../../sqlite-driver.ts';
 import { messageOf } from '../failures.ts';
 
 /** SQLite's primary result codes that Pawl handles. See https://sqlite.org/rescode.html */
@@ -23,13 +24,13 @@ const UNUSABLE = new Set([SQLITE_PERM, SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_
 
 /** Whether the error means that another connection has locked the database. In this case, a retry can succeed. */
 export function isBusy(error: unknown): boolean {
-  const code = resultCode(error);
+  const code = sqliteResultCode(error);
   return code === SQLITE_BUSY || code === SQLITE_LOCKED;
 }
 
 /** Converts an error that happened while SQLite opened the database to an error of Pawl. */
 export function openingError(error: unknown, where: string): unknown {
-  const code = resultCode(error);
+  const code = sqliteResultCode(error);
   if (code === SQLITE_NOTADB) {
     return new StoreUnusableError(
       where,
@@ -53,7 +54,7 @@ export function openingError(error: unknown, where: string): unknown {
  * @param outcome `definite` if the operation certainly did not happen, otherwise `indefinite`.
  */
 export function storeError(error: unknown, where: string, outcome: ErrorOutcome): unknown {
-  const code = resultCode(error);
+  const code = sqliteResultCode(error);
   if (code === undefined || isPawlError(error)) return error;
   const said = messageOf(error);
   switch (code) {
@@ -79,11 +80,4 @@ export function storeError(error: unknown, where: string, outcome: ErrorOutcome)
         { cause: error },
       );
   }
-}
-
-/** The primary result code of an SQLite error. `undefined` if the error is not from SQLite. */
-function resultCode(error: unknown): number | undefined {
-  if (!(error instanceof Error) || !('errcode' in error) || typeof error.errcode !== 'number')
-    return undefined;
-  return error.errcode & 0xff;
 }

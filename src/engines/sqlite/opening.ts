@@ -1,7 +1,8 @@
 import { accessSync, constants, type Stats, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
+import type { DatabaseSync } from 'node:sqlite';
 import { InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
+import { openSqlite } from '../../sqlite-driver.ts';
 import type { BusyRetry } from './busy-retry.ts';
 import { undo } from './connection.ts';
 import { openingError } from './failures.ts';
@@ -50,7 +51,7 @@ export async function openDatabase(
   checkFile(path, where);
   let db: DatabaseSync | undefined;
   try {
-    const opened = new DatabaseSync(path);
+    const opened = openSqlite(path);
     db = opened;
     await busyRetry.run(() => prepare(opened, where, bootId));
     return db;

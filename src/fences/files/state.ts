@@ -1,5 +1,6 @@
 import { closeSync, existsSync, fchmodSync, fchownSync, linkSync, openSync, rmSync, statSync } from 'node:fs';
-import { DatabaseSync } from 'node:sqlite';
+import type { DatabaseSync } from 'node:sqlite';
+import { openSqlite, sqliteResultCode } from '../../sqlite-driver.ts';
 import { parseToken, type Token } from '../../token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
@@ -67,13 +68,13 @@ export class StateFile {
   }
 
   #open<T>(use: (db: DatabaseSync) => T): T {
-    const db = new DatabaseSync(this.#path);
+    const db = openSqlite(this.#path);
     try {
       // SQLite commits by deleting its journal file. EXTRA also flushes this deletion to the disk.
       db.exec(`PRAGMA busy_timeout = ${this.#busyMs}; PRAGMA synchronous = EXTRA`);
       return whenFree(db, this.#resource, () => use(db));
     } catch (error) {
-      const code = sqliteCode(error);
+      const code = sqliteResultCode(error);
       if (code === SQLITE_CORRUPT || code === SQLITE_NOTADB) throw unreadable(this.#resource, this.#path);
       throw error;
     } finally {
@@ -126,10 +127,6 @@ function takeOver(db: DatabaseSync, resource: string): void {
     `INSERT INTO pawl_fence (resource, token) SELECT ?, max(token) FROM pawl_fence HAVING max(token) IS NOT NULL
      ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token > token`,
   ).run(resource);
-}
-
-function sqliteCode(error: unknown): number | undefined {
-  return error instanceof Error && 'errcode' in error ? Number(error.errcode) & 0xff : undefined;
 }
 
 function unreadable(resource: string, path: string): FenceUsageError {
