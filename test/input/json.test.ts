@@ -1,0 +1,59 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { readJson } from '../../src/input/json.ts';
+import { SAVED } from './encodings.ts';
+
+class Refused extends Error {}
+const read = (input: string | Buffer) => readJson(Buffer.from(input), (problem) => new Refused(problem));
+
+test('any JSON has the same value, however it was saved', () => {
+  const saved = fc.constantFrom(...Object.values(SAVED));
+  fc.assert(
+    fc.property(fc.jsonValue({ stringUnit: 'binary' }), saved, fc.nat(2), (value, save, indent) => {
+      const text = JSON.stringify(value, null, indent);
+      expect(read(save(text))).toEqual(JSON.parse(text));
+    }),
+  );
+});
+
+test('damaged JSON is read as JSON.parse reads it, or refused with its place', () => {
+  const damage = fc.string({ unit: fc.constantFrom(...'{}[]",:\\ \n\t0-.eu/'), maxLength: 2 });
+  fc.assert(
+    fc.property(fc.json(), fc.nat(), fc.nat(2), damage, (json, position, cut, put) => {
+      const at = position % json.length;
+      const text = json.slice(0, at) + put + json.slice(at + cut);
+      try {
+        expect(read(text)).toEqual(JSON.parse(text));
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error;
+        expect(error.message).toMatch(/line \d+, column \d+|empty/);
+        if (!error.message.includes('twice')) expect(() => JSON.parse(text)).toThrow();
+      }
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+test.each([
+  ['{"a":1,"a":1}', 'the field a is given twice, again at line 1, column 8'],
+  ['[{},{"b":[{"c":1,\r\n "\\u0063":2}]}]', 'the field [1].b[0].c is given twice, again at line 2, column 2'],
+  ['{"a":1,\n}', 'line 2, column 1: remove the comma before }'],
+  ['{\n// why\n}', 'JSON has no comments'],
+  ["{'a':1}", 'straight double quotes'],
+  ['{"a":\u00a01}', 'invisible character'],
+  ['{"key":"C:\\pawl"}', 'line 1, column 8: the string has'],
+  ['{"a":1', 'the text ends there'],
+  ['{}\n{}', 'line 2, column 1: expected the end'],
+  [' \n', 'it is empty'],
+  [Buffer.from('{\n"a":"café"}', 'latin1'), 'not UTF-8 at line 2, column 9'],
+])('%j is refused with the cause', (text, cause) => {
+  expect(() => read(text)).toThrow(cause);
+});
+
+test('deep nesting is refused', () => {
+  expect(() => read('['.repeat(100_000))).toThrow('nested more than 64 deep');
+});
+
+test('an error does not quote the text', () => {
+  expect(() => read('{"db": S3cret}')).toThrow(/^it is not JSON at line 1, column 8: expected a value$/);
+});
