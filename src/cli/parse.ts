@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import { messageOf } from '../engines/failures.ts';
 import { parseToken } from '../token.ts';
+import { isHarmlesslyEmpty, withUnits } from './legacy/arguments.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec, type Parsed } from './options.ts';
 import { UsageError, usage, withValue } from './usage.ts';
 
@@ -10,7 +11,8 @@ export function parseCommand<C extends CommandName>(name: C, args: readonly stri
   const end = args.indexOf('--');
   const before = end < 0 ? args : args.slice(0, end);
   const command = end < 0 ? [] : args.slice(end + 1);
-  const { values, positionals } = split(name, spec, before);
+  const { values: written, positionals } = split(name, spec, before);
+  const values = withUnits(spec, written);
 
   if (spec.takesCommand === true && command.length === 0) {
     throw new UsageError(`The command to run is missing. Write: ${usage(name)}`);
@@ -29,7 +31,7 @@ export function parseCommand<C extends CommandName>(name: C, args: readonly stri
   const options: Record<string, unknown> = {};
   for (const [option, optionSpec] of Object.entries(spec.options)) {
     const { env: _, ...withoutEnv } = optionSpec;
-    const read = overruled.has(option) ? withoutEnv : optionSpec;
+    const read = overruled.has(option) || isHarmlesslyEmpty(spec, option, values) ? withoutEnv : optionSpec;
     options[option] = valueFor(name, option, read, values[option]);
   }
   return { options, positionals, command } as Parsed<C>;

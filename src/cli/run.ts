@@ -65,7 +65,7 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
   };
   try {
     return await withPawl(options, (pawl) =>
-      waitAloud(pawl, lock, signals.whileWaiting, async (signal) => {
+      waitAloud(pawl, lock, { signal: signals.whileWaiting, waitMs }, async (signal) => {
         const owner = { command: printable(command.join(' ')).slice(0, SHOWN_COMMAND).toWellFormed() };
         const settings = { ttlMs, waitMs, owner, signal };
         if (tick === undefined) {

@@ -6,7 +6,7 @@ import { open } from '../client/open.ts';
 import type { Pawl } from '../client/pawl.ts';
 import type { Engine } from '../engines/engine.ts';
 import { messageOf } from '../engines/failures.ts';
-import { openStore, schemeOf, withoutPassword } from '../engines/store-address.ts';
+import { lacksScheme, openStore, schemeOf, withoutPassword } from '../engines/store-address.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { UsageError } from './usage.ts';
 
@@ -34,7 +34,7 @@ export async function withStore<T>(
 /** Refuses the address of a server in `--db`, because users confuse `--db` and `--server`. @throws UsageError */
 function refuseServer(db: string): void {
   const isUrl = isServerAddress(db);
-  if (!isUrl && !/^[\w.-]+:\d+$/.test(db)) return;
+  if (!isUrl && !lacksScheme(db)) return;
   const url = isUrl ? withoutPassword(db) : `http://${db}`;
   throw new UsageError(
     `--db and $PAWL_DB name a store, but this is the address of a server. Write: --server ${url}`,

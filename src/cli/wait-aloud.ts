@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import type { Pawl } from '../client/pawl.ts';
 import { holdersText } from '../errors/holder-text.ts';
-import { HeldError, type LockHolder } from '../errors.ts';
+import type { LockHolder } from '../errors.ts';
 import { refuseOuterHolder, refuseUnreadable } from './nested-run.ts';
 import { print } from './terminal.ts';
 import { printable } from './text.ts';
@@ -9,15 +9,16 @@ import { printable } from './text.ts';
 /**
  * Acquires a lock. If it is held, this function prints once on standard error who holds it.
  *
- * @param signal ends the wait for the lock.
+ * `signal` ends the wait for the lock, and `waitMs` is the limit that `acquire` has for it.
+ *
  * @param acquire acquires the lock, and may then work under the lock. It must stop waiting when the signal that it gets is
  *   aborted.
- * @throws UsageError if this process would wait for itself; also what `acquire` throws.
+ * @throws UsageError if this process would wait for itself without a limit; also what `acquire` throws.
  */
 export async function waitAloud<T>(
   pawl: Pawl,
   lock: string,
-  signal: AbortSignal,
+  { signal, waitMs }: { readonly signal: AbortSignal; readonly waitMs: number | undefined },
   acquire: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const vain = new AbortController();
@@ -26,10 +27,10 @@ export async function waitAloud<T>(
   const look = async () => {
     try {
       const { holders } = await pawl.inspect(lock).catch((error: unknown) => {
-        refuseUnreadable(lock, error);
+        if (waitMs === undefined) refuseUnreadable(lock, error);
         return { holders: [] };
       });
-      refuseOuterHolder(lock, holders);
+      if (waitMs === undefined) refuseOuterHolder(lock, holders);
       if (!waits || told || holders.some(isThisProcess)) return;
       told = true;
       print(`pawl: Waiting for lock "${printable(lock)}"${heldBy(holders)}.\n`, process.stderr);
@@ -45,7 +46,6 @@ export async function waitAloud<T>(
     return await acquire(AbortSignal.any([signal, vain.signal]));
   } catch (error) {
     if (vain.signal.aborted) throw vain.signal.reason;
-    if (error instanceof HeldError) refuseOuterHolder(lock, error.holders);
     throw error;
   } finally {
     endWait();

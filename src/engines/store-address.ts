@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { InvalidArgumentError } from '../errors.ts';
 import { notInstalled } from './driver.ts';
 import type { Engine } from './engine.ts';
@@ -33,7 +34,7 @@ export async function openStore(address: string): Promise<OpenedStore> {
   if (scheme === undefined) {
     // The user has probably forgotten the scheme, such as `redis://`. Without this error, SQLite would create a file with that
     // name.
-    if (/^[\w.-]+:\d+$/.test(address))
+    if (lacksScheme(address))
       throw new InvalidArgumentError(
         'address',
         `written with its scheme, such as http://${address}`,
@@ -46,6 +47,11 @@ export async function openStore(address: string): Promise<OpenedStore> {
   if (opener === undefined)
     throw new InvalidArgumentError('address', ADDRESS_FORMS, withoutPassword(address));
   return opener(address);
+}
+
+/** Whether an address is `HOST:PORT` without a scheme. The name of a file that exists is not. */
+export function lacksScheme(address: string): boolean {
+  return /^[\w.-]+:\d+$/.test(address) && !existsSync(address);
 }
 
 /** The scheme of an address in lower case, such as `redis` for `redis://…`. `undefined` if the address is the path of a file. */

@@ -11,15 +11,11 @@ const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
 
 describe('pawl run', () => {
   it.each([
-    ['alone', '', ''],
-    ['shared, and alone inside', '-s', ''],
-    ['for one attempt', '', '--wait 0'],
-  ])('says so where it would wait for itself, however deep it is nested: %s', async (_what, outer, inner) => {
+    ['alone', ''],
+    ['shared, and alone inside', '-s'],
+  ])('says so where it would wait for itself, however deep it is nested: %s', async (_what, outer) => {
     const script = 'echo "inner $?"; $PAWL run other -- true; echo "other $?"';
-    writeFileSync(
-      bench.path('deep.sh'),
-      `$PAWL run between -- sh -c '$PAWL run x ${inner} -- true; ${script}'`,
-    );
+    writeFileSync(bench.path('deep.sh'), `$PAWL run between -- sh -c '$PAWL run x -- true; ${script}'`);
     const { code, stdout, stderr } = await bench.shell(
       `export PAWL; $PAWL run x ${outer} -- sh ${bench.path('deep.sh')}`,
     ).ended;

@@ -1,0 +1,67 @@
+import { writeFileSync } from 'node:fs';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { parseCommand } from '../../src/cli/parse.ts';
+import { Bench } from './cli.ts';
+
+const bench = new Bench();
+afterEach(() => {
+  vi.unstubAllEnvs();
+  vi.restoreAllMocks();
+});
+
+describe('a time without a unit', () => {
+  it.each([
+    ['run', 'ttl', ['x', '--ttl', '5000', '--', 'true']],
+    ['run', 'wait', ['x', '-w', '5000', '--', 'true']],
+    ['top', 'every', ['--every=5000']],
+    ['token', 'expires-in', ['ci', '--expires-in', '5000']],
+    ['advise', 'for', ['--for', '5000']],
+  ])('is in ms, with a warning: pawl %s --%s', (command, option, args) => {
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    expect(parseCommand(command, args).options[option]).toBe(5000);
+    expect(write.mock.calls).toEqual([[expect.stringContaining(`--${option} 5000 means 5000 milliseconds`)]]);
+  });
+
+  it('leaves standard error to JSON with --json', () => {
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    expect(parseCommand('advise', ['--for', '200', '--json']).options.for).toBe(200);
+    expect(write).not.toHaveBeenCalled();
+  });
+});
+
+describe('an empty variable', () => {
+  const parse = (env, [command, ...args]) => {
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+    return parseCommand(command, args).options;
+  };
+
+  it.each([
+    [{ PAWL_SERVER: '', PAWL_DB: 'a.db' }, ['ls'], 'server'],
+    [{ PAWL_DB: '', PAWL_SERVER: 'http://127.0.0.1:1' }, ['ls'], 'db'],
+    [{ PAWL_HOST: '' }, ['serve'], 'host'],
+    [{ PAWL_AUTH: '' }, ['serve', '--insecure'], 'auth'],
+  ])('counts as unset where that is safe: %j', (env, args, option) => {
+    expect(parse(env, args)).toHaveProperty(option, undefined);
+  });
+
+  it.each([
+    [{ PAWL_SERVER: '', PAWL_DB: undefined }, ['ls']],
+    [{ PAWL_SERVER: '', PAWL_DB: '' }, ['ls']],
+    [{ PAWL_DB: '', PAWL_SERVER: 'http://127.0.0.1:1' }, ['serve']],
+    [{ PAWL_AUTH: '' }, ['serve']],
+    [{ PAWL_TLS_CERT: '' }, ['serve']],
+  ])('is refused where it would choose the default store or drop a protection: %j', (env, args) => {
+    expect(() => parse(env, args)).toThrow(/is empty/);
+  });
+});
+
+it('a file that exists is a store, even if its name looks like HOST:PORT', async () => {
+  writeFileSync(bench.path('locks:1'), '');
+  const { stdout } = await bench.shell(`cd ${bench.folder}; $PAWL run x --db locks:1 -- echo held`).ended;
+  expect(stdout).toBe('held\n');
+});
+
+it.each(['0', '50ms'])('a nested run of the same lock with --wait %s exits with 75', async (wait) => {
+  const { code } = await bench.shell(`$PAWL run x -- $PAWL run x --wait ${wait} -- true`).ended;
+  expect(code).toBe(75);
+});
