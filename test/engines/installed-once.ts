@@ -1,0 +1,53 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { missing, works } from './server-tools.ts';
+
+/** Outside the checkout, so that all checkouts of a machine share it, and `npm ci` does not remove it. */
+const CACHE = join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'pawl-tests');
+
+/**
+ * Runs a shell script in a new folder of the cache, unless it has succeeded there before. Several processes may call this at once.
+ *
+ * @param args the script's `$1`, `$2`, …
+ * @returns the folder
+ */
+export function installedOnce(name: string, script: string, ...args: string[]): string {
+  const folder = join(CACHE, name);
+  if (isInstalled(name)) return folder;
+  mkdirSync(CACHE, { recursive: true });
+  const once = `[ ! -e "$0/.installed" ] || exit 0; rm -rf "$0"; mkdir "$0"; cd "$0"\n${script}\ntouch .installed`;
+  execFileSync('flock', [`${folder}.lock`, 'sh', '-ec', once, folder, ...args], { stdio: 'pipe' });
+  return folder;
+}
+
+function isInstalled(name: string): boolean {
+  return existsSync(join(CACHE, name, '.installed'));
+}
+
+/** A package of conda-forge, for a server that Debian does not have. */
+export class CondaPackage {
+  readonly #spec: string;
+  readonly #folder: string;
+
+  constructor(name: string, version: string) {
+    this.#spec = `${name}=${version}`;
+    this.#folder = `${name}-${version}`;
+  }
+
+  /** Whether the package is installed or can be. If not, says why. */
+  have(): boolean {
+    if (isInstalled(this.#folder) || works('micromamba', ['--version'])) return true;
+    console.warn(`These tests install ${this.#spec} from conda-forge. Put micromamba on PATH to run them.`);
+    return missing(`micromamba for ${this.#spec}`);
+  }
+
+  /** The path of one of the package's programs. Installs the package on first use. */
+  program(name: string): string {
+    if (!this.have()) throw new Error(`${this.#spec} is not installed, and micromamba is not on PATH.`);
+    const install =
+      'micromamba create --yes --quiet --prefix "$PWD/env" --override-channels -c conda-forge "$1"';
+    return join(installedOnce(this.#folder, install, this.#spec), 'env', 'bin', name);
+  }
+}

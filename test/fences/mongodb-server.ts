@@ -1,0 +1,90 @@
+import { mkdirSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
+import { CondaPackage } from '../engines/installed-once.ts';
+import { freePort } from '../engines/server-tools.ts';
+import { installLibraries } from '../libraries/install.ts';
+
+const MONGODB = new CondaPackage('mongodb', '8.3');
+
+/** Whether this machine has MongoDB, or can install it from conda-forge. */
+export function haveMongodb(): boolean {
+  return MONGODB.have();
+}
+
+/** One `mongod`. Alone, it has no transactions: see {@link MongodbReplicaSet}. */
+export class MongodbServer extends LocalServer {
+  readonly #more: readonly string[];
+
+  /** @param more more options for `mongod` */
+  constructor(more: readonly string[] = []) {
+    super('MongoDB');
+    this.#more = more;
+  }
+
+  /** The address of the database `test` on this server, without discovery of other members. */
+  get address(): string {
+    return `mongodb://127.0.0.1:${this.port}/test?directConnection=true`;
+  }
+
+  /** Starts the server. After `kill`, starts it again with its data and its port. */
+  async start(): Promise<void> {
+    this.port ||= await freePort();
+    mkdirSync(this.data, { recursive: true });
+    const args = [
+      `--dbpath=${this.data}`,
+      `--port=${this.port}`,
+      '--bind_ip=127.0.0.1',
+      '--nounixsocket',
+      '--quiet',
+      '--wiredTigerCacheSizeGB=0.25',
+      '--setParameter=diagnosticDataCollectionEnabled=false',
+      ...this.#more,
+    ];
+    await this.run(MONGODB.program('mongod'), args, /Waiting for connections/);
+  }
+}
+
+/** A replica set. Its first member begins as the primary. */
+export class MongodbReplicaSet {
+  readonly members: readonly MongodbServer[];
+
+  /** @param more more options for each `mongod` */
+  constructor(size = 1, more: readonly string[] = []) {
+    this.members = Array.from({ length: size }, () => new MongodbServer(['--replSet=pawl', ...more]));
+  }
+
+  /** The address of the database `test` in this set. */
+  get address(): string {
+    return `mongodb://${this.#hosts.join(',')}/test?replicaSet=pawl`;
+  }
+
+  get #hosts(): string[] {
+    return this.members.map(({ port }) => `127.0.0.1:${port}`);
+  }
+
+  /** @param settings of the set's configuration, such as `electionTimeoutMillis` */
+  async start(settings: object = {}): Promise<void> {
+    installLibraries();
+    const { MongoClient } = createRequire(new URL('../libraries/', import.meta.url))('mongodb');
+    await Promise.all(this.members.map((member) => member.start()));
+    const client = new MongoClient(this.members[0]?.address);
+    try {
+      const admin = client.db('admin');
+      const members = this.#hosts.map((host, _id) => ({ _id, host }));
+      await admin.command({ replSetInitiate: { _id: 'pawl', members, settings } });
+      while (!(await admin.command({ hello: 1 })).isWritablePrimary) {
+        // Otherwise a set of several members waits for its election timeout. This fails until a majority has the configuration.
+        await admin.command({ replSetStepUp: 1 }).catch(() => {});
+        await sleep(100);
+      }
+    } finally {
+      await client.close();
+    }
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.members.map((member) => member.stop()));
+  }
+}

@@ -1,0 +1,66 @@
+import { execFileSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
+import { CondaPackage, installedOnce } from '../engines/installed-once.ts';
+import { freePort } from '../engines/server-tools.ts';
+
+const VERSION = '9.6';
+const MYSQL = new CondaPackage('mysql-server', VERSION);
+
+// `--user` is ignored unless root starts the server. All servers of a machine share the limit of the kernel's asynchronous I/O.
+const SMALL = [
+  '--no-defaults',
+  '--user=root',
+  '--innodb-redo-log-capacity=8M',
+  '--innodb-use-native-aio=OFF',
+  '--innodb-doublewrite=OFF',
+  '--innodb-flush-log-at-trx-commit=0',
+  '--sync-binlog=0',
+];
+
+/** Whether this machine has MySQL itself, or can install it from conda-forge. */
+export function haveMysql(): boolean {
+  return MYSQL.have();
+}
+
+/** A MySQL server with an empty database `test`, and a user `root` without a password. */
+export class MysqlServer extends LocalServer {
+  readonly #more: readonly string[];
+
+  /** @param more more options for `mysqld`, such as `--server-id=2` */
+  constructor(more: readonly string[] = []) {
+    super('MySQL');
+    this.#more = more;
+  }
+
+  /** The address of the database `test` on this server. */
+  get address(): string {
+    return `mysql://root@127.0.0.1:${this.port}/test`;
+  }
+
+  /** Starts the server. After `kill`, starts it again with its data and its port. */
+  async start(): Promise<void> {
+    const mysqld = MYSQL.program('mysqld');
+    if (this.port === 0) this.#createData(mysqld);
+    this.port ||= await freePort();
+    const args = [
+      ...SMALL,
+      `--datadir=${this.data}`,
+      `--port=${this.port}`,
+      '--bind-address=127.0.0.1',
+      `--socket=${join(this.folder, 'mysqld.sock')}`,
+      '--mysqlx=OFF',
+      ...this.#more,
+    ];
+    await this.run(mysqld, args, /ready for connections/);
+  }
+
+  #createData(mysqld: string): void {
+    const initialize = `echo 'CREATE DATABASE test;' > init.sql; "$@" --initialize-insecure --datadir="$PWD/data" --init-file="$PWD/init.sql"`;
+    const template = installedOnce(`mysql-data-${VERSION}`, initialize, mysqld, ...SMALL);
+    execFileSync('cp', ['-a', join(template, 'data'), this.data]);
+    // This file has the server's UUID, which must differ between a source and its replica.
+    rmSync(join(this.data, 'auto.cnf'));
+  }
+}
