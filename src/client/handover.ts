@@ -7,14 +7,18 @@ import { answerOf, settle } from './settle.ts';
 const handover = k.object({
   name: k.name,
   token: k.token,
-  permit: k.flag,
+  /** Missing in the texts of the release 4c317ed. */
+  permit: k.optional(k.flag),
   session: k.session,
   request: k.name,
   ttlMs: k.duration(1),
 });
 export type Handover = k.ValueOf<typeof handover>;
 
+/** The number is the format of the text. */
 const HEAD = 'pawl1.';
+/** Counts the additions that older code can ignore. */
+const REVISION = 1;
 
 /**
  * Exports a lease, so that another process can take it over. The lease moves to a new session that nobody renews.
@@ -57,7 +61,8 @@ export async function handOver(lease: Request): Promise<string> {
 }
 
 export function writeHandover(lease: Handover): string {
-  return HEAD + Buffer.from(handover.write(lease), 'utf8').toString('base64url');
+  const json = JSON.stringify({ revision: REVISION, ...lease, token: lease.token.toString() });
+  return HEAD + Buffer.from(json, 'utf8').toString('base64url');
 }
 
 /**
@@ -70,6 +75,10 @@ export function readHandover(text: unknown): Handover {
     const encoded = typeof text === 'string' && text.startsWith(HEAD) ? text.slice(HEAD.length) : '';
     return handover.read(JSON.parse(Buffer.from(encoded, 'base64url').toString('utf8')), 'exported');
   } catch {
-    throw new InvalidArgumentError('exported', 'a text that lease.export() returned', text);
+    const isNewer = typeof text === 'string' && /^pawl(?!1\.)\d+\./.test(text);
+    const advice = isNewer
+      ? ' in this or an earlier release. This one has a higher format, so upgrade Pawl'
+      : '';
+    throw new InvalidArgumentError('exported', `a text that lease.export() returned${advice}`, text);
   }
 }

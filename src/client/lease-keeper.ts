@@ -12,6 +12,7 @@ import {
 import { Acquisition } from './acquisition.ts';
 import { now } from './deadline.ts';
 import { readHandover } from './handover.ts';
+import { isSemaphore } from './legacy/exported-permit.ts';
 import { type CheckedSettings, checkSettings } from './options.ts';
 import type { ClientContext, Request } from './request.ts';
 import { Resumption } from './resumption.ts';
@@ -70,8 +71,9 @@ export class LeaseKeeper {
   async resume(exported: unknown): Promise<Request> {
     const handover = readHandover(exported);
     const settings = checkSettings({ ttlMs: handover.ttlMs }, this.#context.service.guarantees);
+    const permit = handover.permit ?? (await isSemaphore(this.#context, handover.name));
     const session = await this.#session(settings, handover.name, undefined);
-    const request = new Resumption(this.#context, session, handover, settings);
+    const request = new Resumption(this.#context, session, { ...handover, permit }, settings);
     request.start();
     await request.result;
     this.#context.service.ask({ method: 'closeSession', session: handover.session }).catch(leaveToExpiry);

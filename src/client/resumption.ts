@@ -21,7 +21,7 @@ export class Resumption extends Request {
   }
 
   get isPermit(): boolean {
-    return this.#handover.permit;
+    return this.#handover.permit === true;
   }
 
   /**

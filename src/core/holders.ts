@@ -32,7 +32,10 @@ export function finishTick(lock: DraftLock, atMs: number): void {
   lock.changed = true;
 }
 
-export type Entrant = Pick<Holder, 'session' | 'request' | 'owner' | 'inbox' | 'delaySession'>;
+export type Entrant = Pick<
+  Holder,
+  'session' | 'request' | 'owner' | 'inbox' | 'delaySession' | 'lockDelayMs'
+>;
 
 /**
  * Makes `entrant` a holder of the lock. The caller must first check that there is room.
@@ -46,7 +49,7 @@ export function enter(
   entrant: Entrant,
   { mode, tick }: Pick<AskedLock, 'mode' | 'tick'>,
 ): Grant {
-  const { session, request, owner, inbox, delaySession } = entrant;
+  const { session, request, owner, inbox, delaySession, lockDelayMs } = entrant;
   const first = lock.holders[0];
   const joinsRun = lock.permits === null && first !== undefined;
   const slot = lock.permits !== null ? lowestFreeSlot(lock) : mode === 'shared' ? lock.nextShared : 0;
@@ -60,6 +63,7 @@ export function enter(
     owner,
     inbox,
     delaySession,
+    lockDelayMs,
     lost: false,
     sinceMs: draft.surroundings.wallMs,
   };
@@ -183,6 +187,7 @@ export function withoutExpired(
   if (!holders.some((holder) => ended.has(holder.session))) return holders;
   return holders.flatMap((holder) => {
     if (!ended.has(holder.session)) return [holder];
+    if (holder.lockDelayMs !== undefined) return [{ ...holder, lost: true }];
     const { delaySession: session } = holder;
     if (session === null || ended.has(session)) return [];
     return [{ ...holder, session, request: name, delaySession: null, lost: true }];
@@ -204,6 +209,11 @@ function replaceExpired(draft: Draft, lock: DraftLock): void {
   const { ended } = draft.surroundings;
   lock.holders = lock.holders.flatMap((holder) => {
     if (!ended.has(holder.session)) return [holder];
+    if (holder.lockDelayMs !== undefined) {
+      // The node opens the session of this lock-delay when it loads the lock.
+      draft.missing.push(name);
+      return [holder];
+    }
     const left = withoutExpired(name, [holder], ended);
     // The write checks the session of each lock-delay. A semaphore can have more of them than one write can check.
     if (left.length > 0 && draft.otherSessions === MAX_OTHER_SESSIONS) {

@@ -4,7 +4,7 @@ import { BREAK_PREFIX } from './names.ts';
 
 /** Checks the fields of stored records, so that Pawl does not use data that another program wrote. */
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
 export function isLockRecord(value: Fields): boolean {
   return (
@@ -102,7 +102,8 @@ function isApplicant(value: Fields): boolean {
     isOneOf(value.mode, MODES) &&
     isOwner(value.owner) &&
     typeof value.inbox === 'string' &&
-    isTextOrNull(value.delaySession)
+    isTextOrNull(value.delaySession) &&
+    (value.lockDelayMs === undefined || isCount(value.lockDelayMs))
   );
 }
 

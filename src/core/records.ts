@@ -1,6 +1,18 @@
-import { StoreCorruptError } from '../errors.ts';
+import { StoreCorruptError, StoreVersionError } from '../errors.ts';
 import { parseToken, type Token } from '../token.ts';
-import { isBreakRecord, isLockRecord, isLostGrant, isRequestRecord, isWaiter } from './record-shapes.ts';
+import { upgradeLock, upgradeRequest, upgradeWaiter } from './legacy/records.ts';
+import {
+  type Fields,
+  isBreakRecord,
+  isLockRecord,
+  isLostGrant,
+  isObject,
+  isRequestRecord,
+  isWaiter,
+} from './record-shapes.ts';
+
+/** The field `format` of each stored record. Adding a field that older code may ignore does not change it. */
+const FORMAT = 2;
 
 /** `exclusive`: one client holds the lock alone. `shared`: several clients can hold the lock together. */
 export type Mode = 'exclusive' | 'shared';
@@ -31,6 +43,8 @@ export interface Holder {
    * closed until this second session ends. `null` if the holder set no `lockDelayMs`.
    */
   readonly delaySession: string | null;
+  /** The lock-delay of a holder from the release 4c317ed. A node replaces it with a `delaySession` when the holder has ended. */
+  readonly lockDelayMs?: number | undefined;
   /** True if the holder's session has ended, but the lock stays closed for a while because of `lockDelayMs`. */
   readonly lost: boolean;
   /** When the holder got the lock, in ms since 1970. Only shown to people, since clocks can be wrong. */
@@ -57,6 +71,8 @@ export interface Waiter {
   readonly owner: Owner;
   readonly inbox: string;
   readonly delaySession: string | null;
+  /** See {@link Holder.lockDelayMs}. */
+  readonly lockDelayMs?: number | undefined;
   /**
    * True if the client set the option `barging`. Then a free lock is not given to this waiter. The waiter only gets a message and
    * must try to take the lock. A new request can be faster.
@@ -144,9 +160,9 @@ export interface LostGrant {
 
 export function encodeLock(record: LockRecord): string {
   // A new grant has no token yet, so usually there is no bigint to convert.
-  if (record.holders.every((holder) => holder.token === undefined)) return JSON.stringify(record);
+  if (record.holders.every((holder) => holder.token === undefined)) return stringify(record);
   const holders = record.holders.map((holder) => ({ ...holder, token: holder.token?.toString() }));
-  return JSON.stringify({ ...record, holders });
+  return stringify({ ...record, holders });
 }
 
 /**
@@ -155,7 +171,7 @@ export function encodeLock(record: LockRecord): string {
  * @param version the version of the commit that wrote this record
  */
 export function decodeLock(key: string, text: string, version: Version): LockRecord {
-  const record = parse<LockRecord>(key, text, isLockRecord);
+  const record = parse<LockRecord>(key, text, isLockRecord, upgradeLock);
   const holders = record.holders.map((holder) => ({
     ...holder,
     token: holder.token === undefined ? version : readToken(key, holder.token),
@@ -164,7 +180,7 @@ export function decodeLock(key: string, text: string, version: Version): LockRec
 }
 
 export function encodeBreak(record: BreakRecord): string {
-  return JSON.stringify({ ...record, token: record.token.toString() });
+  return stringify({ ...record, token: record.token.toString() });
 }
 
 export function decodeBreak(key: string, text: string): BreakRecord {
@@ -173,7 +189,7 @@ export function decodeBreak(key: string, text: string): BreakRecord {
 }
 
 export function encodeLost(grant: LostGrant): string {
-  return JSON.stringify({ ...grant, token: grant.token.toString() });
+  return stringify({ ...grant, token: grant.token.toString() });
 }
 
 export function decodeLost(key: string, text: string): LostGrant {
@@ -182,16 +198,16 @@ export function decodeLost(key: string, text: string): LostGrant {
 }
 
 export function encodeWaiter(waiter: Waiter): string {
-  return JSON.stringify(waiter);
+  return stringify(waiter);
 }
 
 export function decodeWaiter(key: string, text: string): Waiter {
-  return parse<Waiter>(key, text, isWaiter);
+  return parse<Waiter>(key, text, isWaiter, upgradeWaiter);
 }
 
 export function encodeRequest(record: RequestRecord): string {
   const { token } = record;
-  return JSON.stringify(token === undefined ? record : { ...record, token: token.toString() });
+  return stringify(token === undefined ? record : { ...record, token: token.toString() });
 }
 
 /**
@@ -200,22 +216,36 @@ export function encodeRequest(record: RequestRecord): string {
  * @param version the version of the commit that wrote this record
  */
 export function decodeRequest(key: string, text: string, version: Version): RequestRecord {
-  const record = parse<RequestRecord>(key, text, isRequestRecord);
+  const record = parse<RequestRecord>(key, text, isRequestRecord, upgradeRequest);
   if (record.token !== undefined) return { ...record, token: readToken(key, record.token) };
   return record.state === 'held' ? { ...record, token: version } : record;
 }
 
-function parse<T>(key: string, text: string, fits: (value: Record<string, unknown>) => boolean): T {
+function stringify(record: object): string {
+  return JSON.stringify({ format: FORMAT, ...record });
+}
+
+/** @param upgrade converts a record without a format number, if it has an older layout. */
+function parse<T>(
+  key: string,
+  text: string,
+  fits: (value: Fields) => boolean,
+  upgrade = (value: Fields) => value,
+): T {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (cause) {
     throw new StoreCorruptError(`The record "${key}"`, 'it is not JSON', { cause });
   }
-  if (typeof value !== 'object' || value === null || !fits(value as Record<string, unknown>)) {
+  const { format, ...fields } = isObject(value) ? value : ({} as Fields);
+  if (typeof format === 'number' && format > FORMAT)
+    throw new StoreVersionError(`The record "${key}"`, format, FORMAT);
+  const record = format === undefined ? upgrade(fields) : fields;
+  if (!fits(record)) {
     throw new StoreCorruptError(`The record "${key}"`, 'a field is missing or of the wrong type');
   }
-  return value as T;
+  return record as T;
 }
 
 function readToken(key: string, text: unknown): Token {

@@ -171,7 +171,7 @@ export class Committer {
   async #load(all: readonly Submission[]): Promise<{ items: readonly Submission[]; loaded: Reading }> {
     for (let items = all; ; ) {
       try {
-        return { items, loaded: await load(this.#options.engine, items, HEAD_WINDOW) };
+        return { items, loaded: await load(this.#options.engine, items, HEAD_WINDOW, this.#ended) };
       } catch (error) {
         if (!(error instanceof InvalidArgumentError) || items.length < 2) throw error;
         const half = Math.ceil(items.length / 2);

@@ -1,5 +1,6 @@
 import type { RequestId } from '../core/commands.ts';
 import { withoutExpired } from '../core/holders.ts';
+import { lastBreakKey } from '../core/legacy/records.ts';
 import {
   breakPrefix,
   encodeName,
@@ -123,7 +124,7 @@ export function holderState(holder: Holder, version: Version): HolderState {
 
 async function stateOf(engine: Engine, names: readonly string[]): Promise<LockState[]> {
   const read = await engine.read({
-    keys: names.map(lockKey),
+    keys: [...names.map(lockKey), ...names.map(lastBreakKey)],
     ranges: [
       ...names.map((name) => ({ prefix: waitPrefix(name), limit: WAITERS_SHOWN })),
       ...names.map((name) => ({ prefix: breakPrefix(name), limit: 1 })),
@@ -143,6 +144,7 @@ async function stateOf(engine: Engine, names: readonly string[]): Promise<LockSt
       (kind) => read.ranges[kind * names.length + i],
     );
     const record = records[i];
+    const oldBreak = read.entries.get(lastBreakKey(name)) ?? [];
     return {
       name,
       permits: record?.permits ?? null,
@@ -152,7 +154,7 @@ async function stateOf(engine: Engine, names: readonly string[]): Promise<LockSt
         const { mode, owner } = decodeWaiter(key, value);
         return { mode, owner };
       }),
-      lastBreak: newestOf([...breaks.map(toBreak), ...lost.flatMap(forcedRelease)]),
+      lastBreak: newestOf([...breaks.concat(oldBreak).map(toBreak), ...lost.flatMap(forcedRelease)]),
       doneTickMs: record?.doneTickMs,
     };
   });

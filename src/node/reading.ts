@@ -3,6 +3,7 @@ import { lockKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import { InvalidArgumentError } from '../errors.ts';
+import { startLockDelays } from './legacy/lock-delays.ts';
 import type { Pending } from './submission.ts';
 
 /** The maximum number of entries that one read of a list returns. */
@@ -38,11 +39,16 @@ export interface Reading extends Loaded {
   readonly unreadable: ReadonlyMap<string, unknown>;
 }
 
-/** Reads all locks and requests that these commands use, at one moment. */
+/**
+ * Reads all locks and requests that these commands use, at one moment.
+ *
+ * @param ended the sessions that are known to have ended
+ */
 export async function load(
   engine: Engine,
   pending: readonly Pending[],
   headWindow: number,
+  ended: ReadonlySet<string>,
 ): Promise<Reading> {
   const names = [...new Set(pending.flatMap(({ touch }) => touch.names))];
   const requestKeys = new Set(pending.flatMap(({ touch }) => touch.requestKeys));
@@ -74,6 +80,7 @@ export async function load(
       unreadable.set(key, error);
     }
   }
+  await startLockDelays(engine, locks, ended);
   return { locks, requests, unreadable };
 }
 

@@ -1,0 +1,8 @@
+import type { ClientContext } from '../request.ts';
+import { answerOf } from '../settle.ts';
+
+/** Whether the lock is a semaphore. A lease that the release 4c317ed exported does not say, and its resource depends on it. */
+export async function isSemaphore({ service, clock }: ClientContext, name: string): Promise<boolean> {
+  const { permits } = await answerOf(clock, () => service.ask({ method: 'inspect', name }));
+  return permits !== null;
+}
