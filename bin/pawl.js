@@ -34,12 +34,18 @@ function start() {
     .then(
       (exitCode) => {
         process.exitCode = exitCode;
+        if (exitCode !== 0) setTimeout(leave, 20).unref();
       },
       (error) => {
         console.error(error);
         process.exitCode = 70;
       },
     );
+}
+
+// After a failure, calls to a silent store may still be open. They must not keep the process running beyond `--wait`.
+function leave() {
+  process.stdout.write('', () => process.stderr.write('', () => process.exit()));
 }
 
 // Hides Node's warning that its SQLite module is experimental. Users of `pawl` can do nothing about this warning.

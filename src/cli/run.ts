@@ -4,10 +4,10 @@ import { environmentOfNested } from './nested-run.ts';
 import { watchNpmShell } from './npm-shell.ts';
 import type { Parsed } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
-import { withPawl } from './store.ts';
 import { paintError, print } from './terminal.ts';
 import { printable } from './text.ts';
 import { waitAloud } from './wait-aloud.ts';
+import { withinWait } from './wait-limit.ts';
 
 /**
  * Signals that `pawl run` passes on to its command. While `pawl run` still waits for the lock, the signals in {@link ENDING} end
@@ -64,10 +64,10 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     if (aborted || exitCode !== 0) throw new CommandFailed(aborted ? EXIT.lost : exitCode);
   };
   try {
-    return await withPawl(options, (pawl) =>
-      waitAloud(pawl, lock, { signal: signals.whileWaiting, waitMs }, async (signal) => {
+    return await withinWait(options, { signal: signals.whileWaiting, waitMs }, (pawl, wait) =>
+      waitAloud(pawl, lock, wait, async (signal) => {
         const owner = { command: printable(command.join(' ')).slice(0, SHOWN_COMMAND).toWellFormed() };
-        const settings = { ttlMs, waitMs, owner, signal };
+        const settings = { ttlMs, waitMs: wait.waitMs, owner, signal };
         if (tick === undefined) {
           await pawl.withLock(lock, { ...settings, mode: shared ? 'shared' : 'exclusive' }, runWith);
           return EXIT.ok;

@@ -5,6 +5,7 @@ import type { LockHolder } from '../errors.ts';
 import { refuseOuterHolder, refuseUnreadable } from './nested-run.ts';
 import { print } from './terminal.ts';
 import { printable } from './text.ts';
+import type { Wait } from './wait-limit.ts';
 
 /**
  * Acquires a lock. If it is held, this function prints once on standard error who holds it.
@@ -18,7 +19,7 @@ import { printable } from './text.ts';
 export async function waitAloud<T>(
   pawl: Pawl,
   lock: string,
-  { signal, waitMs }: { readonly signal: AbortSignal; readonly waitMs: number | undefined },
+  { signal, waitMs }: Wait,
   acquire: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const vain = new AbortController();

@@ -14,12 +14,10 @@ import { refusalOf } from '../protocol/errors.ts';
 import type { CheckedSettings } from './options.ts';
 import { type ClientContext, newRequestId, Request } from './request.ts';
 import type { ClientSession } from './session.ts';
-import { isWorthARetry, keepAsking, NEVER_MS, type Question } from './settle.ts';
+import { isWorthARetry, keepAsking, NEVER_MS, OVERTIME_MS, type Question } from './settle.ts';
 
 /** How long an acquire waits for its first answer, in ms. If there is none, the acquire fails with an error (L5). */
 const ANSWER_LIMIT_MS = 10_000;
-/** When an acquire fails, the client cancels the request in the store. The caller waits at most this long for that, in ms. */
-const CLEANUP_PATIENCE_MS = 1000;
 
 /** One call of `acquire`. Waits until the locks are granted. Fails after a timeout or an abort, or if the session ends. */
 export class Acquisition extends Request implements Question<AnswerOf<'acquire'>> {
@@ -88,8 +86,11 @@ export class Acquisition extends Request implements Question<AnswerOf<'acquire'>
    * timeout, the error also says who holds the lock.
    */
   protected override async reject(error: unknown): Promise<void> {
-    const isClean = this.leaving === undefined || (await this.#soon(this.leaving)) !== undefined;
-    super.reject(isClean && error instanceof AcquireTimeoutError ? await this.#withHolders(error) : error);
+    if (this.leaving === undefined) return super.reject(error);
+    const told = this.leaving.then(() =>
+      error instanceof AcquireTimeoutError ? this.#withHolders(error) : error,
+    );
+    super.reject((await within(this.context.clock, OVERTIME_MS, told))?.value ?? error);
   }
 
   ask(): void {
@@ -172,22 +173,22 @@ export class Acquisition extends Request implements Question<AnswerOf<'acquire'>
 
   /** Called if there is no answer in time. This does not mean that another client holds the lock. */
   #onSilence(): void {
+    if (this.grants.length > 0 && this.#leftMs > 0) {
+      // The locks are granted, and the session must be renewed first. That may take the rest of the wait.
+      this.#timer = this.context.clock.setTimer(this.#leftMs, () => this.#onSilence());
+      return;
+    }
     const waitedMs = Math.min(this.settings.waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
     const said = `The engine has not answered the acquire of lock "${this.#name}" within ${waitedMs} ms.`;
-    if (this.grants.length === 0)
-      this.fail(new EngineUnavailableError(`${said} It is being cancelled.`, 'indefinite'));
+    this.fail(new EngineUnavailableError(`${said} It is being cancelled.`, 'indefinite'));
   }
 
-  /** Returns the same error with the current holders of the lock, if the store names them soon. */
+  /** Returns the same error with the current holders of the lock, if the store names them. */
   async #withHolders({ waitedMs }: AcquireTimeoutError): Promise<AcquireTimeoutError> {
-    const looked = await this.#soon(
-      this.context.service.ask({ method: 'inspect', name: this.#name }).catch(() => undefined),
-    );
-    return new AcquireTimeoutError(this.#name, waitedMs, looked?.value?.holders);
-  }
-
-  #soon<T>(work: Promise<T>): Promise<{ value: T } | undefined> {
-    return within(this.context.clock, CLEANUP_PATIENCE_MS, work);
+    const state = await this.context.service
+      .ask({ method: 'inspect', name: this.#name })
+      .catch(() => undefined);
+    return new AcquireTimeoutError(this.#name, waitedMs, state?.holders);
   }
 
   get #leftMs(): number {

@@ -99,7 +99,8 @@ async function ask({ clock, acquire }: JobContext, { settings }: Job<unknown>, t
       return await acquire({ ...rest, waitMs: leftMs }, tick);
     } catch (error) {
       if (!(error instanceof SessionEndedError) || asks === MOST_ASKS) throw error;
-      if (waitMs !== undefined) leftMs = Math.max(0, Math.ceil(waitMs - (clock.monotonicMs() - fromMs)));
+      // A wait that is used up must not become 0, which means one attempt however long it takes.
+      if (waitMs) leftMs = Math.max(1, Math.ceil(waitMs - (clock.monotonicMs() - fromMs)));
     }
   }
 }

@@ -13,6 +13,12 @@ const RETRIES = 3;
 /** For how long a call without an answer is retried, in ms. */
 const ANSWER_LIMIT_MS = 5000;
 
+/**
+ * How long a failed acquire may go on after its wait has ended, in ms. It cancels its request in this time. With the caller's own
+ * steps, this stays below the second that L5 allows.
+ */
+export const OVERTIME_MS = 800;
+
 /** A call to the lock service, with retries. */
 export interface Question<T> {
   /** Sends the call. A retry sends the same ids and tokens, so the call has no second effect. */

@@ -1,0 +1,69 @@
+import { withResolvers } from '../builtins.ts';
+import type { Pawl } from '../client/pawl.ts';
+import { OVERTIME_MS } from '../client/settle.ts';
+import { systemClock, type Timer } from '../clock.ts';
+import { AcquireTimeoutError, EngineUnavailableError } from '../errors.ts';
+import { type Place, storeName, withPawl } from './store.ts';
+
+/** How long the acquire may wait if connecting has used up `--wait`, in ms. That is enough to get a free lock. */
+const LEAST_WAIT_MS = 250;
+
+export interface Wait {
+  readonly signal: AbortSignal;
+  /** `undefined` means no limit, and 0 one attempt. */
+  readonly waitMs: number | undefined;
+}
+
+/**
+ * Connects, calls `work`, and closes the client. Until `work` has its lock, `wait` bounds all three steps: {@link OVERTIME_MS}
+ * after the wait has ended, this function no longer waits for a store that is silent.
+ *
+ * @param work acquires a lock within the wait that it gets, and may then work under the lock.
+ * @throws EngineUnavailableError if the store or server is silent; also what `work` throws.
+ */
+export async function withinWait<T>(
+  place: Place,
+  { signal, waitMs }: Wait,
+  work: (pawl: Pawl, wait: Wait) => Promise<T>,
+): Promise<T> {
+  const fromMs = systemClock.monotonicMs();
+  const { promise: givenUp, resolve, reject } = withResolvers<T>();
+  const tooLate = new AbortController();
+  const timers: Timer[] = [];
+  let finished: Promise<T> | undefined;
+  const giveUp = () => {
+    // If only the closing hangs, the result of the work says more than a timeout.
+    if (finished !== undefined) return resolve(finished);
+    const message = `${storeName(place)} has not answered in time, so the lock was not acquired. Check that it runs and can be reached.`;
+    reject(new EngineUnavailableError(message, 'indefinite'));
+    tooLate.abort();
+  };
+  const endIn = (delayMs: number) => timers.push(systemClock.setTimer(delayMs + OVERTIME_MS, giveUp));
+  const onAbort = () => endIn(0);
+  const lift = () => {
+    signal.removeEventListener('abort', onAbort);
+    for (const timer of timers) timer.cancel();
+  };
+  signal.addEventListener('abort', onAbort);
+  if (waitMs) endIn(waitMs);
+
+  const whole = withPawl(place, (pawl) => {
+    pawl.on('acquired', lift);
+    const spentMs = Math.floor(systemClock.monotonicMs() - fromMs);
+    const leftMs = waitMs && Math.max(waitMs - spentMs, Math.min(waitMs, LEAST_WAIT_MS));
+    const working: Promise<T> = work(pawl, {
+      signal: AbortSignal.any([signal, tooLate.signal]),
+      waitMs: leftMs,
+    })
+      .catch((error: unknown) => {
+        // The user knows the wait that they gave, not what was left of it.
+        if (!(waitMs && error instanceof AcquireTimeoutError)) throw error;
+        throw new AcquireTimeoutError(error.lock, waitMs, error.holders);
+      })
+      .finally(() => {
+        finished = working;
+      });
+    return working;
+  });
+  return Promise.race([whole, givenUp]).finally(lift);
+}

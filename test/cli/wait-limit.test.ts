@@ -1,0 +1,58 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { client, running } from '../server/setup.ts';
+import { Bench } from './cli.ts';
+
+const bench = new Bench();
+
+/** Accepts connections, and never answers. */
+async function silent() {
+  const server = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  return { server, host: `127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+it.each([
+  ['--server', 'http://'],
+  ['--db', 'postgres://app:secret@'],
+])('L5: --wait ends the wait for %s %s…, before its own time limit', async (option, scheme) => {
+  const { host } = await silent();
+  const args = ['run', 'x', '--wait', '100ms', option, scheme + host, '--', 'true'];
+  const { code, stderr } = await bench.start(args, { PAWL_DB: undefined }).ended;
+  expect(code).toBe(69);
+  expect(stderr).toContain(`${host} has not answered in time`);
+  expect(stderr).not.toContain('secret');
+});
+
+it('L5: a signal ends the wait for a connection', async () => {
+  const { server, host } = await silent();
+  let connections = 0;
+  const run = bench.start(['run', 'x', '--server', `http://${host}`, '--', 'true'], { PAWL_DB: undefined });
+  server.on('connection', () => {
+    connections += 1;
+    run.child.kill('SIGTERM');
+  });
+  expect((await run.ended).code).toBe(143);
+  // A client that went on would have given up its handshake, and connected again.
+  expect(connections).toBe(1);
+});
+
+it('L5: a timeout is reported as such, also if the store then does not end the session', async () => {
+  const engine = memoryEngine();
+  onTestFinished(() => engine.close());
+  const { url } = (await running({ engine })).server;
+  await (await client(url)).acquire('x');
+  const ending = vi.spyOn(engine, 'endSession').mockReturnValue(new Promise(() => {}));
+  const run = bench.start(['run', 'x', '--wait', '2s', '--server', url, '--', 'true'], {
+    PAWL_DB: undefined,
+  });
+  expect(await run.ended).toMatchObject({ code: 75, stderr: expect.stringContaining('within 2000 ms') });
+  ending.mockRestore();
+});
+
+it('--wait does not limit the command', async () => {
+  expect((await bench.run('run', 'x', '--wait', '2s', '--', 'sleep', '3')).code).toBe(0);
+});
