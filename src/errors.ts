@@ -96,7 +96,7 @@ export class AcquireAbortedError extends PawlError {
   }
 }
 
-/** Too many clients already wait for the lock. The limit is `maxWaiters`. */
+/** Too many clients already wait for the lock. The limit is `maxWaiters`, or `limits.waitersPerLock` of a server. */
 export class QueueFullError extends PawlError {
   readonly code = 'PAWL_QUEUE_FULL';
   override readonly retryable = true;
@@ -105,7 +105,7 @@ export class QueueFullError extends PawlError {
 
   constructor(lock: string, limit: number) {
     super(
-      `Lock "${lock}" already has ${limit} waiters, which is the limit. Try again later or raise maxWaiters.`,
+      `Lock "${lock}" already has ${limit} waiters, which is the limit. Try again later, or raise maxWaiters (in a server: limits.waitersPerLock).`,
     );
     this.lock = lock;
     this.limit = limit;
@@ -153,12 +153,17 @@ export class RequestFinishedError extends PawlError {
 export class TickDoneError extends PawlError {
   readonly code = 'PAWL_TICK_DONE';
   readonly lock: string;
+  /** Set if the tick is skipped because a later one is done: that later tick. This tick may never have run. */
+  readonly laterTickMs: number | undefined;
 
-  constructor(lock: string) {
+  constructor(lock: string, laterTickMs?: number) {
     super(
-      `This tick of the job "${lock}" or a later one is done; there is nothing to do until the next tick.`,
+      laterTickMs === undefined
+        ? `This tick of the job "${lock}" is done; there is nothing to do until the next tick.`
+        : `This tick of the job "${lock}" is skipped, because the later tick ${laterTickMs} is done. If that tick is wrong, reset the job.`,
     );
     this.lock = lock;
+    this.laterTickMs = laterTickMs;
   }
 }
 

@@ -8,7 +8,8 @@ import {
   SessionEndedError,
   TickDoneError,
 } from '../errors.ts';
-import { checkFlag, checkTick } from '../protocol/arguments.ts';
+import { checkFlag } from '../protocol/arguments.ts';
+import { tickOf } from '../protocol/ticks.ts';
 import { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { Request } from './request.ts';
@@ -45,7 +46,12 @@ const JOB_OPTIONS: Readonly<Record<keyof JobSettings, 1>> = {
  */
 export type TickResult<T> =
   | { readonly ran: true; readonly value: T }
-  | { readonly ran: false; readonly because: 'done' | 'busy' };
+  | {
+      readonly ran: false;
+      readonly because: 'done' | 'busy';
+      /** Set if this tick is skipped because a later one is done: that later tick. This tick may never have run. */
+      readonly laterTickMs?: number;
+    };
 
 export interface Job<T> {
   readonly tick: Date | number;
@@ -66,21 +72,23 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
   checkOptions(settings, JOB_OPTIONS);
   const { takeOver = false } = settings;
   checkFlag('takeOver', takeOver);
-  const atMs = tick instanceof Date ? tick.getTime() : tick;
-  checkTick('tick', atMs);
+  const atMs = tickOf('tick', tick, context.clock.wallMs());
   const run = { permits: null, fenced: isFenced(settings) };
   let request: Request;
   try {
     request = await ask(context, job, { atMs, takeOver });
   } catch (error) {
-    if (error instanceof TickDoneError) return { ran: false, because: 'done' };
+    if (error instanceof TickDoneError) {
+      const { laterTickMs } = error;
+      return { ran: false, because: 'done', ...(laterTickMs === undefined ? {} : { laterTickMs }) };
+    }
     if (error instanceof HeldError || error instanceof AcquireTimeoutError)
       return { ran: false, because: 'busy' };
     throw error;
   }
   const value = await runUnder(context.scopes, new Lease(request, run.fenced), run, async (lease) => {
     const worked = await work(lease);
-    request.doneTickMs = atMs;
+    if (takeOver) request.doneTickMs = atMs;
     return worked;
   });
   return { ran: true, value };

@@ -26,6 +26,7 @@ import {
   type LockAsk,
 } from './options.ts';
 import type { Request } from './request.ts';
+import { type ResetSettings, resetJob } from './reset-job.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
 import { answerOf } from './settle.ts';
@@ -114,6 +115,7 @@ export class Pawl implements AsyncDisposable {
    *
    * @param name the name of the job and of its lock. The store remembers the last run of each job for ever.
    * @param tick the scheduled time (a Date or ms since 1970), not the current time. All replicas must pass the same time.
+   *   It is refused if it is more than two days ahead, or in another unit than the job's last tick.
    * @returns whether this replica ran the job, and what `work` returned
    * @throws what `work` throws; LeaseLostError as {@link withLock}; other errors as {@link acquire}
    */
@@ -126,6 +128,20 @@ export class Pawl implements AsyncDisposable {
     const acquire: JobContext['acquire'] = (options, run) =>
       this.#requestOne(name, null, checkSettings(options, this.guarantees), run);
     return oncePer({ clock: this.#clock, scopes: this.#scopes, acquire }, { tick, settings, work });
+  }
+
+  /**
+   * Makes the store forget the last done tick of a job, for example after a replica with a wrong clock ran it. Ticks that are
+   * done can then run again, unless you set `doneTick`. A run in progress continues. A server requires the right `break`.
+   *
+   * @returns the last done tick before the reset
+   * @throws InvalidArgumentError; EngineUnavailableError, after which {@link inspect} shows whether the job was reset
+   */
+  resetJob(
+    name: string,
+    settings: ResetSettings = {},
+  ): Promise<{ readonly previousTickMs: number | undefined }> {
+    return resetJob({ service: this.#service, clock: this.#clock }, name, settings);
   }
 
   /**

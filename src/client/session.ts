@@ -1,8 +1,9 @@
 import { type Timer, within } from '../clock.ts';
 import { highestToken } from '../core/holders.ts';
-import { type PawlError, RequestFinishedError, SessionEndedError, TickDoneError } from '../errors.ts';
+import { type PawlError, RequestFinishedError, SessionEndedError } from '../errors.ts';
 import type { StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
+import { tickErrorOf } from '../protocol/ticks.ts';
 import { TransientMap } from '../transient-map.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
 import type { ClientContext, Request } from './request.ts';
@@ -305,7 +306,7 @@ export class ClientSession {
       // If the user has used this request id before, the event may be about the earlier request. So ask for the present state.
       if (request?.forget === true) request.granted(event.grants);
       else if (request?.isWaiting) request.ask();
-    } else if (event.kind === 'tickDone') request?.refused(new TickDoneError(request.names[0] ?? ''));
+    } else if (event.kind === 'tickDone') request?.refused(tickErrorOf(request.names[0] ?? '', event));
     else if (request !== undefined) {
       request.fail(new RequestFinishedError(event.request, 'broken'));
       this.#loseAlone(request, `it was broken (${event.reason})`);

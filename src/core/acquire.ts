@@ -1,18 +1,9 @@
-import type { AcquireCommand, AcquireOutcome, AskedLock, Grant } from './commands.ts';
+import type { AcquireCommand, AcquireOutcome, AskedLock, Grant, TickRefusal } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
-import {
-  admit,
-  enter,
-  grantOf,
-  hasRoom,
-  highestToken,
-  holderOf,
-  isDone,
-  isIdle,
-  replaceHolder,
-} from './holders.ts';
+import { admit, enter, grantOf, hasRoom, highestToken, holderOf, isIdle, replaceHolder } from './holders.ts';
 import { withdraw } from './leave.ts';
 import type { Holder, Mode, RequestedLock, RequestRecord, Waiter } from './records.ts';
+import { tickRefusal } from './ticks.ts';
 
 /**
  * Asks for one lock, or for several locks together. The client gets all of them or none.
@@ -24,8 +15,8 @@ export function acquire(draft: Draft, command: AcquireCommand): AcquireOutcome {
   if (draft.surroundings.ended.has(command.session)) return { kind: 'sessionEnded' };
   const known = draft.request(command);
   if (known !== null) return repeat(draft, command, known);
-  const done = doneTick(draft, command);
-  if (done !== undefined) return done;
+  const refusal = refusedTick(draft, command);
+  if (refusal !== undefined) return refusal;
   if (command.claim === true) return { kind: 'finished', how: 'cancelled' };
 
   for (const { name, permits } of command.locks) {
@@ -47,10 +38,12 @@ export function acquire(draft: Draft, command: AcquireCommand): AcquireOutcome {
   return queue(draft, command);
 }
 
-/** If the request is for a scheduled run that is already done, returns an answer that says so (J1). */
-function doneTick(draft: Draft, { locks }: AcquireCommand): AcquireOutcome | undefined {
-  const done = locks.find(({ name, tick }) => isDone(draft.lock(name), tick));
-  return done && { kind: 'tickDone', name: done.name };
+function refusedTick(draft: Draft, { locks }: AcquireCommand): TickRefusal | undefined {
+  for (const { name, tick } of locks) {
+    const refusal = tickRefusal(draft.lock(name), tick?.atMs);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
 }
 
 /**
@@ -153,10 +146,10 @@ function repeat(draft: Draft, repeated: AcquireCommand, known: RequestRecord): A
 
 /** Gives a waiting request its locks if it is first in every queue and all locks have room. */
 function claim(draft: Draft, command: AcquireCommand, known: RequestRecord): AcquireOutcome {
-  const done = doneTick(draft, command);
-  if (done !== undefined) {
+  const refusal = refusedTick(draft, command);
+  if (refusal !== undefined) {
     withdraw(draft, command, known);
-    return done;
+    return refusal;
   }
   const places = known.locks.map((asked) => ({ asked, lock: draft.lock(asked.name) }));
   const ready = places.every(

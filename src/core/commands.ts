@@ -95,6 +95,13 @@ export interface PromoteCommand {
   readonly name: string;
 }
 
+/** Replaces the last done tick of a scheduled job. */
+export interface ResetJobCommand {
+  readonly kind: 'resetJob';
+  readonly name: string;
+  readonly doneTickMs?: number | undefined;
+}
+
 export type Command =
   | AcquireCommand
   | ReleaseCommand
@@ -102,7 +109,8 @@ export type Command =
   | CleanUpCommand
   | BreakCommand
   | TransferCommand
-  | PromoteCommand;
+  | PromoteCommand
+  | ResetJobCommand;
 
 /** One granted lock. If `token` is `undefined`, the version of the commit that grants the lock is the token. */
 export interface Grant {
@@ -111,6 +119,12 @@ export interface Grant {
   readonly slot: number;
   readonly token: Token | undefined;
 }
+
+export type TickRefusal =
+  /** This run of the scheduled job `name` is already done. With `laterTickMs`, it is skipped because that later run is done. */
+  | { readonly kind: 'tickDone'; readonly name: string; readonly laterTickMs?: number }
+  /** The tick `atMs` has another unit than the job's last tick. */
+  | { readonly kind: 'otherUnit'; readonly name: string; readonly atMs: number; readonly doneTickMs: number };
 
 export type AcquireOutcome =
   | { readonly kind: 'granted'; readonly grants: readonly Grant[] }
@@ -123,8 +137,7 @@ export type AcquireOutcome =
       readonly waiting: number;
     }
   | { readonly kind: 'finished'; readonly how: string }
-  /** The request was for a run of the scheduled job `name`. That run, or a later one, is already done. */
-  | { readonly kind: 'tickDone'; readonly name: string }
+  | TickRefusal
   | { readonly kind: 'mismatch' }
   | { readonly kind: 'sessionEnded' }
   | {
@@ -140,6 +153,7 @@ export type ReleaseOutcome =
   | { readonly kind: 'released'; readonly delaySession?: string }
   /** An earlier copy of this command has already released the locks. */
   | { readonly kind: 'alreadyReleased' }
+  | Extract<TickRefusal, { kind: 'otherUnit' }>
   | { readonly kind: 'notHeld' };
 
 /**
@@ -159,6 +173,7 @@ export type TransferOutcome =
   | { readonly kind: 'transferred'; readonly grants: readonly Grant[] }
   | { readonly kind: 'notHeld' };
 export type PromoteOutcome = { readonly kind: 'promoted' };
+export type ResetJobOutcome = { readonly kind: 'reset'; readonly previousTickMs: number | undefined };
 
 export interface OutcomeByKind {
   acquire: AcquireOutcome;
@@ -168,6 +183,7 @@ export interface OutcomeByKind {
   break: BreakOutcome;
   transfer: TransferOutcome;
   promote: PromoteOutcome;
+  resetJob: ResetJobOutcome;
 }
 
 export type OutcomeOf<C extends Command> = OutcomeByKind[C['kind']];
@@ -191,6 +207,7 @@ export function namesOf(command: Command): readonly string[] {
       return command.locks.map((lock) => lock.name);
     case 'break':
     case 'promote':
+    case 'resetJob':
       return [command.name];
     default:
       return command.names;
@@ -204,6 +221,6 @@ export function keyOf({ session, request, key }: KeyedRequest): string {
 
 /** The requests whose records a command reads or changes. */
 export function requestsOf(command: Command): readonly KeyedRequest[] {
-  if (command.kind === 'promote') return [];
+  if (command.kind === 'promote' || command.kind === 'resetJob') return [];
   return command.kind === 'transfer' ? [command, command.to] : [command];
 }

@@ -4,6 +4,7 @@ import { Draft, type Known, type Loaded, type Surroundings } from './draft.ts';
 import { admit, removeExpired } from './holders.ts';
 import { breakHold, cancel, cleanUp, release } from './leave.ts';
 import type { Version } from './records.ts';
+import { resetJob } from './ticks.ts';
 import { transfer } from './transfer.ts';
 import type { ConditionalWrite } from './write.ts';
 
@@ -59,6 +60,8 @@ function apply(draft: Draft, command: Command): Outcome {
       return breakHold(draft, command);
     case 'transfer':
       return transfer(draft, command);
+    case 'resetJob':
+      return resetJob(draft, command);
     case 'promote':
       admit(draft, draft.lock(command.name));
       return { kind: 'promoted' };

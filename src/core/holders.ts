@@ -2,7 +2,8 @@ import type { Token } from '../token.ts';
 import type { AskedLock, Grant, RequestId } from './commands.ts';
 import { type Draft, type DraftLock, MAX_OTHER_SESSIONS } from './draft.ts';
 import { lostKey } from './names.ts';
-import { encodeLost, type Holder, type Mode, type RequestedLock, type Tick } from './records.ts';
+import { encodeLost, type Holder, type Mode, type RequestedLock } from './records.ts';
+import { finishTick, tickRefusal } from './ticks.ts';
 
 /** The maximum number of clients that can hold a shared lock or a semaphore together. One record lists all of them. */
 export const MAX_HOLDERS = 1024;
@@ -19,17 +20,6 @@ export function hasRoom(lock: DraftLock, mode: Mode): boolean {
   return (
     mode === 'shared' && lock.holders.length < MAX_HOLDERS && lock.holders.every((h) => h.mode === 'shared')
   );
-}
-
-/** Whether this run of a scheduled job, or a later run, is already done. */
-export function isDone(lock: DraftLock, tick: Tick | undefined): boolean {
-  return tick !== undefined && lock.doneTickMs !== undefined && tick.atMs <= lock.doneTickMs;
-}
-
-/** Marks a run of a scheduled job as done, together with all earlier runs. */
-export function finishTick(lock: DraftLock, atMs: number): void {
-  lock.doneTickMs = Math.max(atMs, lock.doneTickMs ?? 0);
-  lock.changed = true;
 }
 
 export type Entrant = Pick<
@@ -122,7 +112,7 @@ function lowestFreeSlot(lock: DraftLock): number {
  *
  * - A waiter that uses `barging` or wants several locks gets a message. It must then try to take its locks.
  * - A waiter whose session has ended is removed. If it wants several locks, the node must first clean up after the session.
- * - A waiter for a scheduled run that is already done is removed and gets a message.
+ * - A waiter for a scheduled run that is already done, or has another unit, is removed and gets a message.
  */
 export function admit(draft: Draft, lock: DraftLock): void {
   while (lock.waiting > 0) {
@@ -138,7 +128,7 @@ export function admit(draft: Draft, lock: DraftLock): void {
       draft.deleteRequest(to);
       continue;
     }
-    if (!first.several && isDone(lock, first.tick)) {
+    if (!first.several && tickRefusal(lock, first.tick?.atMs) !== undefined) {
       draft.dequeue(lock, first.ticket);
       draft.deleteRequest(to);
       draft.tell(first.inbox, { kind: 'claim', to });

@@ -10,9 +10,10 @@ import type {
   ReleaseOutcome,
 } from './commands.ts';
 import type { Draft } from './draft.ts';
-import { admit, finishTick, holderOf, replaceHolder } from './holders.ts';
+import { admit, holderOf, replaceHolder } from './holders.ts';
 import { breakKey, lostKey } from './names.ts';
 import { encodeBreak, encodeLost, type RequestRecord } from './records.ts';
+import { finishTick, tickRefusal } from './ticks.ts';
 
 /** Releases the named locks that the request holds with exactly these tokens (S4). Then gives the locks to the next waiters. */
 export function release(draft: Draft, command: ReleaseCommand): ReleaseOutcome {
@@ -23,8 +24,12 @@ export function release(draft: Draft, command: ReleaseCommand): ReleaseOutcome {
     (name, i) => holderOf(draft.lock(name), command)?.token === command.tokens[i] && known?.state === 'held',
   );
   if (known === null || held.length === 0) return { kind: 'notHeld' };
-  for (const name of held) replaceHolder(draft.lock(name), command);
   const { doneTickMs } = command;
+  for (const name of held) {
+    const refusal = tickRefusal(draft.lock(name), doneTickMs);
+    if (refusal?.kind === 'otherUnit') return refusal;
+  }
+  for (const name of held) replaceHolder(draft.lock(name), command);
   if (doneTickMs !== undefined) for (const name of held) finishTick(draft.lock(name), doneTickMs);
   draft.requireAlive(command.session);
   const rest = known.locks.filter(

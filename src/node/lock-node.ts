@@ -17,6 +17,7 @@ import { ClosedError, SessionEndedError } from '../errors.ts';
 import type { AnswerOf, CallOf, LockCall, LockMethod, StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, SignGrant } from '../protocol/service.ts';
+import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
 import { Committer } from './committer.ts';
 import {
   findHolder,
@@ -65,6 +66,7 @@ export class LockNode implements LockService {
   };
   readonly #releases: Answering<ReleaseCommand> = {
     answer: (outcome) => {
+      if (outcome.kind === 'otherUnit') throw otherUnitError('doneTickMs', outcome);
       if (outcome.kind === 'released' && outcome.delaySession !== undefined) this.#end(outcome.delaySession);
       return outcome;
     },
@@ -113,6 +115,12 @@ export class LockNode implements LockService {
 
   /** Like {@link ask}, but without a promise: calls a method of `asker` when the answer is there. */
   begin(call: LockCall, asker: Asker): void {
+    try {
+      this.#checkTicks(call);
+    } catch (error) {
+      asker.failed(error);
+      return;
+    }
     if (call.method === 'acquire') {
       if (call.lockDelayMs === 0) this.#acquire(call, null, asker);
       else this.#acquireWithDelay(call, asker).catch((error) => asker.failed(error));
@@ -127,6 +135,14 @@ export class LockNode implements LockService {
         .then((answer) => asker.answered(answer))
         .catch((error) => asker.failed(error));
     }
+  }
+
+  #checkTicks(call: LockCall): void {
+    if ('doneTickMs' in call && call.doneTickMs !== undefined)
+      checkNotAhead('doneTickMs', call.doneTickMs, this.#clock.wallMs());
+    if (call.method !== 'acquire') return;
+    for (const { tick } of call.locks)
+      if (tick !== undefined) checkNotAhead('tick', tick.atMs, this.#clock.wallMs());
   }
 
   async #perform(call: Exclude<LockCall, { method: 'acquire' | 'release' }>): Promise<AnswerOf<LockMethod>> {
@@ -160,6 +176,8 @@ export class LockNode implements LockService {
         const atMs = this.#clock.wallMs();
         return this.#committer.submit({ ...call, kind: 'break', session, request, atMs });
       }
+      case 'resetJob':
+        return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
       case 'inspect':
         return inspectLock(engine, call.name);
       case 'list': {
@@ -294,6 +312,8 @@ export class LockNode implements LockService {
     if (outcome.kind === 'granted')
       return { kind: 'granted', grants: this.#withTokens(outcome.grants, version) };
     if (command.delaySession !== null) this.#end(command.delaySession);
+    // An error and no answer of its own, because released clients cannot read a new kind of answer.
+    if (outcome.kind === 'otherUnit') throw otherUnitError('tick', outcome);
     if (outcome.kind !== 'held') return outcome;
     return { ...outcome, holders: outcome.holders.map((holder) => holderState(holder, version)) };
   }
@@ -306,7 +326,10 @@ export class LockNode implements LockService {
       else if (outcome.kind === 'finished' && outcome.how === 'broken') this.#brokenUnheard(waiter);
       else if (outcome.kind !== 'queued') this.#waitingRoom.removeUnlessAskedAgain(waiter);
       const { session, request } = waiter;
-      if (outcome.kind === 'tickDone') this.#listeners.get(session)?.({ kind: 'tickDone', request });
+      const tell = this.#listeners.get(session);
+      if (outcome.kind === 'tickDone')
+        tell?.({ kind: 'tickDone', request, laterTickMs: outcome.laterTickMs });
+      if (outcome.kind === 'otherUnit') tell?.({ kind: 'tickDone', request, otherUnit: outcome });
     };
     this.#committer.submit(claim, answer).catch(() => {});
   }

@@ -70,12 +70,6 @@ export function checkDuration(
   throw new InvalidArgumentError(parameter, `a whole number of ms from ${leastMs} to ${most}`, value);
 }
 
-/** @throws InvalidArgumentError unless `value` is a time in whole ms since 1970. */
-export function checkTick(parameter: string, value: unknown): asserts value is number {
-  if (isWhole(value, 0, LAST_DATE_MS)) return;
-  throw new InvalidArgumentError(parameter, 'a time since 1970, in whole ms', value);
-}
-
 /** @throws InvalidArgumentError unless `permits`, the size of a semaphore, is a whole number from 1 to {@link MAX_HOLDERS}. */
 export function checkPermits(permits: unknown): asserts permits is number {
   checkWhole('permits', permits, 1, MAX_HOLDERS);

@@ -17,6 +17,11 @@ export const time = k.integer(0, LAST_DATE_MS);
  * the tick whose work the client has just done.
  */
 export const doneTickMs = k.described('The tick of a scheduled job that is done.', k.optional(time));
+/** Set if a tick is skipped because a later one is done: that later tick. */
+export const laterTickMs = k.optional(time);
+export const resetJobAnswer = k.object({
+  previousTickMs: k.described('The last done tick before the reset, if there was one.', k.optional(time)),
+});
 
 export const grantFields = {
   name: k.text,
@@ -88,7 +93,7 @@ export const shape = {
   mode: k.optional(mode, 'exclusive'),
   permits: k.described('The size of a semaphore.', k.optional(k.nullable(k.integer(1, MAX_HOLDERS)), null)),
   tick: k.described(
-    'The run of a scheduled job. atMs is its scheduled time. The grant marks the tick as done. With takeOver, the release does.',
+    'The run of a scheduled job. atMs is its scheduled time: at most two days ahead, and in the unit of the last tick. The grant marks the tick as done. With takeOver, the release does.',
     k.optional(k.object({ atMs: time, takeOver: k.optional(k.flag, false) })),
   ),
 };
@@ -152,7 +157,7 @@ export const CALLS = {
       held: { name: k.text, holders: k.list(holder), waiting: whole },
       finished: { how: k.text },
       /** The scheduled job `name` has already run for this time (a tick), or for a later one. */
-      tickDone: { name: k.text },
+      tickDone: { name: k.text, laterTickMs },
       mismatch: {},
       sessionEnded: {},
       shape: { name: k.text, present: k.nullable(whole), asked: k.nullable(whole) },
@@ -184,6 +189,8 @@ export const CALLS = {
     { name: k.name, token: k.token, slot: k.optional(whole), reason: k.name, by: k.name },
     k.variants('kind', { broken: { owner: k.labels }, notHeld: {} }),
   ),
+  /** Replaces the last done tick of a job. Unlike the other calls, a repeat has a second effect. */
+  resetJob: call({ name: k.name, doneTickMs }, resetJobAnswer),
   inspect: call({ name: k.name }, lockState),
   /**
    * Lists locks in use and scheduled jobs whose names start with `prefix`, sorted by encoded name. The list begins after the name

@@ -13,7 +13,16 @@ export interface ErrorMessage {
 }
 
 /** Fields that only some errors have. */
-const FIELDS = ['lock', 'limit', 'limitName', 'parameter', 'minTtlMs', 'waitedMs', 'token'] as const;
+const FIELDS = [
+  'lock',
+  'limit',
+  'limitName',
+  'parameter',
+  'minTtlMs',
+  'waitedMs',
+  'laterTickMs',
+  'token',
+] as const;
 
 /**
  * Converts an error to JSON data, to send it to the client. If Pawl does not know the error, the client only learns that the
@@ -101,7 +110,7 @@ export function refusalOf(answer: Refusal, requestId: string): errors.PawlError 
     case 'finished':
       return new errors.RequestFinishedError(requestId, answer.how);
     case 'tickDone':
-      return new errors.TickDoneError(answer.name);
+      return new errors.TickDoneError(answer.name, answer.laterTickMs);
     case 'sessionEnded':
       return new errors.SessionEndedError('the engine ended it');
   }

@@ -1,6 +1,15 @@
 import { isObject } from '../core/record-shapes.ts';
 import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
-import { type AnswerOf, CALLS, type Call, grant, guarantees, type Method } from './calls.ts';
+import {
+  type AnswerOf,
+  CALLS,
+  type Call,
+  grant,
+  guarantees,
+  laterTickMs,
+  type Method,
+  time,
+} from './calls.ts';
 import * as k from './kinds.ts';
 
 /** The version of the protocol. Raise it if older clients or servers would misunderstand a message. */
@@ -54,7 +63,12 @@ const sessionEvent = k.variants('kind', {
   granted: { request: k.text, grants: k.list(grant, 1) },
   broken: { request: k.text, name: k.text, reason: k.text },
   /** The request waited for the lock of a scheduled job, but another client has already done the job. */
-  tickDone: { request: k.text },
+  tickDone: {
+    request: k.text,
+    laterTickMs,
+    /** Set if the tick that the other client has done is in another unit than the tick of the request. */
+    otherUnit: k.optional(k.object({ atMs: time, doneTickMs: time })),
+  },
 });
 export type SessionEvent = k.ValueOf<typeof sessionEvent>;
 

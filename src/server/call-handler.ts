@@ -157,6 +157,9 @@ export class CallHandler {
       case 'breakHold':
         principal.require('break', call.name);
         return { ...call, by: recordedAuthor(principal.name, call.by) };
+      case 'resetJob':
+        principal.require('break', call.name);
+        return call;
       case 'inspect':
         principal.require('read', call.name);
         return call;
@@ -211,6 +214,17 @@ export class CallHandler {
       case 'breakHold':
         if ((answer as AnswerOf<'breakHold'>).kind === 'broken') metrics.endings.add(1, 'broken');
         return answer;
+      case 'resetJob': {
+        const { previousTickMs } = answer as AnswerOf<'resetJob'>;
+        const { name: lock, doneTickMs } = call;
+        this.#options.log.note('info', 'jobReset', {
+          lock,
+          by: request.principal.name,
+          previousTickMs,
+          doneTickMs,
+        });
+        return answer;
+      }
       case 'list':
         return fitting(answer as AnswerOf<'list'>);
       default:

@@ -31,6 +31,7 @@ const TRACED: ReadonlySet<string> = new Set([
   'release',
   'transfer',
   'breakHold',
+  'resetJob',
 ]);
 
 /** The result of a request, which its trace records. */

@@ -50,7 +50,7 @@ describe('oncePer', () => {
     // is new.
     const [late] = replicas.map(({ pawl }) => pawl);
     expect(await late?.oncePer('job', new Date(60_000), () => {})).toEqual(DONE);
-    expect(await late?.oncePer('job', 0, () => {})).toEqual(DONE);
+    expect(await late?.oncePer('job', 0, () => {})).toEqual({ ...DONE, laterTickMs: 60_000 });
     expect(await late?.oncePer('job', 120_000, () => 'next')).toEqual({ ran: true, value: 'next' });
     expect(await late?.inspect('job')).toMatchObject({ holders: [], doneTickMs: 120_000 });
     const all = { ttlMs: 9000, waitMs: 5, takeOver: false, owner: {}, lockDelayMs: 0, fenced: true };

@@ -29,7 +29,7 @@ describe('a scheduled job', () => {
       expect(world.run(acquire('b', `r${tick}`, run(tick), { wait: false }))).toEqual(done);
       end();
       expect(world.run(acquire('c', `r${tick}`, run(tick)))).toEqual(done);
-      expect(world.run(acquire('c', `s${tick}`, run(tick - 1)))).toEqual(done);
+      expect(world.run(acquire('c', `s${tick}`, run(tick - 1)))).toEqual({ ...done, laterTickMs: tick });
     }
     // A lock without a tick works as usual.
     expect(world.run(acquire('d', 'r', 'x')).kind).toBe('granted');

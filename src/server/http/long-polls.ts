@@ -1,17 +1,12 @@
 import { withResolvers } from '../../builtins.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
-import {
-  AcquireTimeoutError,
-  OutcomeUnknownError,
-  type PawlError,
-  SessionEndedError,
-  TickDoneError,
-} from '../../errors.ts';
+import { AcquireTimeoutError, OutcomeUnknownError, type PawlError, SessionEndedError } from '../../errors.ts';
 import { findGrant } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
 import { refusalOf } from '../../protocol/errors.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
+import { tickErrorOf } from '../../protocol/ticks.ts';
 import type { ServerContext } from '../context.ts';
 import { checkLimit } from '../limits.ts';
 import type { Principal } from '../principal.ts';
@@ -59,7 +54,7 @@ export class LongPolls {
     const stop = sessions.subscribe(call.session, {
       heard: (event) => {
         if (event.request !== call.request) return;
-        if (event.kind === 'tickDone') reject(new TickDoneError(name));
+        if (event.kind === 'tickDone') reject(tickErrorOf(name, event));
         // If the client has disconnected, ignore the grant. When the time is up, the lock is released.
         if (event.kind !== 'granted' || response.destroyed) return;
         this.#isInForce(call, event.grants).then(

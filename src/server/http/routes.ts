@@ -12,6 +12,7 @@ import {
   lockState,
   manner,
   prefix,
+  resetJobAnswer,
   shape,
   storedRequest,
   time,
@@ -258,6 +259,12 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         if (kind === 'notHeld') throw new NotHeldError(grant.name, `no holder has token ${grant.token}`);
         return { broken: true };
       },
+    }),
+    route('POST /v1/locks/{name}/reset-job', 'Forget the last done tick of a job', {
+      description: 'Needs the right break. Ticks that are done can run again, unless you send doneTickMs.',
+      fields: { name: k.name, doneTickMs },
+      answer: resetJobAnswer,
+      serve: ({ fields, ask }) => ask({ method: 'resetJob', ...fields }),
     }),
     route('GET /v1/overview', 'An overview of the store. Locks that need attention come first', {
       description: 'All servers of a store give the same answer. It has only locks that you may read.',

@@ -1,0 +1,43 @@
+import { tickText, unitOf } from '../core/ticks.ts';
+import { InvalidArgumentError, type PawlError, TickDoneError } from '../errors.ts';
+import { isWhole, LAST_DATE_MS } from './arguments.ts';
+import type { SessionEvent } from './messages.ts';
+
+/** How far ahead a tick may be, in ms. A plain date is up to 14 hours ahead, because of time zones. */
+const MOST_AHEAD_MS = 2 * 24 * 3_600_000;
+
+/** Turns the tick that a caller passed into ms. @throws InvalidArgumentError, also as {@link checkNotAhead} */
+export function tickOf(parameter: string, tick: Date | number, nowMs: number): number {
+  const atMs = typeof tick === 'object' && typeof tick?.getTime === 'function' ? tick.getTime() : tick;
+  if (typeof atMs !== 'number' || !isWhole(atMs, 0, LAST_DATE_MS))
+    throw new InvalidArgumentError(parameter, 'a valid Date, or a time since 1970 in whole ms', atMs);
+  checkNotAhead(parameter, atMs, nowMs);
+  return atMs;
+}
+
+/** @throws InvalidArgumentError if the tick is more than two days ahead. Once done, it would stop the job until then. */
+export function checkNotAhead(parameter: string, atMs: number, nowMs: number): void {
+  if (unitOf(atMs) === 'seconds or a counter' || atMs <= nowMs + MOST_AHEAD_MS) return;
+  const expected = `at most two days after the present time, ${tickText(Math.floor(nowMs))} (check the clock, and that a number is in ms)`;
+  throw new InvalidArgumentError(parameter, expected, tickText(atMs));
+}
+
+/** The error for a tick whose unit differs from that of the job's last tick. */
+export function otherUnitError(
+  parameter: string,
+  { name, atMs, doneTickMs }: { readonly name: string; readonly atMs: number; readonly doneTickMs: number },
+): InvalidArgumentError {
+  const last = `the last tick of the job "${name}", ${doneTickMs}, which is in ${unitOf(doneTickMs)}`;
+  const expected = `in the same unit as ${last} (if that tick is wrong, reset the job: pawl reset-job)`;
+  return new InvalidArgumentError(parameter, expected, atMs);
+}
+
+/** The error for a request that waited for the lock of the job `name`, while another client finished a tick. */
+export function tickErrorOf(
+  name: string,
+  { laterTickMs, otherUnit }: Extract<SessionEvent, { kind: 'tickDone' }>,
+): PawlError {
+  return otherUnit === undefined
+    ? new TickDoneError(name, laterTickMs)
+    : otherUnitError('tick', { ...otherUnit, name });
+}
