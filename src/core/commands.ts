@@ -87,6 +87,8 @@ export interface TransferCommand extends KeyedRequest {
   readonly inbox: string;
   /** True if the client will never repeat the request that gives the lock away. Then that request's record is deleted. */
   readonly forget: boolean;
+  /** True if nobody writes as the new holder, so that it needs no higher token. */
+  readonly keepToken?: boolean | undefined;
 }
 
 /** Gives a free lock to the next waiters, if an earlier commit could not serve all waiters that can have the lock. */

@@ -21,7 +21,7 @@ export function transfer(draft: Draft, command: TransferCommand): TransferOutcom
     const lock = draft.lock(name);
     const holder = holderOf(lock, command);
     if (holder === undefined) continue;
-    const token = holder.mode === 'shared' ? holder.token : undefined;
+    const token = holder.mode === 'shared' || command.keepToken === true ? holder.token : undefined;
     replaceHolder(lock, command, [{ ...holder, ...to, token, owner, inbox }]);
   }
   draft.requireAlive(command.session);

@@ -235,13 +235,20 @@ export class LockNode implements LockService {
     return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, unlessMoved });
   }
 
-  async #transfer({ grants, to, owner, forget, ...from }: CallOf<'transfer'>): Promise<AnswerOf<'transfer'>> {
+  async #transfer({
+    grants,
+    to,
+    owner,
+    forget,
+    keepToken,
+    ...from
+  }: CallOf<'transfer'>): Promise<AnswerOf<'transfer'>> {
     // Also renews the session that keeps the lock closed after a loss. Nobody does that between an export and its resumption.
     // If this fails, the lease may still be alive.
     await this.#keepAlive(from.session).catch(() => {});
     const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
     const moved = { ...withKey(from), names, tokens, to, owner, inbox: this.#inbox };
-    const command: TransferCommand = { kind: 'transfer', ...moved, forget };
+    const command: TransferCommand = { kind: 'transfer', ...moved, forget, keepToken };
     return this.#committer.submit(
       command,
       (outcome, version): AnswerOf<'transfer'> =>

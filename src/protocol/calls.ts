@@ -180,8 +180,9 @@ export const CALLS = {
     { ...id, names: k.list(k.name, 1, MOST_LOCKS), orphaned: k.optional(k.flag, false) },
     k.variants('kind', { cancelled: { was: k.oneOf('held', 'waiting', 'nothing', 'elsewhere') } }),
   ),
+  /** `keepToken: true` is only for the export of a lease by a client of protocol 1. Resuming the lease still raises the token. */
   transfer: call(
-    { ...id, grants, to: k.object(id), owner: manner.owner, forget },
+    { ...id, grants, to: k.object(id), owner: manner.owner, forget, keepToken: k.optional(k.flag) },
     k.variants('kind', { transferred: { grants: k.list(grant, 1) }, notHeld: {} }),
   ),
   /** Takes a lock away from its holder. `slot` is required if several holders have the same token. */

@@ -16,6 +16,7 @@ import { Outbox } from '../protocol/outbox.ts';
 import { CLOSE_CODES, type Transport } from '../protocol/transport.ts';
 import { ConnectionQueue } from './admission.ts';
 import type { ServerContext } from './context.ts';
+import { Protocol1 } from './legacy/protocol-1.ts';
 import type { Principal } from './principal.ts';
 import { type Answer, type Sender, ServerCall } from './server-call.ts';
 import { UsedSessions } from './used-sessions.ts';
@@ -41,6 +42,10 @@ export class ClientConnection implements Sender {
   readonly #onClosed: (connection: ClientConnection) => void;
   readonly #sessions: UsedSessions;
   readonly #queue: ConnectionQueue<Message>;
+  readonly #protocol1 = new Protocol1((cancel, { principal }) => {
+    // If this fails, the next renewal tries again.
+    this.#context.handler.perform(principal, cancel).catch(() => {});
+  });
   #principal: Principal | undefined;
   #authenticationTimer: Timer | undefined;
   /** A running timer if the client reads too slowly. When the timer fires, the server closes the connection. */
@@ -152,7 +157,7 @@ export class ClientConnection implements Sender {
       return;
     }
     try {
-      const call = readCall(message);
+      const call = this.#protocol1.read(message, readCall(message));
       if (this.#principal === undefined || call.method === 'authenticate') this.#authenticate(id, call);
       else this.#serve(id, call, this.#principal);
     } catch (error) {
@@ -205,7 +210,8 @@ export class ClientConnection implements Sender {
   reply(request: ServerCall, answer: Answer): void {
     const { method } = request.call;
     if (method === 'openSession' && !this.#closed) this.#sessions.opened(String(answer));
-    const message = writeAnswer(request.number, method, answer);
+    const message =
+      this.#protocol1.writeAnswer(request, answer) ?? writeAnswer(request.number, method, answer);
     this.#over(request, true);
     if (!this.#closed) this.#outbox.post(message);
   }
@@ -227,7 +233,10 @@ export class ClientConnection implements Sender {
   }
 
   #tell(session: string, event: SessionEvent): void {
-    if (!this.#closed) this.#outbox.post(writeSessionEvent(session, event));
+    if (this.#closed) return;
+    this.#outbox.post(writeSessionEvent(session, event));
+    const older = this.#protocol1.writeEvent(session, event);
+    if (older !== undefined) this.#outbox.post(older);
   }
 
   #refuse(id: number, error: unknown): void {

@@ -25,7 +25,8 @@ export interface ConnectToServerOptions extends ServerOptions {
  * leases if this takes less than the rest of the TTL.
  *
  * @param urls the addresses of servers that share a store, such as `http://127.0.0.1:7295`. `https`, `ws` and `wss` work too.
- * @throws EngineUnavailableError if no server answers within 5 s; UnauthenticatedError, ForbiddenError, InvalidArgumentError
+ * @throws EngineUnavailableError if no server answers within 5 s; UnauthenticatedError, ForbiddenError,
+ *   ProtocolVersionError, InvalidArgumentError
  */
 export async function connectToServer(
   urls: readonly string[],

@@ -6,6 +6,7 @@ import {
   EngineUnavailableError,
   ForbiddenError,
   type PawlError,
+  ProtocolVersionError,
   UnauthenticatedError,
 } from '../../errors.ts';
 import type { AnswerOf, Call } from '../../protocol/calls.ts';
@@ -88,7 +89,7 @@ export class RemoteService implements LockService {
   /**
    * Resolves when the client is connected to a server.
    *
-   * @throws UnauthenticatedError, ForbiddenError, ClosedError
+   * @throws UnauthenticatedError, ForbiddenError, ProtocolVersionError, ClosedError
    */
   ready(): Promise<void> {
     return this.#greeting.promise;
@@ -171,6 +172,7 @@ export class RemoteService implements LockService {
 
   async #tryServers(): Promise<void> {
     const { urls, dialer, clock } = this.#options;
+    let mismatches = 0;
     for (let failures = 0; !this.#closed; ) {
       const url = urls[this.#attempts++ % urls.length] ?? '';
       try {
@@ -178,7 +180,10 @@ export class RemoteService implements LockService {
         return;
       } catch (error) {
         this.lastFailure = error;
-        if (error instanceof UnauthenticatedError || error instanceof ForbiddenError) {
+        // During a rolling upgrade, another server of the list may speak this client's protocol.
+        mismatches = error instanceof ProtocolVersionError ? mismatches + 1 : 0;
+        const noneFits = error instanceof ProtocolVersionError && mismatches === urls.length;
+        if (noneFits || error instanceof UnauthenticatedError || error instanceof ForbiddenError) {
           this.#refused(error);
           return;
         }
