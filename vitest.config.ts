@@ -7,6 +7,7 @@ const PROVED = ['core', 'node', 'client', 'fences'].map((layer) => `src/${layer}
 
 const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
+const UPGRADE = ['test/releases/*.test.ts'];
 
 /** Small files that take long. */
 const SLOW = /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|cli\/[\w-]+)\.test\.ts$/;
@@ -21,10 +22,18 @@ class SlowFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    // `npm test` runs the project "short". `npm run test:long` runs the project "long".
+    // `npm test` runs the project "short", and `npm run test:NAME` each of the others.
     projects: [
       // The short tests connect only to this machine. So their processes need not load its additional certificates.
-      { test: { name: 'short', include: TESTS, exclude: LONG, env: { NODE_EXTRA_CA_CERTS: '' } } },
+      {
+        test: {
+          name: 'short',
+          include: TESTS,
+          exclude: [...LONG, ...UPGRADE],
+          env: { NODE_EXTRA_CA_CERTS: '' },
+        },
+      },
+      { test: { name: 'upgrade', include: UPGRADE } },
       { test: { name: 'long', include: LONG } },
     ],
     globalSetup: 'test/global-setup.ts',

@@ -1,8 +1,7 @@
 # To build the image, run this in the root of the repository: docker build -f deploy/Dockerfile -t pawl .
 FROM node:24-slim AS build
 WORKDIR /build
-COPY package.json package-lock.json tsconfig.json tsconfig.build.json README.md SECURITY.md ./
-COPY docs docs
+COPY package.json package-lock.json tsconfig.json tsconfig.build.json ./
 COPY bin bin
 COPY dashboard dashboard
 COPY packages packages

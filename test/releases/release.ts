@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const here = fileURLToPath(new URL('./', import.meta.url));
+export const ROOT = join(here, '../..');
 // Below the project's node_modules, so that a release finds the drivers.
-const UNPACKED = join(here, '../../node_modules/.cache/releases');
+const UNPACKED = join(ROOT, 'node_modules/.cache/releases');
 
 /** The built package of an earlier release. Its fixtures are in `test/releases/<name>`. */
 export class Release {

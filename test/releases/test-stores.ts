@@ -1,0 +1,50 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
+import { haveZooKeeper, ZooKeeperServer } from '../engines/zookeeper-server.ts';
+import type { Kind, Store } from './stores.ts';
+
+const SERVERS = {
+  sqlite: { have: () => true },
+  postgres: {
+    have: havePostgres,
+    make: () => new PostgresServer(),
+    addressOf: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
+  },
+  redis: {
+    have: haveRedis,
+    make: () => new RedisServer(),
+    addressOf: ({ port }) => `redis://127.0.0.1:${port}`,
+  },
+  etcd: { have: haveEtcd, make: () => new EtcdServer(), addressOf: ({ endpoints }) => endpoints[0] },
+  zookeeper: {
+    have: haveZooKeeper,
+    make: () => new ZooKeeperServer(),
+    addressOf: ({ port }) => `127.0.0.1:${port}`,
+  },
+};
+
+export const KINDS = Object.keys(SERVERS) as Kind[];
+
+export function haveStore(kind: Kind): boolean {
+  return SERVERS[kind].have();
+}
+
+/** Starts an empty store on a server of its own. */
+export async function startStore(kind: Kind): Promise<Store & AsyncDisposable> {
+  const folder = mkdtempSync(join(tmpdir(), 'pawl-release-'));
+  const server = SERVERS[kind].make?.();
+  await server?.start();
+  return {
+    kind,
+    address: SERVERS[kind].addressOf?.(server) ?? join(folder, 'locks.db'),
+    dataFile: join(folder, 'data.db'),
+    async [Symbol.asyncDispose]() {
+      await server?.stop();
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
+}
