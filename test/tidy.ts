@@ -12,10 +12,11 @@ const LAB = 'packages/lab/src/';
 /** Which other layers each layer may import, besides `builtins`. A layer is a folder or a file directly in `src`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   builtins: [],
+  'same-class': [],
   token: [],
   'option-names': [],
   'as-json': [],
-  errors: ['option-names', 'as-json'],
+  errors: ['same-class', 'option-names', 'as-json'],
   input: ['errors'],
   core: ['token', 'errors'],
   'sqlite-driver': ['errors'],
@@ -25,7 +26,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   engines: ['input', 'sqlite-driver', 'core', 'clock', 'caches', 'transient-map', 'token', 'errors'],
   protocol: ['core', 'clock', 'engines', 'token', 'errors'],
   node: ['core', 'clock', 'caches', 'transient-map', 'engines', 'protocol', 'token', 'errors'],
-  fences: ['sqlite-driver', 'token', 'option-names', 'as-json'],
+  fences: ['same-class', 'sqlite-driver', 'token', 'option-names', 'as-json'],
   client: [
     'input',
     'as-json',

@@ -1,4 +1,5 @@
 import { errorAsJson } from '../as-json.ts';
+import { shareAcrossCopies } from '../same-class.ts';
 
 /**
  * Says whether a failed operation may have happened anyway. `definite`: it did not happen. `indefinite`: it may have happened. To
@@ -31,6 +32,7 @@ export abstract class PawlError extends Error {
     return errorAsJson(this);
   }
 }
+shareAcrossCopies(PawlError);
 
 /** Whether `value` is an error of Pawl. This also works if another copy of the package has thrown the error. */
 export function isPawlError(value: unknown): value is PawlError {

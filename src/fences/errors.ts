@@ -1,4 +1,5 @@
 import { errorAsJson } from '../as-json.ts';
+import { shareAcrossCopies } from '../same-class.ts';
 import type { Token } from '../token.ts';
 
 /* Fences also work without the rest of Pawl, so they have their own errors. These have the same fields as Pawl's other errors. */
@@ -28,6 +29,7 @@ export abstract class FenceError extends Error {
     return errorAsJson(this);
   }
 }
+shareAcrossCopies(FenceError);
 
 /** The fence has accepted a higher token, so a later holder exists. */
 export class StaleTokenError extends FenceError {
