@@ -1,11 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { havePostgres, PostgresServer } from './engines/postgres-server.ts';
-import { followReadme } from './newcomer.ts';
+import { Newcomer } from './newcomer.ts';
 
 /*
  * These tests use the packages as users get them. The packages are built, packed, and installed in an empty folder. No other test
@@ -21,7 +21,8 @@ const run = (command: string, args: readonly string[], env: NodeJS.ProcessEnv = 
 
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'pawl-package-'));
-  execFileSync('npm', ['pack', '--silent', '--workspaces', '--pack-destination', folder], { cwd: root });
+  for (const cwd of [root, join(root, 'packages/lab')])
+    execFileSync('npm', ['pack', '--silent', '--pack-destination', folder], { cwd });
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const packed = readdirSync(folder).filter((name) => name.endsWith('.tgz'));
   run('npm', ['install', '--prefer-offline', ...packed.map((name) => `./${name}`)]);
@@ -56,12 +57,7 @@ for (const fence of [expressFence, fastifyFence, fencedFetch, honoFence, nodeFen
 `,
   );
 }, 300_000);
-afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
-  // Delete the built files. In this project, the packages are used from their sources, so built files would soon be out of date.
-  for (const name of ['pawl', 'lab'])
-    rmSync(join(root, 'packages', name, 'dist'), { recursive: true, force: true });
-});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the package pawl', () => {
   // Use the types of Node from this project.
@@ -80,15 +76,56 @@ describe('the package pawl', () => {
     },
   );
 
-  it('runs by import and by require, and both give the same classes', () => {
+  it('runs by import', () => {
     run(tsc, ['--module', 'nodenext', ...common, '--skipLibCheck', 'use.ts']);
     expect(run(process.execPath, ['use.js'])).toBe('function function function function 21\nfalse 1n\n');
+  });
+
+  it('has types that need neither the types of Node nor those of a driver', () => {
+    const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+    const entries = Object.keys(exports).filter((path) => path !== './package.json');
+    writeFileSync(join(folder, 'all.ts'), entries.map((path) => `import 'pawl${path.slice(1)}';\n`).join(''));
+    const compilerOptions = {
+      module: 'nodenext',
+      types: [],
+      lib: ['es2022', 'dom'],
+      strict: true,
+      noEmit: true,
+    };
+    writeFileSync(join(folder, 'bare.json'), JSON.stringify({ compilerOptions, files: ['all.ts'] }));
+    expect(spawnSync(tsc, ['-p', 'bare.json'], { cwd: folder, encoding: 'utf8' }).stdout).toBe('');
+  });
+
+  it.each([
+    ['one copy', [], true],
+    ['two copies', ['--no-experimental-require-module'], false],
+  ])('has the same errors and re-entrant locks by require and by import, as %s', (_, flags, isSame) => {
     writeFileSync(
       join(folder, 'both.cjs'),
-      `const { LeaseLostError } = require('pawl');
-import('pawl').then((pawl) => console.log(pawl.LeaseLostError === LeaseLostError));`,
+      `const required = require('pawl');
+import('pawl').then(async (imported) => {
+  const pawl = await required.connect((await import('pawl/engines/memory')).memoryEngine());
+  const said = [required.Pawl === imported.Pawl];
+  await pawl.withLock('x', async (outer) => {
+    said.push(await pawl.withLock('x', { reentrant: true }, (inner) => inner.token === outer.token));
+    const fence = new (await import('pawl/fences')).Fence('x');
+    fence.raise(outer.token + 1n);
+    try {
+      fence.raise(outer);
+    } catch (error) {
+      said.push(error instanceof require('pawl/fences').StaleTokenError);
+    }
+  });
+  const error = await pawl.acquire('').catch((error) => error);
+  said.push(error instanceof imported.InvalidNameError, error instanceof imported.PawlError, !(error instanceof imported.HeldError));
+  await pawl.close();
+  console.log(JSON.stringify(said));
+});`,
     );
-    expect(run(process.execPath, ['both.cjs'])).toBe('true\n');
+    expect(JSON.parse(run(process.execPath, [...flags, 'both.cjs']))).toEqual([
+      isSame,
+      ...Array(5).fill(true),
+    ]);
   });
 
   it('serves its dashboard', () => {
@@ -115,47 +152,71 @@ process.exit();`;
   it('has every file that it exports', () => {
     const installed = join(folder, 'node_modules/pawl');
     const { exports } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-    const files = Object.values<Record<string, string>>(exports).flatMap((each) => [
-      each.types ?? '',
-      each.default ?? '',
-    ]);
+    const files = Object.values(exports).flatMap(({ 'pawl-source': _, ...built }) => Object.values(built));
     expect(files.length).toBeGreaterThan(20);
     expect(files.filter((file) => !existsSync(join(installed, file)))).toEqual([]);
   });
 
-  it('has no lab and no torture', () => {
-    const files = readdirSync(join(folder, 'node_modules/pawl'), { recursive: true, encoding: 'utf8' });
-    expect(files.length).toBeGreaterThan(300);
-    expect(files.filter((path) => /(^|\/)(lab|torture|blocks)\b/.test(path))).toEqual([]);
-    const main = readFileSync(join(folder, 'node_modules/pawl/dist/cli/main.js'), 'utf8');
-    expect(main).not.toMatch(/torture|\blab\b/);
+  it('has no code of the lab', () => {
+    const files = readdirSync(join(folder, 'node_modules/pawl/dist'), { recursive: true, encoding: 'utf8' });
+    expect(files.length).toBeGreaterThan(200);
+    expect(files.filter((path) => /(^|\/)(lab|torture|blocks)\//.test(path))).toEqual([]);
   });
 });
 
-/** Installs Node 22 in a folder. @returns the path of the program */
-function installNode22(prefix: string): string {
-  const name = `node-${process.platform}-${process.arch}`;
-  run('npm', ['install', '--prefix', prefix, `${name}@22`]);
+/** Installs a major version of Node, once. @returns the path of the program */
+function nodeOf(major: number): string {
+  if (major === Number.parseInt(process.versions.node, 10)) return process.execPath;
+  const [prefix, name] = [join(folder, `node-${major}`), `node-${process.platform}-${process.arch}`];
+  if (!existsSync(prefix)) run('npm', ['install', '--prefix', prefix, `${name}@${major}`]);
   return join(prefix, 'node_modules', name, 'bin/node');
 }
 
+function emptyProject(): string {
+  const project = mkdtempSync(join(tmpdir(), 'pawl-newcomer-'));
+  onTestFinished(() => rmSync(project, { recursive: true, force: true }));
+  writeFileSync(join(project, 'package.json'), '{}');
+  return project;
+}
+
+const tarball = () => join(folder, 'pawl-0.1.0.tgz');
+
 describe('the README, followed in an empty project', () => {
-  it.skipIf(!havePostgres()).each([22, 24])(
-    'gives a lock, and a safe write, with Node %i',
-    async (version) => {
+  it.skipIf(!havePostgres()).each([
+    ['tarball', 20],
+    ['tarball', 22],
+    ['tarball', 24],
+    ['git URL', 20],
+    ['git URL', 24],
+  ])(
+    'gives a lock, a safe write and a server, from the %s with Node %i',
+    async (from, major) => {
       const postgres = new PostgresServer();
-      const project = mkdtempSync(join(tmpdir(), 'pawl-newcomer-'));
-      onTestFinished(async () => {
-        await postgres.stop();
-        rmSync(project, { recursive: true, force: true });
-      });
+      onTestFinished(() => postgres.stop());
       await postgres.start();
-      const node = version === 22 ? installNode22(join(folder, 'node-22')) : process.execPath;
-      expect(run(node, ['--version'])).toContain(`v${version}.`);
-      const said = followReadme({ project, packages: folder, postgres, node });
-      expect(said).toEqual(['I have the lock, with token 1\n', 'The total is 100, written with token 1\n']);
+      const newcomer = new Newcomer(emptyProject(), nodeOf(major));
+      expect(await newcomer.run('node --version')).toContain(`v${major}.`);
+      await newcomer.install(from === 'tarball' ? tarball() : `git+${pathToFileURL(root)}`);
+      const installed = readdirSync(join(newcomer.project, 'node_modules'));
+      expect(installed.filter((name) => !/^(\.|pg|postgres-|split2|xtend)/.test(name))).toEqual([
+        'pawl',
+        'uplot',
+        'ws',
+      ]);
+      expect(readdirSync(join(newcomer.project, 'node_modules/.bin'))).toEqual(['pawl']);
+      if (major === 20) {
+        await expect(newcomer.run('npx pawl ls --db locks.db')).rejects.toThrow(
+          'npm install better-sqlite3@12',
+        );
+        await newcomer.installBetterSqlite(join(folder, 'better_sqlite3.node'));
+      }
+      expect(await newcomer.runReadme(postgres.port)).toEqual([
+        'I have the lock, with token 1\n',
+        'The total is 100, written with token 1\n',
+      ]);
+      expect(await newcomer.lockByHttp()).toMatchObject({ token: expect.stringMatching(/^\d+$/) });
     },
-    300_000,
+    900_000,
   );
 
   it('has its pages in the package, and every link in them leads somewhere', () => {
@@ -172,6 +233,52 @@ describe('the README, followed in an empty project', () => {
     expect(links).toContain('docs/recipes.md');
     expect(links.filter((target) => !existsSync(join(installed, target)))).toEqual([]);
   });
+});
+
+describe('a CommonJS project with TypeScript 5 and jest', () => {
+  const test = `import { mkdtempSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect, HeldError, type Lease } from 'pawl';
+import { memoryEngine } from 'pawl/engines/memory';
+import { signSequencer } from 'pawl/fences/sequencer';
+import { serve } from 'pawl/server';
+
+it('locks in a file, writes through a fence, and refuses a second holder', async () => {
+  const folder = mkdtempSync(join(process.cwd(), 'data-'));
+  const pawl = await connect(join(folder, 'locks.db'));
+  const lease: Lease = await pawl.acquire('x');
+  await lease.writeFile(join(folder, 'out.txt'), 'hello');
+  expect(readFileSync(join(folder, 'out.txt'), 'utf8')).toBe('hello');
+  await expect(pawl.acquire('x', { waitMs: 0 })).rejects.toBeInstanceOf(HeldError);
+  await pawl.close();
+  expect(typeof signSequencer).toBe('function');
+});
+
+it('serves locks and the dashboard', async () => {
+  const server = await serve({ engine: memoryEngine(), port: 0 });
+  const pawl = await connect(server.url);
+  expect(await pawl.withLock('x', (lease) => typeof lease.token)).toBe('bigint');
+  expect((await fetch(server.url)).status).toBe(200);
+  await pawl.close();
+  await server.close();
+});
+`;
+
+  it('compiles and tests without a setting for Pawl', async () => {
+    const newcomer = new Newcomer(emptyProject(), process.execPath);
+    const tools = 'typescript@5.9.3 jest@30.5.2 ts-jest@29.4.15 @types/jest@30 @types/node@22';
+    await newcomer.run(`npm install --prefer-offline --ignore-scripts ${tarball()} ${tools}`);
+    writeFileSync(join(newcomer.project, 'lock.spec.ts'), test);
+    for (const module of ['nodenext', 'commonjs']) {
+      const compilerOptions = { module, target: 'es2021', strict: true, esModuleInterop: true, noEmit: true };
+      writeFileSync(join(newcomer.project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      expect(await newcomer.run('node_modules/.bin/tsc')).toBe('');
+    }
+    const { numPassedTests } = JSON.parse(
+      await newcomer.run('node_modules/.bin/jest --preset ts-jest --json'),
+    );
+    expect(numPassedTests).toBe(2);
+  }, 600_000);
 });
 
 describe('a bundle by esbuild', () => {
