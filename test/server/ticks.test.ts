@@ -78,7 +78,7 @@ describe.each([
     expect(await replica.oncePer('job', today, work)).toMatchObject(ran);
     expect(await operator.resetJob('job')).toEqual({ previousTickMs: today });
     expect(await operator.resetJob('job')).toEqual({ previousTickMs: undefined });
-    expect(await operator.list()).toEqual([]);
+    for await (const { name } of operator.list()) expect.unreachable(name);
     expect(await replica.oncePer('job', 1, work)).toMatchObject(ran);
     await expect(operator.resetJob('job', { doneTick: today * 1000 })).rejects.toThrow(/^doneTick must/);
   });
