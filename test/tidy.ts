@@ -41,6 +41,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'errors',
   ],
   server: [
+    'option-names',
     'input',
     'core',
     'clock',

@@ -20,6 +20,8 @@ export interface Kind<T> {
    * field out.
    */
   readonly missing?: { readonly is: T };
+  /** Set for objects: the kinds of their fields. */
+  readonly fields?: Fields;
 }
 
 export type ValueOf<K> = K extends Kind<infer T> ? T : never;
@@ -253,6 +255,7 @@ export function object<const F extends Fields>(fields: F): Kind<Values<F>> {
   return {
     read,
     write,
+    fields,
     schema: { type: 'object', required: names.filter((_, i) => !isOptional[i]), properties },
   };
 }

@@ -1,6 +1,7 @@
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError, LimitError } from '../../errors.ts';
+import { readJson } from '../../input/json.ts';
 import { HttpError, problemOf } from './problem.ts';
 
 /** One HTTP request and its answer. */
@@ -29,13 +30,19 @@ export class Exchange {
     if (headers.host === undefined && httpVersion !== '1.0')
       throw new InvalidArgumentError('Host', 'the host name of the server', undefined);
     const [path = ''] = url.split('?');
-    return path.split('/').slice(1).map(decode);
+    return path
+      .split('/')
+      .slice(1)
+      .map((part) => decode('path', part));
   }
 
-  /** The fields of the query in the URL. @throws InvalidArgumentError if a field is given twice. */
+  /** The fields of the query. @throws InvalidArgumentError if a field is given twice, or is not percent-encoded UTF-8. */
   query(): Record<string, string> {
     const fields = new Map<string, string>();
-    for (const [field, value] of new URLSearchParams((this.request.url ?? '').split(/\?(.*)/s)[1])) {
+    const [, query = ''] = (this.request.url ?? '').split(/\?(.*)/s);
+    // URLSearchParams would replace bytes that are not UTF-8, and so name another lock.
+    for (const escaped of query.match(/(%[\da-f]{2})+/gi) ?? []) decode('query', escaped);
+    for (const [field, value] of new URLSearchParams(query)) {
       if (fields.has(field)) throw new InvalidArgumentError(field, 'given once', 'given twice');
       fields.set(field, value);
     }
@@ -51,21 +58,17 @@ export class Exchange {
     const { headers } = this.request;
     const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
     if (!hasBody) return {};
-    const type = headers['content-type'];
-    if (!/^application\/json\s*(;|$)/i.test(type ?? ''))
-      throw new HttpError(415, new InvalidArgumentError('Content-Type', 'application/json', type));
-    const text = await this.#text(mostBytes);
-    let body: unknown;
-    try {
-      body = JSON.parse(text);
-    } catch {
-      // `body` stays undefined, which is an error below.
-    }
+    const bytes = await this.#bytes(mostBytes);
+    if (bytes.length === 0) return {};
+    checkFormat(headers);
+    const body = readJson(bytes, (problem) => unreadable(problem));
     if (isObject(body)) return body;
-    throw new InvalidArgumentError('body', 'a JSON object', text);
+    // Some HTTP libraries write the absent body of a GET as `null`.
+    if (body === null && this.method !== 'POST') return {};
+    throw new InvalidArgumentError('body', 'a JSON object', body);
   }
 
-  async #text(mostBytes: number): Promise<string> {
+  async #bytes(mostBytes: number): Promise<Buffer> {
     const chunks: Buffer[] = [];
     let bytes = 0;
     try {
@@ -80,7 +83,7 @@ export class Exchange {
       // The client disconnected or sent invalid HTTP.
       throw new InvalidArgumentError('body', 'complete', undefined);
     }
-    return Buffer.concat(chunks).toString('utf8');
+    return Buffer.concat(chunks);
   }
 
   /** Sends the answer, unless an answer has been sent already. @param headers further headers. */
@@ -107,10 +110,27 @@ export class Exchange {
   }
 }
 
-function decode(part: string): string {
+/** @throws HttpError if the headers say that the body is something else than JSON. */
+function checkFormat(headers: IncomingHttpHeaders): void {
+  const { 'content-type': type, 'content-encoding': encoding = 'identity' } = headers;
+  const refuse = (header: string, expected: string, given: unknown) =>
+    new HttpError(415, new InvalidArgumentError(header, expected, given));
+  if (!/^application\/json\s*(;|$)/i.test(type ?? '')) throw refuse('Content-Type', 'application/json', type);
+  // Some libraries write the charset into this header.
+  if (!/^(identity|utf-?8|)$/i.test(encoding))
+    throw refuse('Content-Encoding', 'absent, with a body that is not compressed', encoding);
+}
+
+function unreadable(problem: string): InvalidArgumentError {
+  const error = new InvalidArgumentError('body', 'a JSON object', undefined);
+  error.message = `body must be a JSON object, but ${problem}.`;
+  return error;
+}
+
+function decode(where: string, part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new InvalidArgumentError('path', 'percent-encoded UTF-8', part);
+    throw new InvalidArgumentError(where, 'percent-encoded UTF-8', part);
   }
 }

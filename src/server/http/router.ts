@@ -1,11 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { checkOptions } from '../../errors/unknown-option.ts';
 import type { LockCall } from '../../protocol/calls.ts';
-import { type Fields, object } from '../../protocol/kinds.ts';
+import type { Fields } from '../../protocol/kinds.ts';
 import type { ServerContext } from '../context.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';
 import { Exchange } from './exchange.ts';
+import { fieldsOf } from './fields.ts';
 import { checkOrigin } from './origin.ts';
 import { notFound, problemOf } from './problem.ts';
 import type { Asked, Route } from './routes.ts';
@@ -53,11 +53,7 @@ export class Router {
     }
     if (!isLocks && !route.isOpen) principal = this.#identify(request);
     exchange.route = route.path;
-    const given =
-      method === 'POST' ? await exchange.body(limits.bodyBytes) : numbersOf(route, exchange.query());
-    checkOptions(given, route.fields);
-    for (const [i, part] of route.parts.entries()) if (part[0] === '{') given[part.slice(1, -1)] = path[i];
-    const fields = object(route.fields).read(given, 'body');
+    const fields = await fieldsOf(route, exchange, limits.bodyBytes);
     const ask = <C extends LockCall>(call: C) => handler.perform(principal, call, exchange);
     const answer = await route.serve({ fields, principal, exchange, ask } as Asked<Fields>);
     if (route.answer !== undefined) exchange.answer(200, 'application/json', route.answer.write(answer));
@@ -77,13 +73,4 @@ export class Router {
 
 function fits(pattern: readonly string[], path: readonly string[]): boolean {
   return pattern.length === path.length && pattern.every((part, i) => part[0] === '{' || part === path[i]);
-}
-
-/** Converts fields of a query from text to numbers, where the route expects numbers. */
-function numbersOf({ fields }: Route, query: Record<string, unknown>): Record<string, unknown> {
-  for (const [field, value] of Object.entries(query)) {
-    const schema: { type?: string } = fields[field]?.schema ?? {};
-    if (schema.type === 'integer') query[field] = Number(value);
-  }
-  return query;
 }
