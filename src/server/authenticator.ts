@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -62,11 +62,8 @@ export class Authenticator {
 
   /** @throws UnauthenticatedError if the token is unknown or has expired */
   authenticate(token: string): Principal {
-    const hash = Buffer.from(hashToken(token));
-    // Compare with every token, and each time in constant time. So the duration tells an attacker nothing about the tokens.
-    let found: Principal | undefined;
-    for (const [known, principal] of this.#tokens)
-      if (timingSafeEqual(hash, Buffer.from(known))) found = principal;
+    // The duration of the look-up can tell something about the hashes, but nobody can find a token from its hash.
+    const found = this.#tokens.get(hashToken(token));
     if (found === undefined) throw new UnauthenticatedError('the token is unknown');
     found.checkTime(this.#clock);
     return found;
