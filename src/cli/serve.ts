@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { sleep, systemClock } from '../clock.ts';
 import { messageOf } from '../engines/failures.ts';
-import { openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
 import { type LogEntry, type PawlServer, serve as startServer } from '../server/index.ts';
+import { awaitStore } from './await-store.ts';
 import { EXIT } from './exit-codes.ts';
 import { globalTracer } from './global-tracer.ts';
 import { watchNpmShell } from './npm-shell.ts';
@@ -24,7 +24,7 @@ export async function serve({ options }: Parsed<'serve'>): Promise<number> {
     if (LEVELS.indexOf(entry.level) >= least) process.stderr.write(`${JSON.stringify(entry)}\n`);
   };
   const tracing = trace ? globalTracer() : undefined;
-  const store = await openStore(db ?? defaultPath());
+  const store = await awaitStore(db ?? defaultPath(), log);
   try {
     const settings = { ...config, engine: store.engine, log, tracer: tracing?.tracer };
     const server = await startServer(settings).catch((error: unknown) => refuse(error, config));

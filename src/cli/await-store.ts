@@ -1,0 +1,26 @@
+import { sleep, systemClock } from '../clock.ts';
+import { type OpenedStore, openStore } from '../engines/store-address.ts';
+import { EngineUnavailableError } from '../errors.ts';
+import type { LogEntry } from '../server/index.ts';
+
+/** The pause after the first attempt, in ms. Each further pause is twice as long, up to {@link LONGEST_PAUSE_MS}. */
+const FIRST_PAUSE_MS = 250;
+const LONGEST_PAUSE_MS = 5000;
+
+/**
+ * Opens the store of a server, and tries again for as long as it is down. At boot, a server often starts before its database.
+ *
+ * @throws the errors of {@link openStore} that waiting cannot mend, such as a wrong address.
+ */
+export async function awaitStore(address: string, log: (entry: LogEntry) => void): Promise<OpenedStore> {
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    try {
+      return await openStore(address);
+    } catch (error) {
+      if (!(error instanceof EngineUnavailableError)) throw error;
+      const atMs = systemClock.wallMs();
+      log({ level: 'error', event: 'storeUnavailable', atMs, problem: error.message, retryInMs: pauseMs });
+    }
+    await sleep(systemClock, pauseMs);
+  }
+}
