@@ -21,12 +21,8 @@ import type { Principal } from './principal.ts';
 import { type Answer, type Sender, ServerCall } from './server-call.ts';
 import { UsedSessions } from './used-sessions.ts';
 
-/** How long a client may take to authenticate, in ms. */
-const AUTHENTICATION_LIMIT_MS = 5000;
 /** If a client has this many unread bytes, the server stops reading from it. */
 const SLOW_BYTES = 512 * 1024;
-/** How long a client that reads too slowly has to catch up, in ms. Then the server closes its connection. */
-const SLOW_LIMIT_MS = 15_000;
 /**
  * If a client guesses session ids, the server ignores it for this time, in ms, and then closes the connection. If the connection
  * were closed at once, the client would reconnect and go on at once.
@@ -121,7 +117,7 @@ export class ClientConnection implements Sender {
   #awaitAuthentication(unknown: UnauthenticatedError): void {
     this.#outbox.post(JSON.stringify({ event: 'error', error: writeError(unknown) }));
     this.#authenticationTimer = this.#context.clock.setTimer(
-      AUTHENTICATION_LIMIT_MS,
+      this.#context.limits.authenticationMs,
       () => this.#dismiss('no token was sent'),
       { keepProcess: false },
     );
@@ -265,7 +261,7 @@ export class ClientConnection implements Sender {
     if (bufferedBytes > limits.bufferedBytes) this.#cutReader();
     else if (bufferedBytes > SLOW_BYTES && this.#slowTimer === undefined) {
       this.#transport.pause();
-      this.#slowTimer = clock.setTimer(SLOW_LIMIT_MS, () => this.#cutReader(), { keepProcess: false });
+      this.#slowTimer = clock.setTimer(limits.slowReaderMs, () => this.#cutReader(), { keepProcess: false });
     }
   }
 

@@ -3,8 +3,8 @@ import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError, LimitError } from '../errors.ts';
 import { checkWhole } from '../protocol/arguments.ts';
 
-/** The default limits of a server, so that no client can overload it. */
-export const DEFAULT_LIMITS = {
+/** How much a server accepts, so that no client can overload it. */
+const CAPACITIES = {
   /** Open connections, WebSocket and HTTP together. If there are more, new connections are closed at once. */
   connections: 10_000,
   /** Bytes in one WebSocket frame. If a client sends a longer frame, its connection is closed. */
@@ -43,14 +43,43 @@ export const DEFAULT_LIMITS = {
   watches: 1000,
 };
 
-/** The limits of a server. Each is a whole number, at least 1. */
-export type Limits = { readonly [N in keyof typeof DEFAULT_LIMITS]: number };
+/** How long a server waits, in ms. */
+const TIMEOUTS = {
+  /** For the TLS handshake of a client. */
+  handshakeMs: 5000,
+  /** For the headers of an HTTP request. */
+  headersMs: 10_000,
+  /** For a whole HTTP request. The answer may take longer. */
+  requestMs: 30_000,
+  /** For the next request on an idle HTTP connection. */
+  keepAliveMs: 30_000,
+  /** For the access token on a WebSocket that had none in its handshake. */
+  authenticationMs: 5000,
+  /** Between two heartbeats on a WebSocket or a watch. A WebSocket that has not answered the last one is closed. */
+  heartbeatMs: 15_000,
+  /** For a WebSocket client that reads too slowly to catch up. */
+  slowReaderMs: 15_000,
+  /** For a waiting HTTP client to repeat its acquire after its connection broke. Then it loses its place in the queue. */
+  reconnectMs: 1000,
+  /** For the store, in `/readyz`. */
+  readyMs: 2000,
+};
+/** Node's timeouts overflow at about 25 days. */
+const LONGEST_TIMEOUT_MS = 86_400_000;
+
+/** The default limits of a server. */
+export const DEFAULT_LIMITS = { ...CAPACITIES, ...TIMEOUTS };
+
+/** The limits of a server. Each is a whole number, at least 1. A timeout is at most one day. */
+export type Limits = Readonly<typeof CAPACITIES & Partial<typeof TIMEOUTS>>;
+export type CheckedLimits = Required<Limits>;
 
 /** Checks limits, and adds the default values of the others. @throws InvalidArgumentError, UnknownOptionError */
-export function checkLimits(given: Partial<Limits> = {}): Limits {
+export function checkLimits(given: Partial<Limits> = {}): CheckedLimits {
   if (!isObject(given)) throw new InvalidArgumentError('limits', 'an object of limits', given);
   checkOptions(given, DEFAULT_LIMITS);
-  for (const [name, value] of Object.entries(given)) checkWhole(`limits.${name}`, value, 1);
+  for (const [name, value] of Object.entries(given))
+    checkWhole(`limits.${name}`, value, 1, name in TIMEOUTS ? LONGEST_TIMEOUT_MS : undefined);
   return { ...DEFAULT_LIMITS, ...given };
 }
 
@@ -59,6 +88,11 @@ export function checkLimits(given: Partial<Limits> = {}): Limits {
  * @param advice what the user can do, for the error message.
  * @throws LimitError if `present` has reached the limit `name`.
  */
-export function checkLimit(limits: Limits, name: keyof Limits, present: number, advice: string): void {
+export function checkLimit(
+  limits: Limits,
+  name: keyof typeof CAPACITIES,
+  present: number,
+  advice: string,
+): void {
   if (present >= limits[name]) throw new LimitError(name, limits[name], advice);
 }

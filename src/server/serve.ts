@@ -137,17 +137,19 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
 }
 
 function httpServer({ tls, limits }: CheckedOptions, listener: RequestListener): Server {
+  const headersTimeout = Math.min(limits.headersMs, limits.requestMs);
   const settings = {
     maxHeaderSize: limits.headerBytes,
     // The router checks the Host header instead, and gives a better error message.
     requireHostHeader: false,
-    headersTimeout: 10_000,
+    headersTimeout,
+    // Node looks for late requests only this often.
+    connectionsCheckingInterval: Math.ceil(headersTimeout / 4),
     // If a client offers another protocol, such as HTTP/2, ignore the offer and answer the request normally. Only Node 24.9 and
     // newer have this setting.
     shouldUpgradeCallback: ({ headers }: IncomingMessage) => headers.upgrade?.toLowerCase() === 'websocket',
-    // How long a client may take to send its whole request, in ms. The answer may take longer.
-    requestTimeout: 30_000,
-    keepAliveTimeout: 30_000,
+    requestTimeout: limits.requestMs,
+    keepAliveTimeout: limits.keepAliveMs,
     noDelay: true,
   };
   const server =
@@ -157,7 +159,7 @@ function httpServer({ tls, limits }: CheckedOptions, listener: RequestListener):
           {
             ...settings,
             // Until then, a connection without a handshake counts for the limit on connections.
-            handshakeTimeout: 5000,
+            handshakeTimeout: limits.handshakeMs,
             minVersion: 'TLSv1.2',
             cert: tls.cert,
             key: tls.key,

@@ -61,6 +61,10 @@ export class SessionTable {
     return this.#entries.size;
   }
 
+  get isFull(): boolean {
+    return this.size >= this.#limits.sessions;
+  }
+
   /** @throws LimitError if the server has as many sessions as it may have. */
   checkRoom(): void {
     checkLimit(this.#limits, 'sessions', this.#entries.size, 'close sessions, or ask another server');

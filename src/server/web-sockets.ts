@@ -11,11 +11,6 @@ import { checkOrigin } from './http/origin.ts';
 import { HttpError, notFound, problemOf, refuseConnection } from './http/problem.ts';
 import { ANYBODY, type Principal } from './principal.ts';
 
-/**
- * How often the server sends a ping to each client, in ms. If a client has sent nothing since the last ping, it is disconnected.
- */
-const BEAT_EVERY_MS = 15_000;
-
 /** All WebSocket connections. */
 export class WebSockets {
   readonly #context: ServerContext;
@@ -42,7 +37,7 @@ export class WebSockets {
       );
       this.#refuse(socket, new HttpError(400, expected));
     });
-    this.#beat = repeat(context.clock, BEAT_EVERY_MS, () => this.#pingAll());
+    this.#beat = repeat(context.clock, context.limits.heartbeatMs, () => this.#pingAll());
   }
 
   /** Turns an HTTP connection into a WebSocket. */

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { ask, client, running, until } from './setup.ts';
 
@@ -23,6 +23,21 @@ it('is ready as long as its engine takes writes, and alive all the time', async 
   faults.onCall = undefined;
   await until(async () => (await status('/readyz')) === 200);
   expect(store.size).toBe(0);
+});
+
+it('is not ready if a new client could not open a session, and its checks leave no session', async () => {
+  const faults = new MemoryFaults();
+  const engine = memoryEngine({ faults });
+  const opened = vi.spyOn(engine, 'openSession');
+  const { url } = (await running({ engine, limits: { sessions: 1 } })).server;
+  const status = async () => (await ask(url, 'GET', '/readyz')).status;
+  faults.onCall = (method) => (method === 'openSession' ? { kind: 'refused' } : undefined);
+  expect(await status()).toBe(503);
+  faults.onCall = undefined;
+  await until(async () => (await status()) === 200);
+  expect((await engine.timesLeft(opened.mock.calls.map(([id]) => id))).size).toBe(0);
+  await ask(url, 'POST', '/v1/sessions', {});
+  expect(await status()).toBe(503);
 });
 
 it('measures, in a text that Prometheus reads, and never names a lock', async () => {

@@ -1,21 +1,18 @@
 import { within } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
+import { newSessionId } from '../../node/session-ids.ts';
 import type { ServerContext } from '../context.ts';
 
-/** How long to wait until the store answers, in ms. */
-const ANSWER_LIMIT_MS = 2000;
 /** How long the result of a check is used again, in ms. */
 const GOOD_FOR_MS = 500;
+/** The TTL of the session of a check, in ms, beyond the time that the check may take. */
+const PROBE_TTL_MS = 10_000;
 
 /** The key of a test entry. The server writes and deletes this entry to check that the store accepts writes. */
 const PROBE_KEY = 'ready/probe';
 const NOTHING = { conditions: [], alive: [], puts: [], deletes: [], messages: [] };
-const PROBE = [
-  { ...NOTHING, puts: [{ key: PROBE_KEY, value: '' }] },
-  { ...NOTHING, deletes: [PROBE_KEY] },
-];
 
-/** Finds out whether the server can grant locks. This is so if the server is not stopping and its store accepts writes. */
+/** Finds out whether a new client could get a lock from this server. */
 export class Health {
   readonly #engine: Engine;
   readonly #context: ServerContext;
@@ -30,6 +27,7 @@ export class Health {
   /** The answer to a health check. Everybody may ask, so the reason for a problem goes only to the log. */
   async answer(): Promise<[status: number, text: string]> {
     if (this.isStopping) return [503, 'stopping\n'];
+    if (this.#context.sessions.isFull) return [503, 'the limit of sessions is reached\n'];
     this.#asking ??= this.#ask();
     const problem = await this.#asking;
     if (problem === undefined) return [200, 'ok\n'];
@@ -39,16 +37,34 @@ export class Health {
 
   /** @returns why the store does not accept writes; `undefined` if it accepts them. */
   async #ask(): Promise<string | undefined> {
-    const { clock } = this.#context;
+    const { clock, limits } = this.#context;
     const forget = () => {
       this.#asking = undefined;
     };
     clock.setTimer(GOOD_FOR_MS, forget, { keepProcess: false });
     try {
-      const answer = await within(clock, ANSWER_LIMIT_MS, this.#engine.commit(PROBE));
-      return answer === undefined ? `the engine has not answered within ${ANSWER_LIMIT_MS} ms` : undefined;
+      const answer = await within(clock, limits.readyMs, this.#probe());
+      return answer === undefined ? `the engine has not answered within ${limits.readyMs} ms` : undefined;
     } catch (error) {
       return error instanceof Error ? error.message : 'the engine failed';
+    }
+  }
+
+  /** Does what the first acquire of a client does. A commit alone is not enough: a full etcd accepts it, but opens no session. */
+  async #probe(): Promise<void> {
+    const engine = this.#engine;
+    const ttlMs = Math.max(engine.guarantees.minTtlMs, this.#context.limits.readyMs + PROBE_TTL_MS);
+    const session = newSessionId(ttlMs);
+    await engine.openSession(session, ttlMs);
+    try {
+      const [written] = await engine.commit([
+        { ...NOTHING, alive: [session], puts: [{ key: PROBE_KEY, value: '' }] },
+        { ...NOTHING, deletes: [PROBE_KEY] },
+      ]);
+      if (written?.kind !== 'committed') throw new Error('the engine has lost a new session');
+    } finally {
+      // If this fails, the session expires.
+      engine.endSession(session).catch(() => {});
     }
   }
 }

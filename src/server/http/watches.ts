@@ -7,9 +7,6 @@ import { checkLimit } from '../limits.ts';
 import type { Exchange } from './exchange.ts';
 import { problemOf } from './problem.ts';
 
-/** How often to send a line to a client that watches a lock, in ms. The line shows that the connection still works. */
-const BEAT_EVERY_MS = 15_000;
-
 /** Lets clients watch a lock by HTTP. They get changes of the lock as server-sent events. */
 export class Watches {
   readonly #context: ServerContext;
@@ -37,7 +34,7 @@ export class Watches {
       log.note('warn', 'slowReaderCut', { bufferedBytes: response.writableLength });
       response.destroy();
     };
-    const beat = repeat(clock, BEAT_EVERY_MS, () => {
+    const beat = repeat(clock, limits.heartbeatMs, () => {
       if (response.headersSent) write(': alive\n\n');
     });
     try {
