@@ -67,9 +67,19 @@ abstract class NotGrantedError extends PawlError {
 export class HeldError extends NotGrantedError {
   readonly code = 'PAWL_HELD';
 
-  constructor(lock: string, holders: readonly LockHolder[] = []) {
-    const why = `Lock "${lock}" is held by ${holdersText(holders)}`;
-    super(`${why}. This was the only attempt, since waitMs is 0. Wait longer or try again.`, lock, holders);
+  constructor(lock: string, holders?: readonly LockHolder[]);
+  /** @deprecated Pass the holders. */
+  constructor(lock: string, detail?: string);
+  constructor(lock: string, given: readonly LockHolder[] | string = []) {
+    const [holders, detail] =
+      typeof given === 'string'
+        ? [[], `; ${given}`]
+        : [given, '. This was the only attempt, since waitMs is 0'];
+    super(
+      `Lock "${lock}" is held by ${holdersText(holders)}${detail}. Wait longer or try again.`,
+      lock,
+      holders,
+    );
   }
 }
 

@@ -3,6 +3,7 @@ export { type ConnectOptions, connect, type Where } from './client/connect.ts';
 export type { ElectSettings, Leader } from './client/election.ts';
 export type { PawlEventName, PawlEvents } from './client/events.ts';
 export { Lease, LeaseSet } from './client/lease.ts';
+export * from './client/legacy/exports.ts';
 export type { JobSettings, TickResult } from './client/once-per.ts';
 export type { LockAsk } from './client/options.ts';
 export { type AcquireSettings, DEFAULT_TTL_MS } from './client/options.ts';

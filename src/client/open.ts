@@ -1,5 +1,6 @@
 import type { Clock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
+import { forEitherNames } from '../engines/legacy/writes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { LockNode } from '../node/lock-node.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
@@ -32,5 +33,5 @@ export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () 
   checkOptions(options, { clock: 1, tracer: 1, sign: 1, maxWaiters: 1 });
   const { maxWaiters } = options;
   if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
-  return new Pawl(new LockNode(engine, options), options, closeStore);
+  return new Pawl(new LockNode(forEitherNames(engine), options), options, closeStore);
 }

@@ -12,6 +12,7 @@ import {
   checkTtl,
   MOST_LOCKS,
 } from '../protocol/arguments.ts';
+import { withoutReentrant } from './legacy/reentrant-option.ts';
 
 /** Default TTL of a lease, in ms. If a holder dies, other clients wait up to this long for the lock. */
 export const DEFAULT_TTL_MS = 10_000;
@@ -90,7 +91,7 @@ export function checkSettings(
   engine: EngineGuarantees,
   names = ACQUIRE_OPTIONS,
 ): CheckedSettings {
-  checkOptions(settings, names);
+  checkOptions(withoutReentrant(settings), names);
   const { ttlMs = DEFAULT_TTL_MS, waitMs, mode = 'exclusive', signal, requestId, lockDelayMs = 0 } = settings;
   checkDuration('ttlMs', ttlMs, 1);
   checkTtl('ttlMs', ttlMs, engine);

@@ -73,6 +73,11 @@ export class EngineOfParts implements Engine {
     this.timesLeft = async (ids) => (await this.#ready()).sessions.timesLeft?.(ids) ?? new Map();
   }
 
+  /** @deprecated Use {@link maxConditions}. */
+  get maxGuards(): number {
+    return this.maxConditions;
+  }
+
   async read(query: ReadQuery): Promise<ReadResult> {
     return (await this.#ready()).entries.read(query);
   }

@@ -96,6 +96,8 @@ export interface Engine {
    * into one write only up to this limit. Such a write also depends on at most `maxConditions + 32` sessions.
    */
   readonly maxConditions?: number;
+  /** @deprecated Use {@link maxConditions}. */
+  readonly maxGuards?: number;
 
   /** Reads all requested entries from one snapshot, so no commit can change some of them in between. */
   read(query: ReadQuery): Promise<ReadResult>;

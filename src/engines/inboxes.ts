@@ -1,4 +1,5 @@
 import type { CommitResult, ConditionalWrite, Message, Version } from './engine.ts';
+import { withNewNames } from './legacy/writes.ts';
 
 /** Called with each message to an inbox, and with the version of the commit that sent the message. */
 export type InboxListener = (message: string, version: Version) => void;
@@ -69,7 +70,7 @@ export class OwnInboxes {
     commit: (batch: readonly ConditionalWrite[]) => Promise<readonly CommitResult[]>,
   ): Promise<readonly CommitResult[]> {
     const own: Message[][] = [];
-    const rest = batch.map((write, i) => {
+    const rest = batch.map(withNewNames).map((write, i) => {
       const mine = write.messages.filter(({ inbox }) => this.#listeners.has(inbox));
       if (mine.length === 0) return write;
       own[i] = mine;

@@ -1,6 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import { type Clock, systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
+import { forEitherNames } from '../engines/legacy/writes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
@@ -56,6 +57,8 @@ export interface ServeOptions {
   readonly log?: ((entry: LogEntry) => void) | undefined;
   /** The clock of the server. Default: the system's clock. */
   readonly clock?: Clock | undefined;
+  /** @deprecated Has no effect: a server that starts renews no sessions. */
+  readonly renewSessions?: boolean | undefined;
 }
 
 /** The options of a server after the check, with their default values. */
@@ -76,6 +79,7 @@ export function checkServeOptions(options: ServeOptions) {
     tracer: 1,
     log: 1,
     clock: 1,
+    renewSessions: 1,
   });
   const { engine, host = '127.0.0.1', port = DEFAULT_PORT, tls, auth, graceMs = 1000 } = options;
   const { clock = systemClock, insecure = false, tracer } = options;
@@ -99,7 +103,7 @@ export function checkServeOptions(options: ServeOptions) {
   checkTracer(tracer);
   if (tls !== undefined) checkTls(tls);
   return {
-    engine,
+    engine: forEitherNames(engine),
     host,
     port,
     tls,

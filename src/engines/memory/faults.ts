@@ -39,6 +39,8 @@ export class MemoryFaults {
   onCall: ((method: EngineMethod) => Fault | undefined) | undefined;
   /** Chooses how often a message is delivered: 0 loses the message, 2 delivers it twice. */
   onMessage: ((inbox: string, text: string) => number) | undefined;
+  /** @deprecated Use {@link onMessage}. */
+  onWake: MemoryFaults['onMessage'];
   /** How often each method was called. */
   readonly calls = new Map<EngineMethod, number>();
 

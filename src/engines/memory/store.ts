@@ -9,6 +9,7 @@ import {
   whyRefused,
 } from '../engine.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
+import { type OldWrite, withNewNames } from '../legacy/writes.ts';
 
 interface StoredSession {
   readonly ttlMs: number;
@@ -41,7 +42,7 @@ export class MemoryStore {
   readonly #sessions = new Map<string, StoredSession>();
   /** For each ended session: the time from which the store may report the session to an engine. */
   readonly #ended = new Map<string, number>();
-  readonly #endingListeners = new Set<() => void>();
+  readonly #endingListeners = new Set<(ids: readonly string[]) => void>();
   readonly #inboxes = new Subscribers<InboxListener>();
   readonly #expiryListeners = new Set<() => void>();
   #version: Version = 0n;
@@ -79,7 +80,8 @@ export class MemoryStore {
     return found;
   }
 
-  commit(write: ConditionalWrite, nowMs: number): CommitResult {
+  commit(given: ConditionalWrite | OldWrite, nowMs: number): CommitResult {
+    const write = withNewNames(given);
     this.expire(nowMs);
     const refusal = whyRefused(
       write,
@@ -144,9 +146,17 @@ export class MemoryStore {
     return () => this.#expiryListeners.delete(listener);
   }
 
-  onEnded(listener: () => void): () => void {
+  /** Calls `listener` when sessions end. A listener that takes their ids also gets those that have ended before. */
+  onEnded(listener: (ids: readonly string[]) => void): () => void {
     this.#endingListeners.add(listener);
+    const before = listener.length > 0 ? this.endedSessions() : [];
+    if (before.length > 0) queueMicrotask(() => listener(before));
     return () => this.#endingListeners.delete(listener);
+  }
+
+  /** The sessions that have ended and are not forgotten yet. This method only reads. */
+  endedSessions(): readonly string[] {
+    return [...this.#ended.keys()];
   }
 
   /** Returns ended sessions whose locks the caller must remove. For two seconds, no other engine gets these sessions. */
@@ -213,7 +223,7 @@ export class MemoryStore {
 
   #announce(ids: readonly string[]): void {
     for (const id of ids) this.#ended.set(id, Number.NEGATIVE_INFINITY);
-    for (const listener of this.#endingListeners) queueMicrotask(listener);
+    for (const listener of this.#endingListeners) queueMicrotask(() => listener(ids));
   }
 
   #put(entry: Entry): void {

@@ -13,6 +13,7 @@ import type {
   Version,
 } from '../engine.ts';
 import { sqliteGuarantees } from '../guarantees.ts';
+import { withNewNames } from '../legacy/writes.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { BusyRetry } from './busy-retry.ts';
 import { commitOne, type Tables } from './commit.ts';
@@ -146,9 +147,10 @@ class SqliteEngine implements Engine {
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
     this.#checkOpen();
+    const writes = batch.map(withNewNames);
     const commit = (transaction: Transaction) =>
-      batch.map((write) => commitOne(this.#tables, transaction, write, this.#connection.where));
-    return this.#transactions.submit(commit, onlyDeletes(batch));
+      writes.map((write) => commitOne(this.#tables, transaction, write, this.#connection.where));
+    return this.#transactions.submit(commit, onlyDeletes(writes));
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {

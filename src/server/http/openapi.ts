@@ -1,5 +1,6 @@
 import { holder } from '../../protocol/calls.ts';
 import * as k from '../../protocol/kinds.ts';
+import { oldSchemas } from '../legacy/schemas.ts';
 import type { Route } from './routes.ts';
 
 const problem = k.named(
@@ -41,7 +42,10 @@ export function openapi(routes: readonly Route[]): object {
     },
     security: [{ bearer: [] }, {}],
     paths,
-    components: { securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } }, schemas: k.schemas },
+    components: {
+      securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
+      schemas: { ...k.schemas, ...oldSchemas(routes) },
+    },
   };
 }
 

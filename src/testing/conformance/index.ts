@@ -1,4 +1,5 @@
 import type { Engine } from '../../engines/engine.ts';
+import { forEitherNames } from '../../engines/legacy/writes.ts';
 import { crashChecks } from './crash-checks.ts';
 import { messageChecks } from './message-checks.ts';
 import { raceChecks } from './race-checks.ts';
@@ -53,7 +54,7 @@ export async function runCheck(
     open: async () => {
       const engine = await subject.openEngine();
       engines.push(engine);
-      return engine;
+      return forEitherNames(engine);
     },
   };
   try {
