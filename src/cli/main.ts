@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { isPawlError } from '../errors.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { helpText, noCommand } from './help.ts';
+import { labArguments, runLab } from './legacy/lab.ts';
 import { COMMANDS, type CommandName, isCommandName, type Parsed } from './options.ts';
 import { parseCommand } from './parse.ts';
 import { paintError, print } from './terminal.ts';
@@ -50,6 +51,8 @@ export async function main(argv: readonly string[]): Promise<number> {
   try {
     if (first === '--help' || first === '-h') return await run('help', []);
     if (first === '--version') return await run('version', []);
+    const forLab = labArguments(argv);
+    if (forLab !== undefined) return await runLab(forLab);
     if (!isCommandName(first)) throw noCommand(first);
     if (own.includes('--help') || own.includes('-h')) return await run('help', [first]);
     return await run(first, rest);

@@ -10,7 +10,7 @@ import {
 import { checkKeys, type Sequencer, type SequencerKeys, verifySequencer } from './sequencer.ts';
 import { checkOptions } from './unknown-option.ts';
 
-/** A signed token, as `signSequencer` returns it. The compiler refuses other strings, such as the name of a resource. */
+/** A signed token, as `signSequencer` returns it. */
 export type SignedToken = `pawl1.${string}`;
 
 /**
@@ -27,7 +27,7 @@ export type Bearer =
        */
       readonly remainingMs?: number | undefined;
     }
-  | SignedToken
+  | string
   | null
   | undefined;
 

@@ -8,7 +8,7 @@ import { ask, running } from '../server/setup.ts';
 const [FIRST] = RELEASES;
 
 describe('forms of 4c317ed', () => {
-  it('open returns a client at once, and leaves the engine open', async () => {
+  it('U1: open returns a client at once, and leaves the engine open', async () => {
     const engine = memoryEngine();
     const first = open(engine, { maxWaiters: 5 });
     const { token } = await first.acquire('x');
@@ -17,7 +17,7 @@ describe('forms of 4c317ed', () => {
     expect((await second.acquire('x')).token).toBeGreaterThan(token);
   });
 
-  it('the options of withLock serve acquire and elect too, and a typo is still refused', async () => {
+  it('U1: the options of withLock serve acquire and elect too, and a typo is still refused', async () => {
     await using pawl = await connect(memoryEngine());
     const settings = Object.freeze({ ttlMs: 5000, reentrant: true });
     await (await pawl.acquire('x', settings)).release();
@@ -30,7 +30,7 @@ describe('forms of 4c317ed', () => {
     });
   });
 
-  it('HeldError takes a detail, and describe is exported', async () => {
+  it('U1: HeldError takes a detail, and describe is exported', async () => {
     const old = await FIRST.load('pawl');
     const error = new HeldError('x', 'try at noon');
     expect(error).toMatchObject({
@@ -41,7 +41,7 @@ describe('forms of 4c317ed', () => {
     for (const value of ['a', 1n, [], null]) expect(describeValue(value)).toBe(old.describe(value));
   });
 
-  it('MemoryFaults.onWake decides how often a message arrives', async () => {
+  it('U1: MemoryFaults.onWake decides how often a message arrives', async () => {
     const faults = new MemoryFaults();
     faults.onWake = () => 2;
     const engine = memoryEngine({ faults });
@@ -52,7 +52,7 @@ describe('forms of 4c317ed', () => {
     expect(heard).toEqual(['a', 'a']);
   });
 
-  it('MemoryStore names its ended sessions', async () => {
+  it('U1: MemoryStore names its ended sessions', async () => {
     const store = new MemoryStore();
     for (const id of ['a', 'b']) store.openSession(id, 1000, 0);
     store.endSession('a');
@@ -65,13 +65,13 @@ describe('forms of 4c317ed', () => {
     expect(store.endedSessions()).toEqual(['b']);
   });
 
-  it('serve takes renewSessions', async () => {
+  it('U1: serve takes renewSessions', async () => {
     const { server } = await running({ renewSessions: false });
     expect((await ask(server.url, 'POST', '/v1/sessions', {})).status).toBe(200);
   });
 });
 
-it.each(RELEASES)('the OpenAPI document has each schema of %s, with its fields', async (release) => {
+it.each(RELEASES)('U1: the OpenAPI document has each schema of %s, with its fields', async (release) => {
   const engine = (await release.load('pawl/engines/memory')).memoryEngine();
   const old = await (await release.load('pawl/server')).serve({ engine, port: 0, graceMs: 50 });
   onTestFinished(() => old.close());

@@ -4,7 +4,6 @@ import type { Lease } from 'pawl';
 import { columnFence as mysqlColumn, mysqlFence } from 'pawl/fences/mysql';
 import { columnFence, postgresFence } from 'pawl/fences/postgres';
 import type { RedisFence } from 'pawl/fences/redis';
-import { signSequencer } from 'pawl/fences/sequencer';
 import { type SqliteFence, sqliteFence } from 'pawl/fences/sqlite';
 import type { Pool, PoolClient } from 'pg';
 
@@ -18,12 +17,9 @@ export function swapped(
   const postgres = postgresFence();
   const maria = mysqlFence();
   const sqlite: SqliteFence = sqliteFence(db);
-  const signed = signSequencer({} as never, { lock: 'x', mode: 'exclusive', slot: 0, token: 1n });
   return [
     // @ts-expect-error
     postgres.fenced(client, lease, 'x'),
-    // @ts-expect-error
-    postgres.fenced(client, signed, 'x'),
     // @ts-expect-error
     postgres.begin(client, lease, 'x'),
     // @ts-expect-error
@@ -37,11 +33,11 @@ export function swapped(
     // @ts-expect-error
     maria.raise(mysql, lease, 'x'),
     // @ts-expect-error
-    maria.transaction(mysql, signed, 'x', () => {}),
+    maria.transaction(mysql, lease, 'x', () => {}),
     // @ts-expect-error
     mysqlColumn(lease, 'x'),
     // @ts-expect-error
-    sqlite.raise(signed, 'x'),
+    sqlite.raise(lease, 'x'),
     // @ts-expect-error
     sqlite.check(lease, 'x'),
     // @ts-expect-error
@@ -49,6 +45,6 @@ export function swapped(
     // @ts-expect-error
     redis.raise(lease, 'x'),
     // @ts-expect-error
-    redis.commands(signed, 'x', []),
+    redis.commands(lease, 'x', []),
   ];
 }

@@ -1,5 +1,5 @@
 import { parseToken } from '../../token.ts';
-import type { Bearer, SignedToken } from '../bearer.ts';
+import type { Bearer } from '../bearer.ts';
 
 /** The name of the request header that contains the token, signed or unsigned. */
 export const FENCING_TOKEN = 'Fencing-Token';
@@ -13,5 +13,5 @@ export const FENCING_TOKEN = 'Fencing-Token';
 export function bearerOf(header: string | readonly string[] | undefined): Bearer {
   if (header === undefined || header === '') return undefined;
   const text = typeof header === 'string' ? header : header.join(', ');
-  return parseToken(text) ?? (text as SignedToken);
+  return parseToken(text) ?? text;
 }
