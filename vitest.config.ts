@@ -8,6 +8,8 @@ const PROVED = ['core', 'node', 'client', 'fences'].map((layer) => `src/${layer}
 const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
 const UPGRADE = ['test/releases/*.test.ts'];
+const LIBRARIES = ['test/libraries/*.test.ts'];
+const INSTALLED = ['**/node_modules/**'];
 
 /** Small files that take long. */
 const SLOW = /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|cli\/[\w-]+)\.test\.ts$/;
@@ -29,11 +31,20 @@ export default defineConfig({
         test: {
           name: 'short',
           include: TESTS,
-          exclude: [...LONG, ...UPGRADE],
+          exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...INSTALLED],
           env: { NODE_EXTRA_CA_CERTS: '' },
         },
       },
       { test: { name: 'upgrade', include: UPGRADE } },
+      {
+        test: {
+          name: 'libraries',
+          include: LIBRARIES,
+          exclude: LONG,
+          globalSetup: 'test/libraries/install.ts',
+          maxConcurrency: 16,
+        },
+      },
       { test: { name: 'long', include: LONG } },
     ],
     globalSetup: 'test/global-setup.ts',

@@ -54,7 +54,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'token',
     'errors',
   ],
-  testing: ['core', 'clock', 'engines', 'token', 'errors'],
+  testing: ['core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
   cli: [
     'input',
     'sqlite-driver',

@@ -32,3 +32,6 @@ export function installLibraries(): void {
 }
 
 if (import.meta.main) installLibraries();
+
+/** Vitest calls this before the project "libraries". */
+export const setup = installLibraries;
