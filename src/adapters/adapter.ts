@@ -1,0 +1,48 @@
+/*
+ * An adapter knows one library. It recognises the library's objects, and gives a handle for them. Engines and fences use only
+ * handles, so they know dialects, not libraries. No adapter imports its library.
+ */
+
+/** An object of a known library that Pawl cannot use. */
+export interface Unsupported {
+  readonly dialect: 'unsupported';
+  /** Why not, and what to do instead. */
+  readonly reason: string;
+}
+
+export function unsupported(reason: string): Unsupported {
+  return { dialect: 'unsupported', reason };
+}
+
+export interface Adapter<Handle> {
+  /** The library's name, for error messages. */
+  readonly name: string;
+  /**
+   * @param openDriver opens an object of another library, such as the driver below an ORM
+   * @returns `undefined` if the object is not of this library
+   */
+  open(
+    client: unknown,
+    openDriver: (driver: unknown) => { readonly dialect: string } | undefined,
+  ): Handle | Unsupported | undefined;
+  /** The driver's error, if the library has wrapped it in another place than `cause`. */
+  unwrap?(error: ErrorFields): unknown;
+  /** Matches `name code message` of the library's own errors for a connection or transaction that has ended. */
+  readonly ended?: RegExp;
+}
+
+/** Errors are read by their fields: under jest, not all of them are instances of `Error`. */
+export type ErrorFields = Readonly<Record<string, unknown>>;
+
+/** Whether `object` has all these methods. */
+export function has<T = object>(object: unknown, ...methods: string[]): object is T {
+  if ((typeof object !== 'object' && typeof object !== 'function') || object === null) return false;
+  return methods.every((method) => typeof (object as Record<string, unknown>)[method] === 'function');
+}
+
+/** A view of `target` with some members replaced. `target` itself does not change. */
+export function overlay<T extends object>(target: T, members: Readonly<Record<PropertyKey, unknown>>): T {
+  return new Proxy(target, {
+    get: (_, name) => (Object.hasOwn(members, name) ? members[name] : Reflect.get(target, name)),
+  });
+}

@@ -1,0 +1,60 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import type { SqlHandle, SyncSqliteHandle } from './sql.ts';
+
+/** A database of Drizzle, or one of its transactions. */
+export interface Drizzle {
+  readonly $with: unknown;
+  transaction(...args: never[]): unknown;
+}
+
+/** Drizzle on SQLite. */
+export interface SyncDrizzle extends Drizzle {
+  run(...args: never[]): unknown;
+}
+
+export type DrizzleTransaction<D> = D extends {
+  transaction(work: (tx: infer Tx, ...rest: never[]) => never, ...rest: never[]): unknown;
+}
+  ? Tx
+  : never;
+
+interface Database {
+  readonly dialect: object;
+  readonly session: { client: unknown; transaction(body: (tx: Database) => Database): Database };
+}
+
+/**
+ * Drizzle's own transaction stays usable after its end, and does not survive a broken connection. So the driver's adapter runs the
+ * transaction, and the work gets a transaction object of Drizzle on the driver's guarded connection.
+ */
+export const drizzle: Adapter<SqlHandle | SyncSqliteHandle> = {
+  name: 'Drizzle',
+  open(db, openDriver) {
+    if (!has<Database>(db, '$with', 'transaction') || !has(db.session, 'transaction')) return undefined;
+    const driver = openDriver(db.session.client) as SqlHandle | SyncSqliteHandle | undefined;
+    if (driver === undefined || !('rows' in driver))
+      return unsupported('Drizzle works on the drivers pg, postgres, mysql2 and better-sqlite3.');
+    if (driver.dialect === 'sqlite-sync')
+      return { ...driver, guarded: (check) => on(blankTransaction(db), driver.guarded(check)) };
+    return {
+      ...driver,
+      transaction: (body, guard) =>
+        driver.transaction(async (tx, inside) => body(on(await blankTransaction(db), tx), inside), guard),
+    };
+  },
+};
+
+/** Lets Drizzle make a transaction object, on a client that sends nothing. For asynchronous drivers, this is a promise. */
+function blankTransaction({ session }: Database): Database {
+  const client = {
+    query: async () => [[]],
+    begin: (body: (client: object) => unknown) => body(client),
+    transaction: (body: unknown) => ({ deferred: body }),
+  };
+  return Object.assign(Object.create(session), { client }).transaction((tx: Database) => tx);
+}
+
+function on(tx: Database, client: unknown): Database {
+  tx.session.client = client;
+  return tx;
+}

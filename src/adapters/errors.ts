@@ -1,0 +1,42 @@
+import type { ErrorFields } from './adapter.ts';
+import { ADAPTERS } from './list.ts';
+
+/** What the database said, whichever libraries have wrapped its error. */
+export interface DatabaseError {
+  /** The SQLSTATE of Postgres, or a code of Node or the driver. `''` if there is none. */
+  readonly code: string;
+  /** The error number of MySQL. 0 if there is none. */
+  readonly errno: number;
+  readonly detail: string;
+  readonly message: string;
+}
+
+/** An error and the errors inside it, from the outside in. */
+function layersOf(error: unknown): ErrorFields[] {
+  const layers: ErrorFields[] = [];
+  for (let each = error; typeof each === 'object' && each !== null && layers.length < 10; ) {
+    const layer = each as ErrorFields;
+    layers.push(layer);
+    each = ADAPTERS.map((adapter) => adapter.unwrap?.(layer)).find(Boolean) ?? layer.cause;
+  }
+  return layers;
+}
+
+export function databaseError(error: unknown): DatabaseError {
+  const inner = layersOf(error).findLast(({ code }) => typeof code === 'string') ?? {};
+  const { code = '', errno, detail = '', message = '' } = inner;
+  return { code: String(code), errno: Number(errno) || 0, detail: String(detail), message: String(message) };
+}
+
+/** SQLSTATEs of Postgres, and codes of Node. */
+const ENDED_CODE = /^(08|57P|25P0[34]|ECONN|EPIPE|ETIMEDOUT)/;
+/** Error numbers of MySQL: the server shuts down, somebody ended the connection, or it was idle for too long. */
+const ENDED_NUMBER: ReadonlySet<number> = new Set([1053, 1927, 4031]);
+
+/** Whether an error says that a connection has ended, or that there is none. It does not say which connection. */
+export function isConnectionError(error: unknown): boolean {
+  return layersOf(error).some(({ name, code, errno, message }) => {
+    if (ENDED_CODE.test(String(code)) || ENDED_NUMBER.has(Number(errno))) return true;
+    return ADAPTERS.some(({ ended }) => ended?.test(`${name} ${code} ${message}`));
+  });
+}

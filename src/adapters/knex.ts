@@ -1,0 +1,104 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import {
+  dialectNamed,
+  otherDialect,
+  type Row,
+  type SqlDialect,
+  type SqlHandle,
+  type SqlStatements,
+  type StatementGuard,
+} from './sql.ts';
+
+/** An instance of Knex, or one of its transactions. */
+export interface Knex {
+  transactionProvider(...args: never[]): unknown;
+}
+
+export type KnexTransaction<D> = D extends { transactionProvider(): () => Promise<infer Tx> } ? Tx : never;
+
+type Body = (trx: Database) => unknown;
+
+interface Client {
+  readonly dialect: string;
+  readonly connectionSettings: { readonly password?: unknown };
+  readonly config: { readonly connection?: unknown; readonly pool?: { readonly afterCreate?: unknown } };
+  transaction(body: Body, ...rest: unknown[]): unknown;
+  acquireRawConnection(): Promise<unknown>;
+  destroyRawConnection(connection: unknown): Promise<unknown>;
+  query(connection: unknown, text: string): Promise<unknown>;
+}
+
+interface Database {
+  readonly client: Client;
+  readonly isTransaction?: boolean;
+  raw(text: string, values?: readonly unknown[]): PromiseLike<unknown>;
+  transaction<T>(body: (trx: Database) => Promise<T>, options: object): Promise<T>;
+}
+
+export const knex: Adapter<SqlHandle> = {
+  name: 'Knex',
+  ended: /Transaction query already complete/,
+  open(db) {
+    if (!has<Database>(db, 'transactionProvider', 'raw')) return undefined;
+    const { client } = db;
+    const dialect = dialectNamed(client.dialect);
+    if (dialect === undefined) return otherDialect('Knex', client.dialect);
+    return {
+      dialect,
+      owner: client.config,
+      inTransaction: db.isTransaction === true,
+      ...statements(db, dialect),
+      transaction: (body, guard) =>
+        db.transaction(
+          (trx) => body(guarded(trx, guard), statements(trx, dialect)),
+          dialect === 'postgres' ? { isolationLevel: 'read committed' } : {},
+        ),
+      async outside(text) {
+        const connection = await client.acquireRawConnection();
+        return client.query(connection, text).finally(() => client.destroyRawConnection(connection));
+      },
+      source() {
+        const { config, connectionSettings: settings } = client;
+        if (typeof config.connection !== 'function' && config.pool?.afterCreate === undefined)
+          return { settings: { ...settings, password: settings.password } };
+        return unsupported(
+          'Pawl\'s own connections cannot use "afterCreate", or a function as "connection". Pass a Pool of pg.',
+        );
+      },
+    };
+  },
+};
+
+/** Each transaction, also a nested one, has a client of its own, which refuses statements after the end. */
+function guarded(trx: Database, guard: StatementGuard): Database {
+  const { client } = trx;
+  const { query, transaction } = client;
+  client.query = (connection, statement: string | { sql: string }) => {
+    const text = typeof statement === 'string' ? statement : statement.sql;
+    const send = () => Reflect.apply(query, client, [connection, statement]);
+    // Knex gives the connection back after its own COMMIT or ROLLBACK, whether it was sent or not.
+    return statement === 'COMMIT;' || statement === 'ROLLBACK' ? send() : guard.send(text, send);
+  };
+  client.transaction = (body, ...rest) =>
+    transaction.call(client, (inner) => body(guarded(inner, guard)), ...rest);
+  return trx;
+}
+
+function statements(db: Database, dialect: SqlDialect): SqlStatements {
+  // `raw` gives the driver's own answer.
+  type Answer = Row[] & { rows: Row[]; rowCount?: number; affectedRows?: number; changes?: number };
+  const query = async (text: string, values?: readonly unknown[]) => {
+    const answer = await (values === undefined ? db.raw(text) : db.raw(text, values));
+    return (dialect === 'mysql' ? (answer as unknown[])[0] : answer) as Answer;
+  };
+  return {
+    async rows(text, values) {
+      const answer = await query(text, values);
+      return dialect === 'postgres' ? answer.rows : answer;
+    },
+    async change(text, values) {
+      const answer = await query(text, values);
+      return answer?.rowCount ?? answer?.affectedRows ?? answer?.changes ?? 0;
+    },
+  };
+}

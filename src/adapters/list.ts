@@ -1,0 +1,77 @@
+import type { Adapter, Unsupported } from './adapter.ts';
+import { type AdaptedClient, custom } from './custom.ts';
+import { type Drizzle, type DrizzleTransaction, drizzle, type SyncDrizzle } from './drizzle.ts';
+import { type Knex, type KnexTransaction, knex } from './knex.ts';
+import { type Kysely, type KyselyTransaction, kysely } from './kysely.ts';
+import { type MikroOrm, type MikroOrmTransaction, mikroOrm } from './mikro-orm.ts';
+import { type Mysql2, type Mysql2Transaction, mysql2 } from './mysql2.ts';
+import { type ConnectionOf, type Pg, pg } from './pg.ts';
+import { type PostgresJs, type PostgresJsTransaction, postgresJs } from './postgres-js.ts';
+import { type Prisma, type PrismaTransaction, prisma } from './prisma.ts';
+import { type Sequelize, type SequelizeTransaction, sequelize } from './sequelize.ts';
+import type { SqlHandle, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
+import { sqlite } from './sqlite.ts';
+import { type TypeOrm, type TypeOrmTransaction, typeorm } from './typeorm.ts';
+
+/* The list of all libraries. To add one, write its file and enter it here: once for run time, and once for the types. */
+
+export type Handle = SqlHandle | SyncSqliteHandle;
+
+/** ORMs come before drivers, because some have methods with the same names as a driver's. */
+export const ADAPTERS: readonly Adapter<Handle>[] = [
+  prisma,
+  drizzle,
+  kysely,
+  knex,
+  typeorm,
+  sequelize,
+  mikroOrm,
+  pg,
+  postgresJs,
+  mysql2,
+  sqlite,
+  custom,
+];
+
+/** A client of an ORM or query builder. Its type does not say which database it uses. */
+export type OrmClient = Prisma | Drizzle | Kysely | Knex | TypeOrm | Sequelize | MikroOrm | AdaptedClient;
+export type PostgresDriver = Pg | PostgresJs;
+export type MysqlDriver = Mysql2;
+/** The clients whose transactions are synchronous. */
+export type SyncSqliteClient = SqliteDatabase | SyncDrizzle;
+
+/** The library's own type for a transaction of the SQL client `D`. */
+export type SqlTransactionOf<D> =
+  D extends AdaptedClient<infer Tx>
+    ? Tx
+    : D extends Prisma
+      ? PrismaTransaction<D>
+      : D extends Drizzle
+        ? DrizzleTransaction<D>
+        : D extends Kysely
+          ? KyselyTransaction<D>
+          : D extends Knex
+            ? KnexTransaction<D>
+            : D extends TypeOrm
+              ? TypeOrmTransaction<D>
+              : D extends Sequelize
+                ? SequelizeTransaction<D>
+                : D extends MikroOrm
+                  ? MikroOrmTransaction<D>
+                  : D extends PostgresJs
+                    ? PostgresJsTransaction<D>
+                    : D extends Mysql2
+                      ? Mysql2Transaction<D>
+                      : ConnectionOf<D>;
+
+/** The handle for a user's client. `undefined` if no adapter knows the object. */
+export function handleOf(client: unknown): Handle | Unsupported | undefined {
+  for (const adapter of ADAPTERS) {
+    const handle = adapter.open(client, handleOf);
+    if (handle !== undefined) return handle;
+  }
+  return undefined;
+}
+
+/** The names of all libraries, for error messages. */
+export const LIBRARIES = ADAPTERS.map(({ name }) => name).join(', ');

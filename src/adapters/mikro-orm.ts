@@ -1,0 +1,65 @@
+import { type Adapter, has } from './adapter.ts';
+import { guardKysely, type KyselyDatabase } from './kysely.ts';
+import { dialectNamed, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
+
+/** A `MikroORM`, or an `EntityManager` of it. */
+export type MikroOrm = MikroOrmManager | { readonly em: MikroOrmManager };
+
+interface MikroOrmManager {
+  transactional(...args: never[]): Promise<unknown>;
+  getUnitOfWork(...args: never[]): unknown;
+}
+
+export type MikroOrmTransaction<D> = D extends { readonly em: infer Manager } ? Manager : D;
+
+interface Manager {
+  readonly config: object;
+  getPlatform(): object;
+  getConnection(type: 'write'): {
+    execute(text: string, values: unknown[], method: string, tx: unknown): Promise<unknown>;
+  };
+  getContext(validate: false): Manager;
+  getTransactionContext(): KyselyDatabase | undefined;
+  transactional<T>(body: (em: Manager) => Promise<T>, options: object): Promise<T>;
+  flush(): Promise<void>;
+}
+
+export const mikroOrm: Adapter<SqlHandle> = {
+  name: 'MikroORM',
+  open(client) {
+    const given = has(client) && 'em' in client ? client.em : client;
+    if (!has<Manager>(given, 'transactional', 'getUnitOfWork')) return undefined;
+    const em = given.getContext(false);
+    const platform = em.getPlatform().constructor.name;
+    const dialect = dialectNamed(platform);
+    if (dialect === undefined) return otherDialect('MikroORM', platform);
+    // `clear`: entities that were loaded before the check may be out of date, and `findOne` would return them without a query.
+    const options = { clear: true, ...(dialect === 'postgres' ? { isolationLevel: 'read committed' } : {}) };
+    return {
+      dialect,
+      owner: em.config,
+      inTransaction: em.getTransactionContext() !== undefined,
+      ...statements(em, em.getTransactionContext()),
+      transaction: (body, guard) =>
+        em.transactional(async (fork) => {
+          const tx = fork.getTransactionContext();
+          if (tx === undefined)
+            throw new Error('MikroORM began no transaction. Remove "disableTransactions".');
+          // MikroORM 7 runs on Kysely. Earlier versions run on Knex, which refuses statements after the end.
+          if (has(tx, 'getExecutor')) await guardKysely(tx, guard);
+          return body(fork, { ...statements(fork, tx), flush: () => fork.flush() });
+        }, options),
+      outside: (text) => statements(em, undefined).change(text),
+    };
+  },
+};
+
+function statements(em: Manager, tx: unknown): SqlStatements {
+  const query = (method: string, text: string, values: readonly unknown[] = []) =>
+    em.getConnection('write').execute(text, [...values], method, tx);
+  return {
+    rows: async (text, values) => (await query('all', text, values)) as Row[],
+    change: async (text, values) =>
+      Number(((await query('run', text, values)) as { affectedRows?: unknown })?.affectedRows ?? 0),
+  };
+}

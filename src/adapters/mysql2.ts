@@ -1,0 +1,153 @@
+import { type Adapter, has, overlay, unsupported } from './adapter.ts';
+import { alone, type Row, type SqlHandle, type SqlStatements, type StatementGuard } from './sql.ts';
+
+/** A connection or pool of `mysql2/promise`, for MySQL and MariaDB. */
+export interface MysqlClient {
+  query(sql: string, values?: unknown[]): Promise<[unknown, ...unknown[]]>;
+}
+
+/** A connection of a pool. */
+export interface MysqlPoolConnection extends MysqlClient {
+  release(): void;
+  destroy(): void;
+}
+
+/** A pool of `mysql2/promise`. */
+export interface MysqlPool<C extends MysqlPoolConnection = MysqlPoolConnection> {
+  getConnection(): Promise<C>;
+}
+
+/** A single connection of `mysql2/promise`. */
+export interface MysqlConnection extends MysqlClient {
+  beginTransaction(): Promise<void>;
+}
+
+export type Mysql2 = MysqlPool | MysqlConnection;
+
+export type Mysql2Transaction<D> = D extends MysqlPool ? Awaited<ReturnType<D['getConnection']>> : D;
+
+interface Connection extends MysqlClient {
+  /** The connection with callbacks. */
+  readonly connection?: { readonly _pool?: { promise(): MysqlClient } | null };
+  on?(event: 'error', listener: () => void): unknown;
+  off?(event: 'error', listener: () => void): unknown;
+}
+
+export const mysql2: Adapter<SqlHandle> = {
+  name: 'mysql2/promise',
+  ended: /\bPROTOCOL_CONNECTION_LOST\b|when connection is in closed state/,
+  open(client) {
+    if (has(client, 'promise', 'query')) {
+      return unsupported(
+        'This client of mysql2 uses callbacks. Pass pool.promise(), or create it with "mysql2/promise".',
+      );
+    }
+    // Other libraries have a `getConnection` too, but not `releaseConnection` or the pool with callbacks.
+    if (has<MysqlPool>(client, 'getConnection') && ('pool' in client || 'poolCluster' in client))
+      return mysqlPool(client);
+    return has<Connection>(client, 'query', 'beginTransaction', 'ping') ? mysqlConnection(client) : undefined;
+  },
+};
+
+/** The handle of anything that lends connections as a pool of `mysql2/promise` does. */
+export function mysqlPool(pool: MysqlPool): SqlHandle {
+  const query: MysqlClient['query'] = async (text, values) => {
+    const connection = await pool.getConnection();
+    return connection.query(text, values).finally(() => connection.release());
+  };
+  return {
+    dialect: 'mysql',
+    owner: pool,
+    inTransaction: false,
+    ...statements({ query }),
+    async transaction(body, guard) {
+      const connection = await pool.getConnection();
+      let isBroken = false;
+      return transact(connection, body, guard, () => {
+        isBroken = true;
+      }).finally(() => (isBroken ? connection.destroy() : connection.release()));
+    },
+  };
+}
+
+/** The handle of anything that runs statements as a connection of `mysql2/promise` does. */
+export function mysqlConnection(client: Connection): SqlHandle {
+  const pool = client.connection?._pool;
+  const isOpen = async () => isInTransaction((await client.query('DO 0'))[0]) === true;
+  return {
+    dialect: 'mysql',
+    owner: pool ?? client,
+    inTransaction: undefined,
+    ...statements(client),
+    transaction: (body, guard) => alone(client, isOpen, () => transact(client, body, guard, ignore)),
+    ...(pool ? { outside: (text) => pool.promise().query(text) } : {}),
+  };
+}
+
+function ignore(): void {}
+
+/** What the server's answer says about the connection. Answers with rows say nothing. */
+function isInTransaction(answer: unknown): boolean | undefined {
+  const last = Array.isArray(answer) ? answer.at(-1) : answer;
+  return last?.constructor?.name === 'ResultSetHeader' ? (last.serverStatus & 1) === 1 : undefined;
+}
+
+function statements(client: MysqlClient): SqlStatements {
+  const query = async (text: string, values?: readonly unknown[]) =>
+    (await client.query(text, values && [...values]))[0];
+  return {
+    rows: async (text, values) => (await query(text, values)) as Row[],
+    change: async (text, values) => ((await query(text, values)) as { affectedRows: number }).affectedRows,
+  };
+}
+
+async function transact<T>(
+  connection: Connection,
+  body: (tx: unknown, inside: SqlStatements) => Promise<T>,
+  guard: StatementGuard,
+  onBroken: () => void,
+): Promise<T> {
+  // Without a listener, a connection that breaks while no query runs would end the process.
+  connection.on?.('error', ignore);
+  try {
+    await connection.query('START TRANSACTION');
+    const result = await body(guarded(connection, guard), statements(connection));
+    // The fence has committed. It must, because it resets a setting of the connection afterwards.
+    return result;
+  } catch (error) {
+    await connection.query('ROLLBACK').catch(onBroken);
+    throw error;
+  } finally {
+    connection.off?.('error', ignore);
+  }
+}
+
+function guarded(connection: Connection, guard: StatementGuard): Connection {
+  type Statement = string | { sql: string };
+  const textOf = (statement: Statement) => (typeof statement === 'string' ? statement : statement?.sql) ?? '';
+  const call = (object: object, method: string, args: unknown[]) =>
+    Reflect.get(object, method).apply(object, args);
+  const send = (text: string, object: object, method: string, args: unknown[]) =>
+    guard.send(text, async () => {
+      const answer = await call(object, method, args);
+      // A stored procedure can commit.
+      if (isInTransaction(answer?.[0]) === false) guard.ended();
+      return answer;
+    });
+  const ending = async () => guard.check('COMMIT');
+  return overlay(connection, {
+    query: (...args: [Statement]) => send(textOf(args[0]), connection, 'query', args),
+    execute: (...args: [Statement]) => send(textOf(args[0]), connection, 'execute', args),
+    async prepare(statement: Statement) {
+      const text = textOf(statement);
+      const prepared = await send(text, connection, 'prepare', [statement]);
+      return overlay(prepared, { execute: (...args: unknown[]) => send(text, prepared, 'execute', args) });
+    },
+    beginTransaction: ending,
+    commit: ending,
+    rollback: ending,
+    reset: ending,
+    changeUser: ending,
+    release: () => guard.check('ROLLBACK'),
+  });
+}

@@ -1,0 +1,192 @@
+import { type Adapter, has, overlay, unsupported } from './adapter.ts';
+import {
+  alone,
+  type ConnectionSource,
+  numbered,
+  type SqlHandle,
+  type SqlStatements,
+  type SqlTransaction,
+  type StatementGuard,
+} from './sql.ts';
+
+/** A single connection, such as a `Client` of `pg`. */
+export interface PostgresConnection {
+  query(
+    text: string,
+    values?: unknown[],
+  ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>;
+  on?(event: 'error', listener: (error: Error) => void): unknown;
+  off?(event: 'error', listener: (error: Error) => void): unknown;
+}
+
+/** A connection of a pool. */
+export interface PostgresPoolClient extends PostgresConnection {
+  release(destroy?: boolean): void;
+}
+
+/** A pool of `pg`. */
+export interface PostgresPool<C extends PostgresPoolClient = PostgresPoolClient> {
+  connect(): Promise<C>;
+  on?(event: 'error', listener: (error: Error) => void): unknown;
+}
+
+/** The type of the connections in a pool `D`. If `D` is a connection, the type is `D` itself. */
+export type ConnectionOf<D> = D extends PostgresPool ? Given<D['connect']> : D;
+
+/** In `pg`, `connect` has several overloads, and the first one returns a promise. */
+type Given<F> = F extends { (): Promise<infer C>; (...args: never[]): unknown }
+  ? C
+  : F extends () => Promise<infer C>
+    ? C
+    : never;
+
+/** Other objects with `query` may run each statement on another connection, so a pool or client must show that it is of `pg`. */
+export type Pg =
+  | (PostgresPool & { readonly totalCount?: number })
+  | (PostgresConnection & ({ escapeLiteral(text: string): string } | Pick<PostgresPoolClient, 'release'>));
+
+interface Pool extends PostgresPool, Pick<PostgresConnection, 'query'> {
+  readonly options: { readonly password?: unknown };
+  readonly Client: unknown;
+  listeners(event: string): ((this: unknown, client: object) => void)[];
+  off(event: 'error', listener: () => void): unknown;
+}
+
+export const pg: Adapter<SqlHandle> = {
+  name: 'pg',
+  ended: /Connection terminated|Client was closed|Client has encountered a connection error/,
+  open(client) {
+    if (!has(client, 'query', 'connect')) return undefined;
+    if (has<PostgresConnection>(client, 'getTypeParser')) return pgConnection(client);
+    if (!('totalCount' in client)) return undefined;
+    const pool = client as PostgresPool as Pool;
+    return { ...pgPool(pool), ...statements(pool), source: () => sourceOf(pool) };
+  },
+};
+
+/** The handle of anything that lends connections as a pool of `pg` does. */
+export function pgPool(pool: PostgresPool): SqlHandle {
+  const borrow = async <T>(use: (client: PostgresConnection) => Promise<T>): Promise<T> => {
+    const client = await pool.connect();
+    return use(client).finally(() => client.release());
+  };
+  return {
+    dialect: 'postgres',
+    owner: pool,
+    inTransaction: false,
+    ...statements({ query: (text, values) => borrow((client) => client.query(text, values)) }),
+    async transaction(body, guard) {
+      if (!protectedPools.has(pool)) pool.on?.('error', ignore);
+      protectedPools.add(pool);
+      const client = await pool.connect();
+      let isBroken = false;
+      return transact(client, body, guard, () => {
+        isBroken = true;
+      }).finally(() => client.release(isBroken));
+    },
+  };
+}
+
+/** The handle of anything that is one connection, as a `Client` of `pg` is. */
+export function pgConnection(client: PostgresConnection): SqlHandle {
+  // `now()` is the start of the transaction. It equals the start of this statement only if no transaction was open before.
+  const isOpen = async () =>
+    (await client.query('SELECT 1 WHERE now() = statement_timestamp()')).rows.length === 0;
+  return {
+    dialect: 'postgres',
+    owner: client,
+    inTransaction: undefined,
+    ...statements(client),
+    transaction: (body, guard) => alone(client, isOpen, () => transact(client, body, guard, ignore)),
+    source: () => unsupported('A Client of pg has only one connection. Pass a Pool.'),
+  };
+}
+
+/** If an idle connection breaks, the pool replaces it. Without a listener, its error event would end the process. */
+const protectedPools = new WeakSet<object>();
+
+function ignore(): void {}
+
+function statements(client: Pick<PostgresConnection, 'query'>): Required<SqlStatements> {
+  const query = (text: string, values?: readonly unknown[]) =>
+    client.query(numbered(text, values), values && [...values]);
+  return {
+    rows: async (text, values) => (await query(text, values)).rows,
+    change: async (text, values) => (await query(text, values)).rowCount ?? 0,
+    script: (texts) => query(texts.join('; ')),
+  };
+}
+
+async function transact<T>(
+  client: PostgresConnection,
+  body: (tx: unknown, inside: SqlTransaction) => Promise<T>,
+  guard: StatementGuard,
+  onBroken: () => void,
+): Promise<T> {
+  // If the connection breaks while no query runs, only the event `error` says why.
+  let lost: Error | undefined;
+  const onLost = (error: Error) => {
+    lost ??= error;
+  };
+  client.on?.('error', onLost);
+  // BEGIN travels with the first statement. At a higher level, the transaction could read data from before the fence's check.
+  let begin = 'BEGIN ISOLATION LEVEL READ COMMITTED; ';
+  const query: PostgresConnection['query'] = (text, values) => {
+    if (lost !== undefined) return Promise.reject(lost);
+    const first = begin;
+    begin = '';
+    return client.query(first + text, values);
+  };
+  let isCommitted = false;
+  const commitAfter = async (text: string) => {
+    await query(`${text}; COMMIT`);
+    isCommitted = true;
+  };
+  try {
+    const result = await body(guarded(client, guard), { ...statements({ query }), commitAfter });
+    if (!isCommitted) await query('COMMIT');
+    return result;
+  } catch (error) {
+    await client.query('ROLLBACK').catch(onBroken);
+    throw error;
+  } finally {
+    client.off?.('error', onLost);
+  }
+}
+
+function guarded(client: PostgresConnection, guard: StatementGuard): PostgresConnection {
+  type Statement = string | { text?: string; cursor?: { text?: string } };
+  const query = (statement: Statement, ...rest: unknown[]) => {
+    const text = typeof statement === 'string' ? statement : (statement?.text ?? statement?.cursor?.text);
+    const send = () => Reflect.apply(client.query, client, [statement, ...rest]);
+    // A cursor, or a call with a callback, returns no promise.
+    if (!has(statement, 'submit') && typeof rest.at(-1) !== 'function') return guard.send(text ?? '', send);
+    guard.check(text ?? '');
+    return send();
+  };
+  // The pool would lend the connection to others, with the transaction still open.
+  return overlay(client, { query, release: () => guard.check('ROLLBACK') });
+}
+
+function sourceOf(pool: Pool): ConnectionSource {
+  const { options, Client } = pool;
+  return {
+    // `pg` makes the password non-enumerable.
+    settings: { ...options, password: options.password, Client },
+    Pool: pool.constructor as new (settings: object) => object,
+    setUp(client) {
+      for (const listener of pool.listeners('connect')) listener.call(pool, client);
+    },
+    protect() {
+      const shared = protectors.get(pool) ?? { users: 0, listener: () => {} };
+      protectors.set(pool, shared);
+      if (shared.users++ === 0) pool.on?.('error', shared.listener);
+      return () => {
+        if (--shared.users === 0) pool.off('error', shared.listener);
+      };
+    },
+  };
+}
+
+/** All engines on a pool share one listener, because Node warns of more than ten. */
+const protectors = new WeakMap<object, { users: number; readonly listener: () => void }>();

@@ -1,0 +1,91 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import {
+  dialectNamed,
+  numbered,
+  otherDialect,
+  type Row,
+  type SqlDialect,
+  type SqlHandle,
+  type SqlStatements,
+} from './sql.ts';
+
+/** A `PrismaClient`, or one of its transactions. */
+export interface Prisma {
+  $executeRawUnsafe(text: string, ...values: never[]): PromiseLike<number>;
+}
+
+export type PrismaTransaction<D> = D extends {
+  $transaction(work: (tx: infer Tx) => Promise<never>, ...rest: never[]): unknown;
+}
+  ? Tx
+  : never;
+
+interface Operation {
+  /** For raw statements: the text and its values, or a template. */
+  readonly args: { readonly 0?: unknown; readonly strings?: readonly string[] };
+  query(args: unknown): Promise<unknown>;
+}
+
+interface Client {
+  readonly _activeProvider: string;
+  readonly _originalClient: Client;
+  readonly _engineConfig: {
+    readonly adapter?: { readonly externalPool?: unknown; readonly config?: object };
+  };
+  $queryRawUnsafe(text: string, ...values: unknown[]): Promise<Row[]>;
+  $executeRawUnsafe(text: string, ...values: unknown[]): Promise<number>;
+  $extends(extension: { query: { $allOperations(operation: Operation): Promise<unknown> } }): Client;
+  $transaction<T>(body: (tx: Client) => Promise<T>, options: object): Promise<T>;
+}
+
+export const prisma: Adapter<SqlHandle> = {
+  name: 'Prisma',
+  ended: /\b(P1001|P1017|P2028|ConnectionClosed|SocketTimeout|4500[19]|45013)\b/,
+  unwrap(error) {
+    type Meta = { driverAdapterError?: unknown; code?: unknown } | undefined;
+    const { meta, originalCode, originalMessage, detail } = error;
+    if (originalCode !== undefined)
+      return { code: originalCode, errno: Number(originalCode), message: originalMessage, detail };
+    // Without a driver adapter, `meta` itself has the database's code.
+    return error.code === 'P2010' && (meta as Meta)?.code ? meta : (meta as Meta)?.driverAdapterError;
+  },
+  open(client, openDriver) {
+    if (!has<Client>(client, '$queryRawUnsafe', '$executeRawUnsafe')) return undefined;
+    const dialect = dialectNamed(client._activeProvider);
+    if (dialect === undefined) return otherDialect('Prisma', client._activeProvider);
+    const options = dialect === 'postgres' ? { isolationLevel: 'ReadCommitted' } : {};
+    return {
+      dialect,
+      owner: client._engineConfig,
+      inTransaction: !has(client, '$connect'),
+      ...statements(client, dialect),
+      transaction(body, guard) {
+        const $allOperations = ({ args, query }: Operation) => {
+          const raw = Array.isArray(args) ? args[0] : args;
+          return guard.send(typeof raw === 'string' ? raw : (raw?.strings?.join('0') ?? ''), () =>
+            query(args),
+          );
+        };
+        return client
+          .$extends({ query: { $allOperations } })
+          .$transaction((tx) => body(tx, statements(tx, dialect)), options);
+      },
+      outside: async (text) => client._originalClient.$executeRawUnsafe(text),
+      source() {
+        const { externalPool, config } = client._engineConfig.adapter ?? {};
+        const pool = openDriver(externalPool) as SqlHandle | undefined;
+        if (pool?.source !== undefined) return pool.source();
+        return config ? { settings: config } : unsupported('This PrismaClient has no driver adapter for pg.');
+      },
+    };
+  },
+};
+
+function statements(client: Client, dialect: SqlDialect): SqlStatements {
+  const textOf = (text: string, values?: readonly unknown[]) =>
+    dialect === 'postgres' ? numbered(text, values) : text;
+  return {
+    rows: async (text, values) => client.$queryRawUnsafe(textOf(text, values), ...(values ?? [])),
+    change: async (text, values) => client.$executeRawUnsafe(textOf(text, values), ...(values ?? [])),
+  };
+}

@@ -1,0 +1,128 @@
+import type { Unsupported } from './adapter.ts';
+
+export type SqlDialect = 'postgres' | 'mysql' | 'sqlite';
+
+export type Row = Readonly<Record<string, unknown>>;
+
+/** Runs single statements. If there are `values`, each `?` in the text stands for one of them, in every dialect. */
+export interface SqlStatements {
+  /** Runs a statement that returns rows. */
+  rows(text: string, values?: readonly unknown[]): Promise<readonly Row[]>;
+  /** Runs a statement that returns no rows. @returns the number of changed rows */
+  change(text: string, values?: readonly unknown[]): Promise<number>;
+  /** Runs several statements in one round trip. Leave it out if the library cannot. */
+  script?(texts: readonly string[]): Promise<unknown>;
+}
+
+/** The fence's access to an open transaction. */
+export interface SqlTransaction extends SqlStatements {
+  /** Runs a last statement and commits, in one round trip. Leave it out if the library commits. */
+  commitAfter?(text: string): Promise<unknown>;
+  /** Writes the changes that the library has collected, as the last step of the work. */
+  flush?(): Promise<unknown>;
+}
+
+/**
+ * Decides which statements of the work may reach the database: none that would end the transaction, and none after its end. An
+ * adapter passes it every statement of the `tx` that it hands to the work.
+ */
+export interface StatementGuard {
+  /** Calls `send` if the statement may run, and learns from its result. Rejects otherwise. */
+  send<T>(text: string, send: () => PromiseLike<T>): Promise<T>;
+  /** For statements that give no promise. @throws if the statement may not run */
+  check(text: string): void;
+  /**
+   * Passes all calls of a method through {@link send}, until the transaction has ended.
+   *
+   * @param textOf gets the method's first argument. Returns `undefined` for a call that needs no guard.
+   */
+  watch<A>(object: object, method: string, textOf: (argument: A) => string | undefined): void;
+  /** Tells the guard that the server has ended the transaction. */
+  ended(): void;
+}
+
+/** A user's client of an SQL database, whatever its library. */
+export interface SqlHandle<Tx = unknown> extends SqlStatements {
+  readonly dialect: SqlDialect;
+  /** The same object for a client and all its transactions, as far as the library shows it. Pawl's caches use it as their key. */
+  readonly owner: object;
+  /** Whether the object is a transaction. `undefined` for a single connection, where only the server knows. */
+  readonly inTransaction: boolean | undefined;
+  /** Begins a transaction and calls `body`. Commits if `body` resolves, and rolls back if it rejects. */
+  transaction<T>(body: (tx: Tx, inside: SqlTransaction) => Promise<T>, guard: StatementGuard): Promise<T>;
+  /** For a transaction: runs a statement on another connection. MySQL needs this to create a table without a commit. */
+  outside?(text: string): Promise<unknown>;
+  /** How an engine opens connections of its own to the same database. */
+  source?(): ConnectionSource | Unsupported;
+}
+
+/** The settings for a pool of `pg` or `mysql2`. */
+export interface ConnectionSource {
+  readonly settings: object;
+  /** The class of the user's own pool. Without it, the engine loads the driver. */
+  readonly Pool?: new (
+    settings: object,
+  ) => object;
+  /** Prepares a new connection as the user's pool would, for example with `SET ROLE`. */
+  setUp?(connection: object): void;
+  /** Use TLS only if the server has it. */
+  readonly isTlsOptional?: boolean;
+  /** Keeps a broken idle connection of the user's pool from ending the process. Returns a function that undoes this. */
+  protect?(): () => void;
+}
+
+/** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3`. */
+export interface SqliteDatabase {
+  exec(sql: string): unknown;
+  prepare(sql: string): {
+    get(...values: (string | bigint)[]): unknown;
+    all(...values: (string | bigint)[]): unknown[];
+    run(...values: (string | bigint)[]): unknown;
+  };
+}
+
+/** A user's synchronous client of SQLite. Its transactions cannot wait, so the fence runs them on the driver's own database. */
+export interface SyncSqliteHandle extends SqlStatements {
+  readonly dialect: 'sqlite-sync';
+  readonly database: SqliteDatabase;
+  /** The library's `tx` in the open transaction. It calls `check` before each statement. */
+  guarded(check: (text: string) => void): unknown;
+}
+
+/** Writes the placeholders of Postgres: `$1`, `$2` and so on. */
+export function numbered(text: string, values: readonly unknown[] | undefined): string {
+  let at = 0;
+  return values === undefined ? text : text.replaceAll('?', () => `$${++at}`);
+}
+
+/** The dialect for the name that a library has for its driver or database. */
+export function dialectNamed(name: unknown): SqlDialect | undefined {
+  const text = String(name).toLowerCase();
+  if (/^(pg|postgres)/.test(text)) return 'postgres';
+  if (/^(mysql|mariadb)/.test(text)) return 'mysql';
+  return /sqlite|libsql/.test(text) ? 'sqlite' : undefined;
+}
+
+export function otherDialect(library: string, name: unknown): Unsupported {
+  return {
+    dialect: 'unsupported',
+    reason: `${library} works on Postgres, MySQL and SQLite, not on "${name}".`,
+  };
+}
+
+/** The error of an adapter if the client's only connection already has a transaction. */
+export class ConnectionBusy extends Error {}
+
+const busy = new WeakSet<object>();
+
+/** Runs a transaction on a single connection. A second one at the same time would share its BEGIN and COMMIT. */
+export async function alone<T>(connection: object, isOpen: () => Promise<boolean>, run: () => Promise<T>) {
+  if (busy.has(connection)) throw new ConnectionBusy();
+  busy.add(connection);
+  try {
+    if (await isOpen()) throw new ConnectionBusy();
+    return await run();
+  } finally {
+    busy.delete(connection);
+  }
+}

@@ -1,0 +1,79 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import { dialectNamed, numbered, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
+
+/** A `DataSource`, `EntityManager` or `QueryRunner` of TypeORM. */
+export type TypeOrm = TypeOrmManager | { readonly manager: TypeOrmManager };
+
+interface TypeOrmManager {
+  getTreeRepository(...args: never[]): unknown;
+  query(...args: never[]): unknown;
+}
+
+export type TypeOrmTransaction<D> = D extends { readonly manager: infer Manager } ? Manager : D;
+
+interface Runner {
+  readonly isTransactionActive: boolean;
+  query(text: string, values: unknown, structured: true): Promise<{ records: Row[]; affected?: number }>;
+  release(): Promise<void>;
+}
+
+interface Source {
+  readonly options: { readonly type: string };
+  readonly driver: { readonly master?: unknown };
+  readonly manager: Manager;
+  createQueryRunner(): Runner;
+}
+
+interface Manager {
+  /** Before TypeORM 1, this has the name `connection`. */
+  readonly dataSource?: Source;
+  readonly connection: Source;
+  readonly queryRunner?: Runner;
+  transaction<T>(...args: [...level: string[], body: (tx: Manager) => Promise<T>]): Promise<T>;
+}
+
+export const typeorm: Adapter<SqlHandle> = {
+  name: 'TypeORM',
+  ended: /^QueryRunner(Provider)?AlreadyReleasedError/,
+  unwrap: (error) => error.driverError,
+  open(client, openDriver) {
+    const manager = has(client) && 'manager' in client ? client.manager : client;
+    if (!has<Manager>(manager, 'transaction', 'getTreeRepository')) return undefined;
+    const source = manager.dataSource ?? manager.connection;
+    const dialect = dialectNamed(source.options.type);
+    if (dialect === undefined) return otherDialect('TypeORM', source.options.type);
+    if (dialect === 'sqlite') {
+      return unsupported(
+        'On SQLite, TypeORM runs all statements of a program on one connection, so others would write in the fenced transaction. ' +
+          'Pass a database of node:sqlite or better-sqlite3.',
+      );
+    }
+    const statements = (own: Runner | undefined): SqlStatements => {
+      const query = async (text: string, values?: readonly unknown[]) => {
+        const runner = own ?? source.createQueryRunner();
+        return runner
+          .query(dialect === 'postgres' ? numbered(text, values) : text, values, true)
+          .finally(() => own ?? runner.release());
+      };
+      return {
+        rows: async (text, values) => (await query(text, values)).records,
+        change: async (text, values) => (await query(text, values)).affected ?? 0,
+      };
+    };
+    const pool = openDriver(source.driver.master) as SqlHandle | undefined;
+    return {
+      dialect,
+      owner: source,
+      inTransaction: manager.queryRunner?.isTransactionActive === true,
+      ...statements(manager.queryRunner),
+      // A runner of its own is released at the end, and then refuses statements.
+      transaction: (body, guard) =>
+        source.manager.transaction(...(dialect === 'postgres' ? ['READ COMMITTED'] : []), (tx) => {
+          guard.watch(tx.queryRunner ?? {}, 'query', String);
+          return body(tx, statements(tx.queryRunner));
+        }),
+      outside: (text) => statements(undefined).change(text),
+      ...(pool?.source === undefined ? {} : { source: pool.source }),
+    };
+  },
+};
