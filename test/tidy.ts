@@ -23,11 +23,23 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   clock: [],
   caches: [],
   'transient-map': [],
-  engines: ['input', 'sqlite-driver', 'core', 'clock', 'caches', 'transient-map', 'token', 'errors'],
+  adapters: [],
+  engines: [
+    'adapters',
+    'input',
+    'sqlite-driver',
+    'core',
+    'clock',
+    'caches',
+    'transient-map',
+    'token',
+    'errors',
+  ],
   protocol: ['core', 'clock', 'engines', 'token', 'errors'],
   node: ['core', 'clock', 'caches', 'transient-map', 'engines', 'protocol', 'token', 'errors'],
-  fences: ['same-class', 'sqlite-driver', 'token', 'option-names', 'as-json'],
+  fences: ['adapters', 'same-class', 'sqlite-driver', 'token', 'option-names', 'as-json'],
   client: [
+    'adapters',
     'input',
     'as-json',
     'core',
@@ -54,8 +66,9 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'token',
     'errors',
   ],
-  testing: ['core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
+  testing: ['adapters', 'core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
   cli: [
+    'adapters',
     'input',
     'sqlite-driver',
     'core',
@@ -69,7 +82,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'errors',
     'index',
   ],
-  index: ['core', 'clock', 'engines', 'protocol', 'fences', 'client', 'token', 'errors'],
+  index: ['adapters', 'core', 'clock', 'engines', 'protocol', 'fences', 'client', 'token', 'errors'],
 };
 
 /** Finds forbidden imports between layers. The lab may import the package `pawl`, but none of its files directly. */

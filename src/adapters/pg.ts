@@ -47,6 +47,7 @@ export type Pg =
 
 interface Pool extends PostgresPool, Pick<PostgresConnection, 'query'> {
   readonly options: { readonly password?: unknown };
+  readonly totalCount: number;
   readonly Client: unknown;
   listeners(event: string): ((this: unknown, client: object) => void)[];
   off(event: 'error', listener: () => void): unknown;
@@ -59,7 +60,7 @@ export const pg: Adapter<SqlHandle> = {
     if (!has(client, 'query', 'connect')) return undefined;
     if (has<PostgresConnection>(client, 'getTypeParser')) return pgConnection(client);
     if (!('totalCount' in client)) return undefined;
-    const pool = client as PostgresPool as Pool;
+    const pool = client as Pool;
     return { ...pgPool(pool), ...statements(pool), source: () => sourceOf(pool) };
   },
 };

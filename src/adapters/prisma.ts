@@ -20,9 +20,13 @@ export type PrismaTransaction<D> = D extends {
   ? Tx
   : never;
 
+interface Template {
+  readonly strings?: readonly string[];
+}
+
 interface Operation {
   /** For raw statements: the text and its values, or a template. */
-  readonly args: { readonly 0?: unknown; readonly strings?: readonly string[] };
+  readonly args: Template | [string | Template, ...unknown[]] | undefined;
   query(args: unknown): Promise<unknown>;
 }
 
