@@ -1,8 +1,10 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { sufferFailovers } from '../faults/failovers.ts';
+import { followsThePrimary } from './new-primary.ts';
 import { PostgresPair } from './postgres-pair.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';
 
@@ -60,6 +62,44 @@ describe.skipIf(!havePostgres())('Postgres after a failover', () => {
     await standby.promote();
     expect(await versionAfterWrite(await openEngine(standby))).toBeGreaterThan(lost);
   }, 60_000);
+
+  it('all connections leave a standby as soon as the address points at the primary', async () => {
+    const [primary, standby] = [new PostgresServer(), new PostgresServer()];
+    onTestFinished(async () => {
+      await standby.stop();
+      await primary.stop();
+    });
+    await primary.start();
+    const name = new TcpProxy(primary.port);
+    onTestFinished(() => name.close());
+    const engine = await openEngine({ port: await name.listen() });
+    await standby.startAsStandby(primary.port);
+    name.moveTo(standby.port);
+    const refusal = () => engine.read({ keys: [], ranges: [] }).catch((error) => error);
+    await expect
+      .poll(refusal)
+      .toMatchObject({ outcome: 'definite', message: expect.stringContaining('read-only') });
+    await expect(engine.keepAlive(['any'])).rejects.toThrow('read-only');
+    name.pointTo(primary.port);
+    expect(await engine.openSession('s', 60_000)).toBe(true);
+    expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+  }, 60_000);
+
+  it.each(['read', 'commit', 'keepAlive'])(
+    'after a switchover that cuts no connection, a %s moves all of them',
+    async (first) => {
+      const pair = await startPair();
+      const name = new TcpProxy(pair.port);
+      onTestFinished(() => name.close());
+      await followsThePrimary(await openEngine({ port: await name.listen() }), first, async () => {
+        await pair.replicate();
+        await pair.switchOver();
+        name.pointTo(pair.port);
+        return openEngine(pair);
+      });
+    },
+    60_000,
+  );
 
   it('S1: failovers under load repeat no token, and keep no lock closed that was given back', async () => {
     const report = await sufferFailovers(await startPair(), { rounds: 2, limitMs: 30_000 });

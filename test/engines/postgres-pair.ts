@@ -43,6 +43,16 @@ export class PostgresPair implements ReplicatedStore {
     this.#standby = undefined;
   }
 
+  /** Promotes the standby. The old primary keeps its connections, but is read-only. */
+  async switchOver(): Promise<void> {
+    const promoted = this.#standby;
+    if (promoted === undefined) throw new Error('There is no standby.');
+    await ask(this.port, 'ALTER SYSTEM SET default_transaction_read_only = on');
+    await ask(this.port, 'SELECT pg_reload_conf()');
+    await promoted.promote();
+    [this.#primary, this.#standby] = [promoted, this.#primary];
+  }
+
   async stop(): Promise<void> {
     await this.#primary.stop();
     await this.#standby?.stop();

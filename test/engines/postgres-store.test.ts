@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
+import { systemClock } from '../../src/clock.ts';
 import { encodeLock } from '../../src/core/records.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
+import { Connections } from '../../src/engines/postgres/connections.ts';
 import { prepareSchema, STEPS } from '../../src/engines/postgres/schema.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put } from './postgres-fixture.ts';
@@ -85,7 +87,7 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     const old = await store.open();
     await old.commit([put('x')]);
     const next = (schema: string) => `ALTER TABLE ${schema}.entry ADD COLUMN news text`;
-    const pool = ownPool(store.admin);
+    const pool = new Connections(ownPool(store.admin), systemClock);
     await prepareSchema(pool, store.schema, [...STEPS, next]);
     await pool.end();
     const refusal = { code: 'PAWL_STORE_VERSION' };
@@ -111,5 +113,11 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     const engine = await store.open(undefined, pool);
     await engine.raiseVersion(1000n);
     expect(await engine.commit([put('x')])).toEqual([{ kind: 'committed', version: 1001n }]);
+
+    const rights = async () => (await engine.check()).find(({ setting }) => setting.startsWith('rights'));
+    expect(await rights()).toEqual({ setting: 'rights complete', warning: null });
+    await admin.query(`REVOKE DELETE ON pawl.entry FROM ${user}; REVOKE UPDATE ON pawl.version FROM ${user}`);
+    expect((await rights()).warning).toContain('Grant DELETE ON pawl.entry, UPDATE ON SEQUENCE pawl.version');
+    await expect(engine.commit([{ ...look(), deletes: ['x'] }])).rejects.toThrow('Grant the rights');
   });
 });

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { engineConformance } from '../../src/testing/index.ts';
-import { PostgresFixture } from './postgres-fixture.ts';
+import { PostgresFixture, prepareAsPreviousRelease } from './postgres-fixture.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';
 import { survivesRestart } from './two-clients.ts';
 import { oneReleaseWakesOne } from './wakes.ts';
@@ -12,19 +12,22 @@ describe.skipIf(!havePostgres())('with a Postgres server', () => {
   beforeAll(() => server.start(), 60_000);
   afterAll(() => postgres.stop().finally(() => server.stop()));
 
-  engineConformance({
-    engine: 'postgres',
-    describe,
-    it: (name, body) => it.concurrent(name, body, 60_000),
-    ttlMs: 1500,
-    start: async () => {
-      const store = postgres.newStore();
-      return {
-        openEngine: () => store.open(),
-        passTime: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-        stop: async () => {},
-      };
-    },
+  describe.each(['with', 'without'])('%s the short commit', (form) => {
+    engineConformance({
+      engine: 'postgres',
+      describe,
+      it: (name, body) => it.concurrent(name, body, 60_000),
+      ttlMs: 1500,
+      start: async () => {
+        const store = postgres.newStore();
+        const user = form === 'with' ? 'postgres' : await prepareAsPreviousRelease(store);
+        return {
+          openEngine: () => store.open(undefined, postgres.connect({ user })),
+          passTime: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+          stop: async () => {},
+        };
+      },
+    });
   });
 
   it('of all these commits none ever waited in a circle with others', async () => {

@@ -2,7 +2,9 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { Pool } from 'pg';
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
-import { KeptConnection, ownPool } from '../../src/engines/postgres/connection.ts';
+import { ownPool } from '../../src/engines/postgres/connection.ts';
+import { Connections } from '../../src/engines/postgres/connections.ts';
+import { KeptConnection } from '../../src/engines/postgres/kept-connection.ts';
 import { freePort } from './server-tools.ts';
 
 it('one attempt at a time opens a lost connection again, however many calls failed meanwhile', async () => {
@@ -14,12 +16,12 @@ it('one attempt at a time opens a lost connection again, however many calls fail
     }
   }
   const pool = new CountingPool({ host: '127.0.0.1', port: await freePort() });
-  const kept = new KeptConnection(ownPool(pool), systemClock, () => {});
+  const kept = new KeptConnection(new Connections(ownPool(pool), systemClock), systemClock, () => {});
   await expect(kept.listen('any')).rejects.toThrow('ECONNREFUSED');
   for (let i = 0; i < 30; i += 1) await expect(kept.query('SELECT')).rejects.toThrow('ECONNREFUSED');
   attempts = 0;
   await wait(1000);
-  kept.close();
+  await kept.close();
   expect(attempts).toBeGreaterThan(0);
   // Each pause between two attempts takes at least 50 ms. So there are at most 20 attempts in a second.
   expect(attempts).toBeLessThanOrEqual(20);

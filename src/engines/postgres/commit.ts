@@ -88,7 +88,7 @@ export class Batch {
 }
 
 /** Writes texts in Postgres' binary format of `bytea[]`. The driver would send hexadecimal text, which is slower on both sides. */
-function byteaArray(texts: readonly string[]): Buffer {
+export function byteaArray(texts: readonly string[]): Buffer {
   // The number of dimensions, whether there is a NULL, the type, the length, and the number of the first element.
   const header = [1, 0, BYTEA, texts.length, 1];
   const bytes = Buffer.allocUnsafe(

@@ -1,10 +1,11 @@
 import { type Clock, sleep } from '../../clock.ts';
-import { StoreVersionError } from '../../errors.ts';
 import { StoreClock, type TimedAnswer } from '../store-clock.ts';
-import { connect, type KeptConnection, type OwnPool, type Query } from './connection.ts';
-import { codeOf, DOUBT, isRefusal, toPawlError } from './failures.ts';
+import type { Query } from './connection.ts';
+import type { Connections } from './connections.ts';
+import { codeOf, DOUBT, READ_ONLY, toPawlError } from './failures.ts';
 import { functionName } from './functions.ts';
-import { FORMAT, formatOf } from './schema.ts';
+import type { KeptConnection } from './kept-connection.ts';
+import { FORMAT, knownFormatOf } from './schema.ts';
 
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
 const RETRIES = 5;
@@ -26,18 +27,39 @@ export class Database {
   readonly #storeClock: StoreClock;
   readonly #onPool: Query;
   readonly #onKept: Query;
+  readonly #precondition: string;
 
-  constructor(pool: OwnPool, kept: KeptConnection, clock: Clock, schema: string) {
+  constructor(connections: Connections, kept: KeptConnection, clock: Clock, schema: string) {
     this.#clock = clock;
     this.#schema = schema;
     this.#storeClock = new StoreClock(clock);
-    this.#onPool = (text, values) => queryOnce(pool, text, values);
+    this.#onPool = (text, values) => connections.query(text, values);
     this.#onKept = (text, values) => kept.query(text, values);
+    this.#precondition = precondition(schema);
   }
 
   /** Calls an SQL function on any free connection. If the function returns a single value, it is in the column `answer`. */
   call<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
     return this.#run<Row>(this.#onPool, name, values).catch(throwPawlError);
+  }
+
+  /** Calls the SQL function `short_commit`. It always writes, and decides on the flush itself, so it needs no precondition. */
+  async shortCommit(values: unknown[]): Promise<string | null> {
+    const text = `SELECT ${functionName(this.#schema, FORMAT, 'short_commit')}($1, $2, $3, $4) AS answer`;
+    const [row] = await this.query<{ answer: string | null }>(text, values);
+    return row?.answer ?? null;
+  }
+
+  /** The settings that decide what a crash can lose, by name. The precondition would change one of them. */
+  async settings(): Promise<ReadonlyMap<string, string>> {
+    const text = `SELECT * FROM ${functionName(this.#schema, FORMAT, 'settings')}()`;
+    const rows = await this.query<{ name: string; setting: string }>(text, []);
+    return new Map(rows.map(({ name, setting }) => [name, setting]));
+  }
+
+  /** Runs a statement on any free connection, without the {@link precondition}. */
+  query<Row>(text: string, values: unknown[]): Promise<Row[]> {
+    return this.#send<Row>(this.#onPool, text, values).catch(throwPawlError);
   }
 
   /**
@@ -93,38 +115,40 @@ export class Database {
   }
 
   /** @param beside more columns to select, as SQL that begins with a comma. */
-  async #run<Row>(query: Query, name: string, values: readonly unknown[], beside = ''): Promise<Row[]> {
+  #run<Row>(query: Query, name: string, values: readonly unknown[], beside = ''): Promise<Row[]> {
     const places = values.map((_, i) => `$${i + 1}`).join(', ');
-    const text = `SELECT * FROM ${functionName(this.#schema, FORMAT, name)}(${places}) AS answer${beside}`;
-    for (let left = RETRIES; ; left -= 1) {
+    const call = `${functionName(this.#schema, FORMAT, name)}(${places})`;
+    return this.#send(query, `SELECT * FROM ${call} AS answer${beside} WHERE ${this.#precondition}`, [
+      ...values,
+    ]);
+  }
+
+  async #send<Row>(query: Query, text: string, values: unknown[]): Promise<Row[]> {
+    for (let retries = 0; ; retries += 1) {
       try {
-        return (await query(text, [...values])) as Row[];
+        return (await query(text, values)) as Row[];
       } catch (error) {
-        if (codeOf(error) === UNDEFINED_FUNCTION) await this.#refuseNewer();
-        if (!RETRY_CODES.has(codeOf(error)) || left === 0) throw error;
-        await sleep(this.#clock, RETRIES - left + 1, { keepProcess: false });
+        const code = codeOf(error);
+        if (code === UNDEFINED_FUNCTION) await knownFormatOf(this.#onPool, this.#schema, FORMAT);
+        // The connection was replaced, and the address may point at the new primary by now.
+        if (code === READ_ONLY && retries === 0) continue;
+        if (!RETRY_CODES.has(code) || retries === RETRIES) throw error;
+        await sleep(this.#clock, retries + 1, { keepProcess: false });
       }
     }
   }
-
-  /** @throws StoreVersionError if a newer Pawl has upgraded the tables. */
-  async #refuseNewer(): Promise<void> {
-    const format = await formatOf(this.#onPool, this.#schema);
-    if (format > FORMAT) throw new StoreVersionError(`The schema "${this.#schema}"`, format, FORMAT);
-  }
 }
 
-async function queryOnce(pool: OwnPool, text: string, values?: unknown[]): Promise<unknown[]> {
-  const client = await connect(pool);
-  let usable = true;
-  try {
-    return (await client.query(text, values)).rows;
-  } catch (error) {
-    usable = isRefusal(error);
-    throw error;
-  } finally {
-    client.release(!usable);
-  }
+/**
+ * SQL that Postgres evaluates once before the function of a call. It is true or fails, and has two effects:
+ *
+ * - On a read-only server, `nextval` fails. So reads too notice a former primary, whose data may be outdated.
+ * - The commit waits for the disk even with `synchronous_commit = off`. If one backend crashes, Postgres loses what it has not
+ *   flushed, but keeps its start time. So the function `raise` would not notice, and tokens would repeat.
+ */
+function precondition(schema: string): string {
+  return `(SELECT CASE WHEN current_setting('transaction_read_only') = 'on' THEN nextval('${schema}.version') > 0
+    WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'local', true) <> '' ELSE true END)`;
 }
 
 function timeOf([time]: readonly Time[]): { storeMs: number; correction: number } {

@@ -5,6 +5,9 @@ import { messageOf, unavailable } from '../failures.ts';
 export const OUTDATED = 'PW010';
 /** Pawl's own SQLSTATE code: the clock of Postgres may have jumped forward, so Postgres did not end the sessions. */
 export const DOUBT = 'PW011';
+/** The SQLSTATE code of a write on a standby, or on a server that was set to read-only. */
+export const READ_ONLY = '25006';
+export const INSUFFICIENT_PRIVILEGE = '42501';
 /** SQLSTATE codes that mean: the server stopped, or the connection broke, while the statement ran. */
 const CUT_OFF = /^(57P0[12]|08)/;
 
@@ -16,10 +19,20 @@ export function codeOf(error: unknown): string {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
 }
 
-/** Whether Postgres refused the statement. If so, Postgres has changed nothing, and the connection still works. */
-export function isRefusal(error: unknown): boolean {
+/** Whether Postgres refused the statement. If so, Postgres has changed nothing. */
+function isRefusal(error: unknown): boolean {
   const code = codeOf(error);
   return /^[0-9A-Z]{5}$/.test(code) && !CUT_OFF.test(code);
+}
+
+/** Whether the connection can run Pawl's next statement after this error. */
+export function leavesUsable(error: unknown): boolean {
+  return isRefusal(error) && codeOf(error) !== READ_ONLY;
+}
+
+/** Whether `pg` has stopped waiting for the answer. The statement may still run in the server. */
+export function isTimeout(error: unknown): boolean {
+  return messageOf(error).endsWith('Query read timeout');
 }
 
 /** Converts an error of the driver to an error of Pawl. */
@@ -27,6 +40,10 @@ export function toPawlError(error: unknown): PawlError {
   if (error instanceof PawlError) return error;
   const said = messageOf(error);
   if (codeOf(error) === OUTDATED) return new StoreUnusableError('The Postgres store', said, { cause: error });
+  if (codeOf(error) === READ_ONLY)
+    return unavailable('Postgres', 'it is read-only', 'definite', error, 'Point the address at the primary.');
+  if (codeOf(error) === INSUFFICIENT_PRIVILEGE)
+    return unavailable('Postgres', said, 'definite', error, 'Grant the rights that docs/engines.md lists.');
   const outcome = error instanceof NotConnectedError || isRefusal(error) ? 'definite' : 'indefinite';
   return unavailable('Postgres', said, outcome, error);
 }

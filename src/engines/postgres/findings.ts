@@ -1,4 +1,6 @@
 import type { Finding } from '../engine.ts';
+import type { Database } from './database.ts';
+import { REVISION } from './revisions.ts';
 
 const LOST_BY_FAILOVER = 'a failover to a standby loses grants that it had not received';
 
@@ -17,10 +19,36 @@ export function postgresFindings(settings: ReadonlyMap<string, string>): readonl
     ),
     finding('full_page_writes', (value) => (value === 'on' ? null : 'a power loss can corrupt the database')),
     finding('synchronous_commit', (value) => {
-      if (value === 'off') return 'a crash loses the latest grants and their tokens';
+      if (value === 'off')
+        return 'a crash loses the latest commits of your program, with the tokens that their fences accepted. Pawl flushes its own grants';
       const waits = value !== 'local' || (settings.get('synchronous_standby_names') ?? '') === '';
       return waits ? null : `commits do not wait for the standbys: ${LOST_BY_FAILOVER}`;
     }),
     finding('synchronous_standby_names', (value) => (value === '' ? LOST_BY_FAILOVER : null)),
   ];
+}
+
+/** Asks Postgres whether the engine's account has each right that it needs. */
+export async function rightsFinding(database: Database, schema: string): Promise<Finding> {
+  const rows = await database.query<{ missing: string }>(
+    `SELECT privilege || ' ON ' || $1 || '.' || name AS missing
+     FROM (VALUES ('entry', $2::text[]), ('session', $2), ('meta', '{SELECT,UPDATE}')) AS needed (name, privileges), unnest(privileges) AS privilege
+     WHERE NOT has_table_privilege($1 || '.' || name, privilege)
+     UNION ALL
+     SELECT privilege || ' ON SEQUENCE ' || $1 || '.version' FROM unnest('{SELECT,UPDATE}'::text[]) AS privilege
+     WHERE NOT has_sequence_privilege($1 || '.version', privilege)
+     UNION ALL
+     SELECT 'EXECUTE ON FUNCTION ' || $1 || '.' || proname FROM pg_proc
+     WHERE pronamespace = $1::regnamespace AND proname ~ '^pawl_[0-9]+_' AND NOT has_function_privilege(oid, 'EXECUTE')`,
+    [schema, ['SELECT', 'INSERT', 'UPDATE', 'DELETE']],
+  );
+  if (rows.length === 0) return { setting: 'rights complete', warning: null };
+  const missing = rows.map((row) => row.missing).join(', ');
+  return { setting: 'rights incomplete', warning: `some calls will fail. Grant ${missing}` };
+}
+
+export function revisionFinding(revision: number): Finding {
+  const warning =
+    'locks are slower than they could be. Run "pawl migrate" with an account that may create functions';
+  return { setting: `revision ${revision}`, warning: revision < REVISION ? warning : null };
 }

@@ -5,15 +5,18 @@ import { DOUBT, OUTDATED } from './failures.ts';
 /** Shortest pause between two searches for ended sessions, in ms. */
 const SHORTEST_PAUSE_MS = 50;
 /** Largest jump back of Postgres' clock that Pawl ignores, in ms. */
-const STEP_BACK_MS = 1000;
+export const STEP_BACK_MS = 1000;
 
 /**
  * Settings for functions that run often. Postgres plans their statements only once for each connection, and always with an index.
  * Otherwise a plan for a nearly empty table would later read a large table completely. `meta` is read without an index,
  * which now looks expensive to Postgres. `jit = off` keeps Postgres from compiling such a statement.
  */
-const PLANNED_ONCE =
+export const PLANNED_ONCE =
   'SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off';
+
+/** SQL that is true if each statement sees all commits that happened before it began. */
+export const SEES_THE_LATEST = `current_setting('transaction_isolation') IN ('read committed', 'read uncommitted')`;
 
 /**
  * The full name of one of Pawl's SQL functions. The name contains the format number of the tables. An upgrade drops the functions
@@ -39,6 +42,8 @@ END $do$;`;
  * SQL that creates Pawl's functions. The engine makes each change with one function call. Each call is one transaction with the
  * isolation level "read committed". So every statement sees all commits that happened before the statement began.
  *
+ * Processes of an earlier release call these functions too, so they stay as they are. See `revisions.ts` for additions.
+ *
  * To avoid deadlocks, all functions lock rows in the same order: first rows of `entry` by key, then rows of `session` by id.
  */
 export function functions(schema: string, format: number): string {
@@ -47,7 +52,7 @@ export function functions(schema: string, format: number): string {
   const nowMs = `(SELECT ${wallMs} + m.correction_ms FROM ${schema}.meta m)`;
   // If the last renewal seems to be in the future, the clock was set back after it. Then the session gets its whole TTL again.
   const isFromFuture = `s.due_ms - s.ttl_ms > now_ms + ${STEP_BACK_MS}`;
-  const checkIsolation = `IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+  const checkIsolation = `IF NOT ${SEES_THE_LATEST} THEN
     RAISE EXCEPTION USING ERRCODE = '${OUTDATED}', MESSAGE = 'its connections use a stricter isolation level than read committed, and would '
       'read outdated data. Set default_transaction_isolation to "read committed" for the role or the database';
   END IF;`;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Version } from '../engine.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
-import type { KeptConnection } from './connection.ts';
+import type { KeptConnection } from './kept-connection.ts';
 
 /** Longest notification that Pawl sends, in bytes. Postgres refuses 8,000 bytes or more. */
 const LONGEST = 7900;
@@ -37,7 +37,7 @@ export class Inboxes extends ChannelInboxes {
   async close(): Promise<void> {
     await this.#sending;
     this.forgetListeners();
-    this.#connection.close();
+    await this.#connection.close();
   }
 
   async #sendAll(): Promise<void> {

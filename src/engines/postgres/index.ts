@@ -18,12 +18,15 @@ import { type Bounds, boundsOf } from '../key-ranges.ts';
 import { clockFinding } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, type CommitAnswer } from './commit.ts';
-import { KeptConnection, type OwnPool, ownPool, type PostgresPool } from './connection.ts';
+import { ownPool, type PostgresPool } from './connection.ts';
+import { Connections } from './connections.ts';
 import { Database } from './database.ts';
 import { type EntryRow, entriesByPart } from './entries.ts';
-import { postgresFindings } from './findings.ts';
+import { postgresFindings, revisionFinding, rightsFinding } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
+import { KeptConnection } from './kept-connection.ts';
 import { prepareSchema } from './schema.ts';
+import { shortCommit } from './short-commit.ts';
 
 export { postgresGuarantees } from '../guarantees.ts';
 export type { PostgresPool } from './connection.ts';
@@ -70,9 +73,8 @@ export async function postgresEngine(options: PostgresEngineOptions): Promise<En
     );
   }
   const own = ownPool(pool);
-  const engine = new PostgresEngine(own, schema, clock);
+  const engine = new PostgresEngine(new Connections(own, clock), schema, clock);
   try {
-    await prepareSchema(own, schema);
     await engine.start();
   } catch (error) {
     await engine.close();
@@ -85,18 +87,23 @@ class PostgresEngine implements Engine {
   readonly guarantees = postgresGuarantees;
   readonly commitsAtOnce = COMMITS_AT_ONCE;
   readonly #clock: Clock;
-  readonly #pool: OwnPool;
+  readonly #connections: Connections;
+  readonly #schema: string;
   readonly #database: Database;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
   readonly #endings: EndingsFeed;
+  #revision = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(pool: OwnPool, schema: string, clock: Clock) {
-    const kept = new KeptConnection(pool, clock, (channel, payload) => this.#inboxes.hear(channel, payload));
+  constructor(connections: Connections, schema: string, clock: Clock) {
+    const kept = new KeptConnection(connections, clock, (channel, payload) =>
+      this.#inboxes.hear(channel, payload),
+    );
     this.#clock = clock;
-    this.#pool = pool;
-    this.#database = new Database(pool, kept, clock, schema);
+    this.#connections = connections;
+    this.#schema = schema;
+    this.#database = new Database(connections, kept, clock, schema);
     this.#inboxes = new Inboxes(kept, schema);
     this.#endings = new EndingsFeed({
       clock,
@@ -106,10 +113,11 @@ class PostgresEngine implements Engine {
   }
 
   /**
-   * Checks the isolation level of the connections. Also reads the clock of Postgres, so that the engine notices later jumps of
-   * that clock.
+   * Prepares the schema, and checks the isolation level of the connections. Also reads the clock of Postgres, so that the engine
+   * notices later jumps of that clock.
    */
   async start(): Promise<void> {
+    this.#revision = await prepareSchema(this.#connections, this.#schema);
     await this.#database.finish([]);
   }
 
@@ -138,7 +146,7 @@ class PostgresEngine implements Engine {
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
     return this.#ownInboxes.commit(batch, async (rest) => {
-      const results = await this.#commit(rest);
+      const results = (await this.#tryShortCommit(rest)) ?? (await this.#commit(rest));
       for (const [i, result] of results.entries()) {
         if (result.kind !== 'committed') continue;
         for (const { inbox, text } of rest[i]?.messages ?? [])
@@ -146,6 +154,14 @@ class PostgresEngine implements Engine {
       }
       return results;
     });
+  }
+
+  async #tryShortCommit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[] | undefined> {
+    const short = this.#revision >= 1 ? shortCommit(writes) : undefined;
+    if (short === undefined) return undefined;
+    await this.#ready();
+    const answer = await this.#database.shortCommit(short.values);
+    return answer === null ? undefined : [short.resultOf(answer)];
   }
 
   async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
@@ -241,9 +257,13 @@ class PostgresEngine implements Engine {
   }
 
   async check(): Promise<readonly Finding[]> {
-    const rows = await this.#call<{ name: string; setting: string }>('settings', []);
-    const clock = await clockFinding('Postgres', this.#clock, () => this.#database.wallMs());
-    return [...postgresFindings(new Map(rows.map(({ name, setting }) => [name, setting]))), clock];
+    this.#checkOpen();
+    return [
+      ...postgresFindings(await this.#database.settings()),
+      await clockFinding('Postgres', this.#clock, () => this.#database.wallMs()),
+      await rightsFinding(this.#database, this.#schema),
+      revisionFinding(this.#revision),
+    ];
   }
 
   close(): Promise<void> {
@@ -256,14 +276,18 @@ class PostgresEngine implements Engine {
     this.#ownInboxes.close();
     await this.#inboxes.close();
     // The pool closes after all running statements have finished. Do not wait for that here.
-    void this.#pool.end();
+    void this.#connections.end();
   }
 
   async #call<R>(name: string, values: readonly unknown[]): Promise<R[]> {
-    this.#checkOpen();
-    // When a call returns, all earlier subscriptions must be active. So wait for them first.
-    await this.#inboxes.ready;
+    await this.#ready();
     return this.#database.call<R>(name, values);
+  }
+
+  /** When a call returns, all earlier subscriptions must be active. So each call waits for them first. */
+  #ready(): Promise<unknown> {
+    this.#checkOpen();
+    return this.#inboxes.ready;
   }
 
   #checkOpen(): void {

@@ -1,11 +1,14 @@
 import { StoreUnusableError, StoreVersionError } from '../../errors.ts';
-import { connect, type OwnPool, type Query } from './connection.ts';
-import { codeOf, toPawlError } from './failures.ts';
+import type { Query } from './connection.ts';
+import type { Connections } from './connections.ts';
+import { codeOf, INSUFFICIENT_PRIVILEGE, toPawlError } from './failures.ts';
 import { dropFunctions, functions } from './functions.ts';
+import { REVISION, revise, revisionOf } from './revisions.ts';
 
-const INSUFFICIENT_PRIVILEGE = '42501';
 /** Longest time for one statement of an upgrade, in ms. */
 const UPGRADE_LIMIT_MS = 600_000;
+/** If the client of an upgrade is silent for this long, in ms, Postgres rolls the upgrade back and so frees its locks. */
+const SILENCE_LIMIT_MS = 10_000;
 
 /**
  * The steps that create and upgrade Pawl's tables. Step n changes format n into format n + 1. A new store runs all steps, and an
@@ -49,53 +52,84 @@ export const FORMAT = STEPS.length;
  * same time.
  *
  * @param steps see {@link STEPS}.
+ * @returns the revision of the store.
  * @throws StoreVersionError if the tables are from a newer Pawl, StoreUnusableError if the account may not change the tables,
  * EngineUnavailableError
  */
-export async function prepareSchema(pool: OwnPool, schema: string, steps = STEPS): Promise<void> {
-  const client = await connect(pool).catch((error) => {
-    throw toPawlError(error);
-  });
-  const query: Query = async (text, values) => (await client.query(text, values)).rows;
-  const patiently: Query = async (text, values = []) =>
-    (await client.query({ text, values, query_timeout: UPGRADE_LIMIT_MS })).rows;
-  let done = false;
+export async function prepareSchema(
+  connections: Connections,
+  schema: string,
+  steps = STEPS,
+): Promise<number> {
+  const query: Query = (text, values) => connections.query(text, values);
+  const format = steps.length;
+  let revision: number | undefined;
   try {
-    const found = await formatOf(query, schema);
-    if (found > steps.length) throw new StoreVersionError(`The schema "${schema}"`, found, steps.length);
-    if (found < steps.length) await upgrade(patiently, schema, steps);
-    done = true;
+    if ((await knownFormatOf(query, schema, format)) === format)
+      revision = await revisionOf(query, schema, format);
+    if (revision !== undefined && revision >= REVISION) return revision;
+    return await alone(connections, schema, (patiently) => upgrade(patiently, schema, steps));
   } catch (error) {
     if (codeOf(error) !== INSUFFICIENT_PRIVILEGE) throw toPawlError(error);
-    const detail = `it is empty or from an older Pawl, and this account may not change it (${(error as Error).message}). Run "pawl migrate" once with an account that may`;
+    if (revision !== undefined) return revision;
+    const detail = `it is empty or from an older Pawl, or this account has no rights in it (${(error as Error).message}). Run "pawl migrate" once with an account that may change it, and grant the rights that docs/engines.md lists`;
     throw new StoreUnusableError(`The schema "${schema}"`, detail, { cause: error });
-  } finally {
-    // After an error, the connection still has an open transaction. So close the connection.
-    client.release(!done);
   }
 }
 
-async function upgrade(query: Query, schema: string, steps: typeof STEPS): Promise<void> {
-  await query('BEGIN');
-  await query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pawl ${schema}`]);
-  // Another engine may have done the upgrade while this engine waited. Postgres notices new tables only when it opens a table. So
-  // read any table before the check.
-  await query('SELECT FROM pg_catalog.pg_namespace LIMIT 1');
-  const found = await formatOf(query, schema);
-  if (found < steps.length) {
+/** Runs `work` in one transaction, while no other engine changes the schema. If it fails or is killed, it has changed nothing. */
+async function alone<T>(
+  connections: Connections,
+  schema: string,
+  work: (query: Query) => Promise<T>,
+): Promise<T> {
+  const client = await connections.take();
+  const query: Query = async (text, values = []) =>
+    (await client.query({ text, values, query_timeout: UPGRADE_LIMIT_MS })).rows;
+  try {
+    await query(
+      `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = ${SILENCE_LIMIT_MS}`,
+    );
+    await query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pawl ${schema}`]);
+    // Another engine may have done the upgrade while this engine waited. Postgres notices new tables only when it opens a table.
+    await query('SELECT FROM pg_catalog.pg_namespace LIMIT 1');
+    const result = await work(query);
+    await query('COMMIT');
+    client.release();
+    return result;
+  } catch (error) {
+    // The connection still has an open transaction.
+    connections.discard(client, error);
+    throw error;
+  }
+}
+
+/** @returns the revision of the store afterwards. */
+async function upgrade(query: Query, schema: string, steps: typeof STEPS): Promise<number> {
+  const format = steps.length;
+  const found = await knownFormatOf(query, schema, format);
+  if (found < format) {
     // An account without the right to create schemas can still use an existing one.
     const there = await query('SELECT FROM pg_namespace WHERE nspname = $1', [schema]);
     if (there.length === 0) await query(`CREATE SCHEMA ${schema}`);
     for (const step of steps.slice(found)) await query(step(schema));
     await query(dropFunctions(schema));
-    await query(functions(schema, steps.length));
-    await query(`UPDATE ${schema}.meta SET format = ${steps.length}`);
+    await query(functions(schema, format));
+    await query(`UPDATE ${schema}.meta SET format = ${format}`);
   }
-  await query('COMMIT');
+  const revision = await revisionOf(query, schema, format);
+  if (revision < REVISION) await query(revise(schema, format, revision));
+  return Math.max(revision, REVISION);
 }
 
-/** The format of the tables, or 0 if there are none. */
-export async function formatOf(query: Query, schema: string): Promise<number> {
+/** The format of the tables, or 0 if there are none. @throws StoreVersionError if it is higher than `known`. */
+export async function knownFormatOf(query: Query, schema: string, known: number): Promise<number> {
+  const found = await formatOf(query, schema);
+  if (found > known) throw new StoreVersionError(`The schema "${schema}"`, found, known);
+  return found;
+}
+
+async function formatOf(query: Query, schema: string): Promise<number> {
   const [table] = (await query(`SELECT to_regclass('${schema}.meta')::text AS name`)) as {
     name: string | null;
   }[];

@@ -40,6 +40,11 @@ export class TcpProxy {
     }
   }
 
+  /** New connections go to the server on `targetPort`, and open ones stay, as after a change in DNS. */
+  pointTo(targetPort: number): void {
+    this.#target = targetPort;
+  }
+
   /** Closes all connections. New connections go to the server on `targetPort`. */
   moveTo(targetPort: number): void {
     this.set('cut');

@@ -1,0 +1,54 @@
+import { type Clock, within } from '../../clock.ts';
+import type { PostgresClient } from './connection.ts';
+
+/** Longest time to wait until Postgres has taken a cancel request, in ms. */
+const CANCEL_LIMIT_MS = 1000;
+
+/** The class `Connection` of `pg`. */
+interface Wire {
+  readonly stream: { destroy(): void };
+  connect(portOrPath: number | string, host?: string): void;
+  requestSsl(): void;
+  cancel(processID: number, secretKey: number): void;
+  on(event: 'connect' | 'sslconnect' | 'end' | 'error', listener: () => void): unknown;
+}
+
+/** What a connected `Client` of `pg` knows of its backend. The client of `pg-native` has no `connection`. */
+interface Backend extends PostgresClient {
+  readonly connection: Wire;
+  readonly host: string;
+  readonly port: number;
+  readonly ssl: unknown;
+  readonly processID: number;
+  readonly secretKey: number;
+}
+
+/**
+ * Asks Postgres to end the statement that runs on a connection. Closing the connection is not enough: a backend that waits for a
+ * lock or a standby does not notice that. `statement_timeout` does not cover the wait for a standby either. The request needs no
+ * free connection slot. If it fails, nothing more can be done, so this function does not throw.
+ *
+ * @param stream the pool's option `stream`, which makes the socket for a tunnel.
+ */
+export async function cancelStatement(client: PostgresClient, stream: unknown, clock: Clock): Promise<void> {
+  if (!hasBackend(client)) return;
+  const { connection, host, port, ssl, processID, secretKey } = client;
+  let wire: Wire | undefined;
+  const taken = new Promise<void>((resolve) => {
+    const opened = new (connection.constructor as new (options: object) => Wire)({ stream, ssl });
+    wire = opened;
+    const cancel = () => opened.cancel(processID, secretKey);
+    opened.on('connect', ssl ? () => opened.requestSsl() : cancel);
+    opened.on('sslconnect', cancel);
+    opened.on('end', resolve);
+    opened.on('error', resolve);
+    if (host.startsWith('/')) opened.connect(`${host}/.s.PGSQL.${port}`);
+    else opened.connect(port, host);
+  });
+  await within(clock, CANCEL_LIMIT_MS, taken).catch(() => {});
+  wire?.stream.destroy();
+}
+
+function hasBackend(client: PostgresClient): client is Backend {
+  return 'connection' in client && 'secretKey' in client;
+}

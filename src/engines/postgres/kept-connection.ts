@@ -1,0 +1,118 @@
+import { type Clock, within } from '../../clock.ts';
+import { Reconnection } from '../reconnection.ts';
+import type { Query } from './connection.ts';
+import type { Connections } from './connections.ts';
+import { leavesUsable, NotConnectedError } from './failures.ts';
+
+/** Longest time that `close` waits for a running statement, in ms. */
+const CLOSE_LIMIT_MS = 250;
+
+interface Line {
+  /** Runs a statement when all earlier statements on this connection have finished. The driver runs only one at a time. */
+  readonly query: Query;
+  /**
+   * Closes this connection when its running statement has finished. PgBouncer would otherwise close its connection to the server.
+   * The next statement opens a new connection.
+   */
+  close(): Promise<unknown>;
+}
+
+/**
+ * A connection that stays open. It receives notifications and runs urgent statements, such as renewals. So these statements never
+ * wait for a free connection in the pool. If the connection breaks, Pawl opens a new one.
+ */
+export class KeptConnection {
+  readonly #connections: Connections;
+  readonly #clock: Clock;
+  readonly #channels = new Set<string>();
+  readonly #onMessage: (channel: string, payload: string) => void;
+  readonly #reconnection: Reconnection<Line>;
+  #line: Line | undefined;
+  #closed = false;
+
+  /** @param onMessage called with each notification of a channel that {@link listen} has subscribed to. */
+  constructor(connections: Connections, clock: Clock, onMessage: (channel: string, payload: string) => void) {
+    this.#connections = connections;
+    this.#clock = clock;
+    this.#onMessage = onMessage;
+    this.#reconnection = new Reconnection({
+      clock,
+      open: () => this.#connect(),
+      isNeeded: () => this.#channels.size > 0 && !this.#closed,
+    });
+    connections.onOutdated = () => void this.#line?.close();
+  }
+
+  /** Runs a statement on this connection. @throws NotConnectedError, or the error of `pg`. */
+  async query(text: string, values: unknown[] = []): Promise<unknown[]> {
+    if (this.#closed) throw new NotConnectedError('it was closed');
+    return (await this.#reconnection.get()).query(text, values);
+  }
+
+  /** Subscribes to a channel. Resolves when the subscription is active. @param channel an SQL identifier. */
+  async listen(channel: string): Promise<void> {
+    this.#channels.add(channel);
+    await this.query(`LISTEN ${channel}`);
+  }
+
+  async unlisten(channel: string): Promise<void> {
+    this.#channels.delete(channel);
+    await this.query(`UNLISTEN ${channel}`);
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    if (this.#line !== undefined) await within(this.#clock, CLOSE_LIMIT_MS, this.#line.close());
+  }
+
+  async #connect(): Promise<Line> {
+    const client = await this.#connections.take();
+    client.unref();
+    let last: Promise<unknown> = Promise.resolve();
+    let failure: { readonly error: unknown } | undefined;
+    const retire = () => {
+      if (this.#line !== line) return;
+      this.#line = undefined;
+      this.#reconnection.lost();
+    };
+    const drop = (error?: unknown) => {
+      if (failure !== undefined) return;
+      failure = { error };
+      retire();
+      this.#connections.discard(client, error);
+    };
+    const run: Query = async (text, values) => {
+      if (failure !== undefined)
+        throw new NotConnectedError('the connection was lost', { cause: failure.error });
+      try {
+        return (await client.query(text, values)).rows;
+      } catch (error) {
+        if (!leavesUsable(error)) drop(error);
+        throw error;
+      }
+    };
+    const line: Line = {
+      query: (text, values) => {
+        const answer = last.then(() => run(text, values));
+        last = answer.catch(leaveToTheCaller);
+        return answer;
+      },
+      close: () => {
+        retire();
+        return last.then(() => drop());
+      },
+    };
+    client.on('error', drop);
+    client.on('end', drop);
+    client.on('notification', ({ channel, payload = '' }) => this.#onMessage(channel, payload));
+    // Some proxies refuse LISTEN. Waiting clients then poll.
+    for (const channel of this.#channels) await run(`LISTEN ${channel}`).catch(leaveToTheCaller);
+    if (this.#closed) drop();
+    if (failure !== undefined) throw failure.error ?? new NotConnectedError('it was closed');
+    this.#line = line;
+    return line;
+  }
+}
+
+/** Ignores an error. If the connection is broken, the next statement fails too or opens a new connection. */
+function leaveToTheCaller(): void {}

@@ -1,0 +1,116 @@
+import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
+import { byteaArray } from './commit.ts';
+import { functionName, PLANNED_ONCE, SEES_THE_LATEST, STEP_BACK_MS } from './functions.ts';
+
+/*
+ * The grant of a free lock only creates keys, and the release of a lock without waiters only deletes keys. The SQL function
+ * `short_commit` makes such a write with two or three statements. It leaves each unusual case to the function `commit`.
+ */
+
+/** The most keys of a short commit. The function's work grows with the square of this number. */
+const MOST_KEYS = 128;
+
+/**
+ * SQL that creates the function `short_commit`. With `new_values`, it creates keys that must not exist. Otherwise it deletes keys
+ * that must have the versions `expected`. The keys are sorted, so it locks rows in the same order as the other functions.
+ *
+ * It returns the version, or the numbers of the keys that differ as `{1,2}`, or NULL if `commit` must decide.
+ */
+export function shortCommitFunction(schema: string, format: number): string {
+  const lastVersion = `coalesce(pg_sequence_last_value('${schema}.version'), 0)`;
+  return `
+CREATE OR REPLACE FUNCTION ${functionName(schema, format, 'short_commit')}(alive text[], keys bytea[], expected bigint[], new_values bytea[])
+RETURNS text LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
+DECLARE
+  matching bytea[];
+  living int;
+  wall_ms bigint;
+  next_version bigint;
+  ignored text;
+BEGIN
+  IF NOT ${SEES_THE_LATEST} THEN
+    RETURN NULL;
+  END IF;
+  IF new_values IS NULL THEN
+    matching := ARRAY(
+      SELECT e.key FROM ${schema}.entry e WHERE e.key = ANY (keys) AND e.version = expected[array_position(keys, e.key)]
+      ORDER BY e.key FOR UPDATE
+    );
+  ELSE
+    -- The statement takes the version while it has its lock on the table. So the function \`raise\` cannot run in between.
+    WITH made AS (
+      INSERT INTO ${schema}.entry (key, value, version)
+      SELECT unnest(keys), unnest(new_values), (SELECT nextval('${schema}.version')) ON CONFLICT DO NOTHING RETURNING key
+    ) SELECT ARRAY(TABLE made) INTO matching;
+    next_version := currval('${schema}.version');
+  END IF;
+  wall_ms := date_part('epoch', clock_timestamp()) * 1000;
+  PERFORM FROM ${schema}.session s, ${schema}.meta m
+    WHERE s.id = ANY (alive) AND NOT s.ended AND m.written_by = pg_postmaster_start_time()
+      AND s.due_ms - m.correction_ms - wall_ms BETWEEN 1 AND s.ttl_ms + ${STEP_BACK_MS}
+    ORDER BY s.id FOR KEY SHARE OF s;
+  GET DIAGNOSTICS living = ROW_COUNT;
+  IF living < cardinality(alive) OR cardinality(matching) < cardinality(keys) THEN
+    IF new_values IS NOT NULL THEN
+      DELETE FROM ${schema}.entry e WHERE e.key = ANY (matching);
+    END IF;
+    ignored := set_config('synchronous_commit', 'off', true);
+    RETURN CASE WHEN living = cardinality(alive) THEN
+      ARRAY(SELECT i FROM generate_subscripts(keys, 1) AS i WHERE keys[i] <> ALL (matching))::text
+    END;
+  END IF;
+  IF new_values IS NULL THEN
+    DELETE FROM ${schema}.entry e WHERE e.key = ANY (keys);
+    -- Deletes grant nothing, so they need no flush.
+    ignored := set_config('synchronous_commit', 'off', true);
+    RETURN ${lastVersion};
+  END IF;
+  IF ${lastVersion} <> next_version THEN
+    -- Before the keys were locked, another commit may have written them with a higher version, and a third may have deleted them.
+    next_version := nextval('${schema}.version');
+    UPDATE ${schema}.entry e SET version = next_version WHERE e.key = ANY (keys);
+  END IF;
+  IF current_setting('synchronous_commit') = 'off' THEN
+    ignored := set_config('synchronous_commit', 'local', true);
+  END IF;
+  RETURN next_version;
+END $$;`;
+}
+
+/** A write that the SQL function `short_commit` can make. */
+export interface ShortCommit {
+  /** The arguments of the function. */
+  readonly values: unknown[];
+  resultOf(answer: string): CommitResult;
+}
+
+/** @returns `undefined` if the batch needs the general function. */
+export function shortCommit(batch: readonly ConditionalWrite[]): ShortCommit | undefined {
+  const [write] = batch;
+  if (write === undefined || batch.length > 1) return undefined;
+  const { conditions, alive, puts, deletes } = write;
+  const count = conditions.length;
+  if (alive.length === 0 || count === 0 || count > MOST_KEYS || puts.length + deletes.length !== count)
+    return undefined;
+  const expected = new Map<string, Version | null>(conditions.map(({ key, version }) => [key, version]));
+  const newValues = new Map(puts.map(({ key, value }) => [key, value]));
+  const creates = newValues.size === count && puts.every(({ key }) => expected.get(key) === null);
+  const removes =
+    new Set(deletes).size === count && deletes.every((key) => typeof expected.get(key) === 'bigint');
+  if (!creates && !removes) return undefined;
+  const keys = [...expected.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  return {
+    values: [
+      alive,
+      byteaArray(keys),
+      removes ? `{${keys.map((key) => expected.get(key))}}` : null,
+      creates ? byteaArray(keys.map((key) => newValues.get(key) ?? '')) : null,
+    ],
+    resultOf(answer) {
+      if (!answer.startsWith('{')) return { kind: 'committed', version: BigInt(answer) };
+      const rows = answer.slice(1, -1).split(',');
+      const differing = new Set(rows.map((row) => keys[Number(row) - 1]));
+      return { kind: 'conflict', keys: [...expected.keys()].filter((key) => differing.has(key)) };
+    },
+  };
+}
