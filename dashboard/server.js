@@ -55,10 +55,10 @@ export class Server {
    * @throws {Trouble}
    */
   async breakLock(name, grant) {
-    const { status, body } = await ask(`v1/locks/${encodeURIComponent(name)}/break`, {
+    const { status, body } = await ask('v1/lock/break', {
       method: 'POST',
       headers: { ...this.#headers(), 'content-type': 'application/json' },
-      body: JSON.stringify(grant),
+      body: JSON.stringify({ ...grant, name }),
     });
     if (status !== 200) throw troubleIn(status, body);
   }

@@ -59,6 +59,8 @@ export interface CancelCommand extends KeyedRequest {
   readonly inbox: string;
   /** If true, the command does nothing when the client now uses another node. */
   readonly unlessMoved?: boolean;
+  /** If true, the command does nothing when the request holds its locks. */
+  readonly keepGrant?: boolean;
 }
 
 /** Removes a request whose session has ended or is being closed. */

@@ -51,6 +51,7 @@ export function release(draft: Draft, command: ReleaseCommand): ReleaseOutcome {
  */
 export function cancel(draft: Draft, command: CancelCommand): CancelOutcome {
   const known = draft.surroundings.ended.has(command.session) ? null : draft.request(command);
+  if (command.keepGrant === true && known?.state === 'held') return { kind: 'cancelled', was: 'held' };
   if (command.unlessMoved === true && known !== null && known.inbox !== command.inbox)
     return { kind: 'cancelled', was: 'elsewhere' };
   if (known === null || known.state === 'done') return { kind: 'cancelled', was: 'nothing' };

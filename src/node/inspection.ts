@@ -73,23 +73,22 @@ export async function findHolder(engine: Engine, target: CallOf<'breakHold'>): P
   return meant[0];
 }
 
-/** Finds the holder of a lock by its request id. */
-export async function findGrant(engine: Engine, name: string, request: string): Promise<Holder | undefined> {
-  return (await holdersOf(engine, name)).find((holder) => holder.request === request);
-}
-
-async function holdersOf(engine: Engine, name: string): Promise<readonly Holder[]> {
+export async function holdersOf(engine: Engine, name: string): Promise<readonly Holder[]> {
   const key = lockKey(name);
   const entry = (await engine.read({ keys: [key], ranges: [] })).entries.get(key);
   return entry === undefined ? [] : decodeLock(key, entry.value, entry.version).holders;
 }
 
-/** How many requests are before this one in the queue of a lock. `null` if this request does not wait. */
-export async function positionOf(engine: Engine, id: RequestId, name: string): Promise<number | null> {
+export async function storedRequestOf(engine: Engine, id: RequestId): Promise<RequestRecord | undefined> {
   const key = requestKey(id.session, id.request);
   const entry = (await engine.read({ keys: [key], ranges: [] })).entries.get(key);
-  if (entry === undefined) return null;
-  const record = decodeRequest(key, entry.value, entry.version);
+  return entry && decodeRequest(key, entry.value, entry.version);
+}
+
+/** How many requests are before this one in the queue of a lock. `null` if this request does not wait. */
+export async function positionOf(engine: Engine, id: RequestId, name: string): Promise<number | null> {
+  const record = await storedRequestOf(engine, id);
+  if (record === undefined) return null;
   const ticket = record.locks.find((lock) => lock.name === name)?.ticket ?? null;
   if (record.state !== 'waiting' || ticket === null) return null;
   const own = waitKey(name, ticket);

@@ -3,6 +3,7 @@ import { type Clock, systemClock } from '../clock.ts';
 import type {
   AcquireCommand,
   AcquireOutcome,
+  CancelCommand,
   Grant,
   KeyedRequest,
   ReleaseCommand,
@@ -28,7 +29,7 @@ import {
   requestsOfSession,
 } from './inspection.ts';
 import { SessionCleanup } from './session-cleanup.ts';
-import { newSessionId, ttlOf } from './session-ids.ts';
+import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
 import { type Answering, type Asker, Submission } from './submission.ts';
 import { WaitingRoom } from './waiting-room.ts';
 
@@ -45,6 +46,9 @@ export interface LockNodeOptions {
   /** Called after each commit with its number of writes and its duration in ms. */
   readonly onCommit?: ((writes: number, tookMs: number) => void) | undefined;
 }
+
+/** A call to a node. Unlike a client, a server can label the sessions that it opens. */
+export type NodeCall = Exclude<LockCall, { method: 'openSession' }> | (CallOf<'openSession'> & SessionLabel);
 
 /** Runs the lock algorithm on a store. Tells waiting clients when they get a lock, and removes the requests of ended sessions. */
 export class LockNode implements LockService {
@@ -114,7 +118,7 @@ export class LockNode implements LockService {
   }
 
   /** Like {@link ask}, but without a promise: calls a method of `asker` when the answer is there. */
-  begin(call: LockCall, asker: Asker): void {
+  begin(call: NodeCall, asker: Asker): void {
     try {
       this.#checkTicks(call);
     } catch (error) {
@@ -145,11 +149,11 @@ export class LockNode implements LockService {
       if (tick !== undefined) checkNotAhead('tick', tick.atMs, this.#clock.wallMs());
   }
 
-  async #perform(call: Exclude<LockCall, { method: 'acquire' | 'release' }>): Promise<AnswerOf<LockMethod>> {
+  async #perform(call: Exclude<NodeCall, { method: 'acquire' | 'release' }>): Promise<AnswerOf<LockMethod>> {
     const engine = this.#engine;
     switch (call.method) {
       case 'openSession': {
-        const session = newSessionId(call.ttlMs);
+        const session = newSessionId(call.ttlMs, call);
         if (await engine.openSession(session, call.ttlMs)) return session;
         throw new SessionEndedError('it ended before the answer');
       }
@@ -165,7 +169,7 @@ export class LockNode implements LockService {
         await this.#cleanup.cleanUp([call.session]);
         return null;
       case 'cancel':
-        return this.#cancel(call, call.names, false);
+        return this.#cancel(call, call.names);
       case 'transfer':
         return this.#transfer(call);
       case 'breakHold': {
@@ -190,8 +194,8 @@ export class LockNode implements LockService {
   }
 
   /** Cancels an acquire that timed out. Does nothing if the client has repeated the acquire at another node. */
-  giveUp(id: RequestId, names: readonly string[]): Promise<AnswerOf<'cancel'>> {
-    return this.#cancel(id, names, true);
+  giveUp(id: RequestId, names: readonly string[], keepGrant = false): Promise<AnswerOf<'cancel'>> {
+    return this.#cancel(id, names, { unlessMoved: true, keepGrant });
   }
 
   listen(session: string, listener: (event: SessionEvent) => void): () => void {
@@ -229,10 +233,14 @@ export class LockNode implements LockService {
     return { alive, requests };
   }
 
-  #cancel(id: RequestId, names: readonly string[], unlessMoved: boolean): Promise<AnswerOf<'cancel'>> {
+  #cancel(
+    id: RequestId,
+    names: readonly string[],
+    unless: Pick<CancelCommand, 'unlessMoved' | 'keepGrant'> = {},
+  ): Promise<AnswerOf<'cancel'>> {
     const keyed = withKey(id);
     this.#waitingRoom.remove(keyed);
-    return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, unlessMoved });
+    return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, ...unless });
   }
 
   async #transfer({

@@ -1,8 +1,38 @@
 import { randomBytes } from 'node:crypto';
 
+/**
+ * What a server notes in the id of a session, so that every server knows it without asking the store. Nobody can change it:
+ * with another label, the id names a session that does not exist.
+ */
+export interface SessionLabel {
+  /** Stands for the client that opened the session: up to 16 hexadecimal digits. Absent if any client may use the session. */
+  readonly owner?: string | undefined;
+  /** Why the server has opened the session. Absent if a client asked for it. */
+  readonly purpose?: SessionPurpose | undefined;
+}
+
+export const PURPOSES = { oneCall: 'o', repeatableCall: 'r', exportMark: 'e' } as const;
+export type SessionPurpose = (typeof PURPOSES)[keyof typeof PURPOSES];
+
 /** Makes a new session id, which nobody can guess. The id contains the TTL, so that nodes need not ask the store for it. */
-export function newSessionId(ttlMs: number): string {
-  return `${randomBytes(16).toString('hex')}-${ttlMs.toString(36)}`;
+export function newSessionId(ttlMs: number, label: SessionLabel = {}): string {
+  return idOf(randomBytes(16).toString('hex'), label, ttlMs);
+}
+
+/** The id that differs from that of a labelled session only in its purpose. */
+export function withPurpose(session: string, purpose: SessionPurpose): string {
+  const [random = ''] = session.split('_');
+  return idOf(random, { ...labelOf(session), purpose }, ttlOf(session));
+}
+
+function idOf(random: string, { owner, purpose }: SessionLabel, ttlMs: number): string {
+  const label = owner === undefined && purpose === undefined ? '' : `_${owner ?? ''}_${purpose ?? ''}`;
+  return `${random}${label}-${ttlMs.toString(36)}`;
+}
+
+export function labelOf(session: string): SessionLabel {
+  const [, owner, purpose] = /^[\da-f]{32}_([\da-f]+)?_([ore])?-/.exec(session) ?? [];
+  return { owner, purpose: purpose as SessionPurpose | undefined };
 }
 
 /** Reads the TTL in ms from a session id. Returns 0 if the id has none. */

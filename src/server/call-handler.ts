@@ -1,17 +1,18 @@
 import type { Clock } from '../clock.ts';
 import type { RequestId } from '../core/commands.ts';
 import { isPawlError } from '../errors.ts';
-import type { LockNode } from '../node/lock-node.ts';
+import type { LockNode, NodeCall } from '../node/lock-node.ts';
 import { checkTtl } from '../protocol/arguments.ts';
-import { type AnswerOf, type CallOf, LONGEST_PAGE, type LockCall, lockState } from '../protocol/calls.ts';
+import { type AnswerOf, type CallOf, LONGEST_PAGE, lockState } from '../protocol/calls.ts';
 import { REFUSALS } from '../protocol/errors.ts';
 import { recordedAuthor } from '../protocol/recorded-author.ts';
 import type { GrantedLock } from '../protocol/service.ts';
+import type { ExportedLeases } from './exported-leases.ts';
 import type { Exchange } from './http/exchange.ts';
 import type { Log } from './log.ts';
 import type { ServerMetrics } from './metrics.ts';
 import type { RecentEvents } from './overview/recent-events.ts';
-import type { Principal } from './principal.ts';
+import { foreignSession, type Principal } from './principal.ts';
 import { type Answer, ServerCall } from './server-call.ts';
 import type { SessionTable } from './session-table.ts';
 import { endOf, endOfAnswer, type Tracing } from './tracing.ts';
@@ -27,6 +28,7 @@ export interface CallHandlerOptions {
   readonly log: Log;
   readonly tracing: Tracing | undefined;
   readonly events: RecentEvents;
+  readonly exported: ExportedLeases;
 }
 
 /**
@@ -40,13 +42,19 @@ export class CallHandler {
     this.#options = options;
   }
 
-  /** Checks a request and passes it to the node. Nothing here waits, so the requests of one client keep their order. */
+  /** Checks a request and passes it to the node. Acquires, releases and cancels do not wait here, so they keep their order. */
   ask(request: ServerCall): void {
     const { clock, tracing, node } = this.#options;
     request.span = tracing?.start(request);
     try {
       request.principal.checkTime(clock);
-      node.begin(this.#admit(request), request);
+      const call = this.#admit(request);
+      if (
+        call.method === 'transfer' ||
+        (call.method === 'closeSession' && !request.principal.owns(call.session))
+      )
+        this.#handOver(request, call).catch((error) => this.failed(request, error));
+      else node.begin(call, request);
     } catch (error) {
       this.failed(request, error);
     }
@@ -57,7 +65,7 @@ export class CallHandler {
    *
    * @throws ForbiddenError; UnauthenticatedError if the client's rights have expired; LimitError; errors of the node.
    */
-  perform<C extends LockCall>(
+  perform<C extends NodeCall>(
     principal: Principal,
     call: C,
     exchange?: Exchange,
@@ -105,9 +113,10 @@ export class CallHandler {
    *
    * This does not check the client's rights, since they may have expired while the client waited.
    */
-  async giveUp(id: RequestId, name: string): Promise<AnswerOf<'cancel'>> {
+  async giveUp(id: RequestId, name: string, keepGrant: boolean): Promise<AnswerOf<'cancel'>> {
     const { node, sessions, metrics } = this.#options;
-    const outcome = await node.giveUp(id, [name]);
+    const outcome = await node.giveUp(id, [name], keepGrant);
+    if (keepGrant && outcome.was === 'held') return outcome;
     sessions.over(id);
     if (outcome.was !== 'elsewhere') metrics.endings.add(1, 'cancelled');
     return outcome;
@@ -120,18 +129,30 @@ export class CallHandler {
     metrics.endings.add(sessions.ended(session), 'closed');
   }
 
+  /** Begins a step of a handover: the export of a lease, its resumption, or the closing of the session that it has left. */
+  async #handOver(request: ServerCall, call: CallOf<'transfer' | 'closeSession'>): Promise<void> {
+    const { exported, node } = this.#options;
+    if (call.method === 'transfer') {
+      if (request.principal.owns(call.session)) await exported.note(call);
+      // For an export that has expired, this is also the answer of the node.
+      else if (!(await exported.has(call.session))) return this.answered(request, { kind: 'notHeld' });
+    } else if (!(await exported.isResumed(call.session))) throw foreignSession();
+    node.begin(call, request);
+  }
+
   /**
    * Checks the client's rights and limits.
    *
    * @returns the call that the node must handle.
    * @throws ForbiddenError, LimitError, TtlTooShortError
    */
-  #admit(request: ServerCall): LockCall {
+  #admit(request: ServerCall): NodeCall {
     const { sessions, clock, node } = this.#options;
     const { principal, call } = request;
     switch (call.method) {
       case 'acquire':
         for (const { name } of call.locks) principal.require('acquire', name);
+        principal.requireSession(call.session);
         if (call.lockDelayMs > 0) checkTtl('lockDelayMs', call.lockDelayMs, node.guarantees);
         request.fromMs = clock.monotonicMs();
         request.locks = call.locks.length;
@@ -140,17 +161,27 @@ export class CallHandler {
         return call;
       case 'release':
         for (const { name } of call.grants) principal.require('acquire', name);
+        principal.requireSession(call.session);
         this.#noteRelease(call);
         return call;
       case 'openSession':
+        principal.requireSessions();
         checkTtl('ttlMs', call.ttlMs, node.guarantees);
-        sessions.checkRoom();
+        sessions.checkRoom(principal);
+        return { ...call, owner: principal.label };
+      case 'keepAlive':
+        principal.requireSession(call.session);
+        return call;
+      case 'closeSession':
+        principal.requireSessions();
         return call;
       case 'cancel':
         for (const name of call.names) principal.require('acquire', name);
+        principal.requireSession(call.session);
         return call;
       case 'transfer':
         for (const { name } of call.grants) principal.require('acquire', name);
+        principal.requireSession(call.to.session);
         request.locks = call.grants.length;
         sessions.asked(call.to, request);
         return call;
@@ -167,11 +198,9 @@ export class CallHandler {
         principal.requireAll('read', call.prefix);
         return { ...call, limit: Math.min(call.limit, LONGEST_PAGE) };
       case 'position':
-        // A client can only ask about its own place in the queue, since it needs its secret session id. So it does not need the
-        // right `read`.
+        // A client can only ask about its own place in the queue. So it does not need the right `read`.
         principal.require('acquire', call.name);
-        return call;
-      default:
+        principal.requireSession(call.session);
         return call;
     }
   }
@@ -179,13 +208,13 @@ export class CallHandler {
   /** Records what an answer means for sessions, metrics and events. @returns the answer without what the client may not see. */
   #note(request: ServerCall, answer: Answer): Answer {
     const { sessions, metrics, clock, events } = this.#options;
-    const { call } = request;
+    const { call, principal } = request;
     switch (call.method) {
       case 'acquire':
         return this.#noteAcquired(request, call, answer as AnswerOf<'acquire'>);
       case 'release':
         if ((answer as AnswerOf<'release'>).kind === 'released') {
-          sessions.use(call.session);
+          sessions.use(call.session, principal);
           metrics.endings.add(call.grants.length, 'released');
           const nowMs = clock.monotonicMs();
           for (const { name, token } of call.grants) events.note('released', name, nowMs, token);
@@ -193,10 +222,10 @@ export class CallHandler {
         sessions.over(call, !call.forget);
         return answer;
       case 'openSession':
-        sessions.use(answer as AnswerOf<'openSession'>);
+        sessions.use(answer as AnswerOf<'openSession'>, principal);
         return answer;
       case 'keepAlive':
-        if ((answer as AnswerOf<'keepAlive'>).alive) this.#noteRenewal(call.session);
+        if ((answer as AnswerOf<'keepAlive'>).alive) this.#noteRenewal(call.session, principal);
         else sessions.ended(call.session);
         return answer;
       case 'closeSession':
@@ -207,7 +236,7 @@ export class CallHandler {
         return answer;
       case 'transfer': {
         const moved = (answer as AnswerOf<'transfer'>).kind === 'transferred';
-        if (moved) for (const { session } of [call, call.to]) sessions.use(session);
+        if (moved) for (const { session } of [call, call.to]) sessions.use(session, principal);
         sessions.over(moved ? call : call.to, !call.forget);
         return answer;
       }
@@ -219,7 +248,7 @@ export class CallHandler {
         const { name: lock, doneTickMs } = call;
         this.#options.log.note('info', 'jobReset', {
           lock,
-          by: request.principal.name,
+          by: principal.name,
           previousTickMs,
           doneTickMs,
         });
@@ -236,14 +265,14 @@ export class CallHandler {
     const { sessions, metrics, clock } = this.#options;
     if (answer.kind === 'queued') {
       metrics.waits.add();
-      sessions.use(id.session);
+      sessions.use(id.session, request.principal);
       request.span?.queued(answer.ahead);
       if (!sessions.isHeard(id.session)) request.span?.end({ outcome: 'queued', code: 'OK' });
       return answer;
     }
     sessions.settle(request);
     if (answer.kind === 'granted') {
-      sessions.use(id.session);
+      sessions.use(id.session, request.principal);
       this.#noteGrants(request, answer.grants, clock.monotonicMs());
       return answer;
     }
@@ -263,10 +292,10 @@ export class CallHandler {
     for (const { name, token } of grants) this.#options.events.note('granted', name, nowMs, token, owner);
   }
 
-  #noteRenewal(session: string): void {
+  #noteRenewal(session: string, principal: Principal): void {
     const { sessions, clock, events } = this.#options;
     const nowMs = clock.monotonicMs();
-    sessions.use(session);
+    sessions.use(session, principal);
     for (const { call } of sessions.renewedLate(session, nowMs))
       if (call.method === 'acquire')
         for (const { name } of call.locks) events.note('renewedLate', name, nowMs);

@@ -182,7 +182,7 @@ export class ClientConnection implements Sender {
       case 'ping':
         break;
       case 'listen':
-        this.#sessions.attach(call.session);
+        this.#sessions.attach(call.session, principal);
         break;
       case 'unlisten':
         this.#sessions.detach(call.session);
@@ -205,7 +205,7 @@ export class ClientConnection implements Sender {
 
   reply(request: ServerCall, answer: Answer): void {
     const { method } = request.call;
-    if (method === 'openSession' && !this.#closed) this.#sessions.opened(String(answer));
+    if (method === 'openSession' && !this.#closed) this.#sessions.opened(String(answer), request.principal);
     const message =
       this.#protocol1.writeAnswer(request, answer) ?? writeAnswer(request.number, method, answer);
     this.#over(request, true);

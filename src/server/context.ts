@@ -1,6 +1,7 @@
 import { LockNode } from '../node/lock-node.ts';
 import { AdmissionControl } from './admission.ts';
 import { CallHandler } from './call-handler.ts';
+import { ExportedLeases } from './exported-leases.ts';
 import { ServerMetrics } from './metrics.ts';
 import type { CheckedOptions } from './options.ts';
 import { Overview } from './overview/overview.ts';
@@ -32,6 +33,7 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
       metrics.batchSize.observe(writes);
     },
   });
+  const exported = new ExportedLeases(engine);
   const events = new RecentEvents();
   const sessions = new SessionTable(node, clock, limits);
   metrics.addGauge('pawl_queue_depth', 'Acquires that wait here in a queue.', () => sessions.queueDepth);
@@ -44,7 +46,7 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
     guarantees: engine.guarantees,
     metrics,
     sessions,
-    handler: new CallHandler({ node, sessions, clock, metrics, log, tracing, events }),
+    handler: new CallHandler({ node, sessions, clock, metrics, log, tracing, events, exported }),
     admission: new AdmissionControl(limits),
     overview: new Overview(engine, clock, events),
     /** `undefined` if the server has no authentication. Then everybody may do everything. */

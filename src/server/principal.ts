@@ -1,5 +1,7 @@
+import { createHash } from 'node:crypto';
 import type { Clock } from '../clock.ts';
 import { ForbiddenError, UnauthenticatedError } from '../errors.ts';
+import { labelOf } from '../node/session-ids.ts';
 
 /**
  * `acquire`: acquire, release and hand over locks. `read`: inspect, list and watch. `break`: take a lock from its holder.
@@ -17,7 +19,10 @@ export interface Permission {
 
 /** The rights of a client. */
 export interface Rights {
-  /** The name of the client. It is written to the log, and recorded if the client takes a lock away from its holder. */
+  /**
+   * The name of the client. It is written to the log, and recorded if the client takes a lock away from its holder. Entries with
+   * the same name are one client: they have the same sessions, and one share of the limits.
+   */
   readonly name: string;
   readonly permissions: readonly Permission[];
   /** When the rights end, in ms since 1970. Default: never. */
@@ -28,6 +33,7 @@ export interface Rights {
 export class Principal {
   #rights: Rights;
   #known = true;
+  #label: string | undefined;
 
   constructor(rights: Rights) {
     this.#rights = rights;
@@ -37,7 +43,15 @@ export class Principal {
     return this.#rights.name;
   }
 
+  /** Stands for this client in the ids of its sessions. `undefined` without authentication. */
+  get label(): string | undefined {
+    if (this === ANYBODY) return undefined;
+    this.#label ??= createHash('sha256').update(this.name).digest('hex').slice(0, 16);
+    return this.#label;
+  }
+
   change(rights: Rights): void {
+    this.#label = undefined;
     this.#rights = rights;
   }
 
@@ -64,11 +78,40 @@ export class Principal {
       throw new ForbiddenError(right, `all locks that start with ${JSON.stringify(prefix)}`);
   }
 
+  /** @throws ForbiddenError if the client has no right for any lock. */
+  requireSomeRight(): void {
+    if (!this.#rights.permissions.some(({ rights }) => rights.length > 0))
+      throw new ForbiddenError('use', 'any lock');
+  }
+
+  /** @throws ForbiddenError if the client may acquire no lock. A session has no other use. */
+  requireSessions(): void {
+    if (!this.#rights.permissions.some(({ prefix }) => this.may('acquire', prefix)))
+      throw new ForbiddenError('acquire', 'any lock, and so it gets no session');
+  }
+
+  /** @throws ForbiddenError unless the client may use this session. */
+  requireSession(session: string): void {
+    this.requireSessions();
+    if (!this.owns(session)) throw foreignSession();
+  }
+
+  /** Whether the session belongs to this client, or to nobody. */
+  owns(session: string): boolean {
+    if (this === ANYBODY) return true;
+    const { owner } = labelOf(session);
+    return owner === undefined || owner === this.label;
+  }
+
   may(right: Right, name: string): boolean {
     return this.#rights.permissions.some(
       ({ prefix, rights }) => name.startsWith(prefix) && (rights.includes(right) || rights.includes('admin')),
     );
   }
+}
+
+export function foreignSession(): ForbiddenError {
+  return new ForbiddenError('use', 'a session that another client has opened');
 }
 
 /** The client of a server without authentication. */

@@ -108,6 +108,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
     const closed = new Promise<void>((resolve) => server.close(() => resolve()));
     webSockets.sendAway();
     polls.close();
+    fixedLeases.close();
     watches.close();
     server.closeIdleConnections();
     await within(clock, graceMs, Promise.all([webSockets.empty(), closed]));

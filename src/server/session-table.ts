@@ -5,7 +5,9 @@ import type { SessionEvent } from '../protocol/messages.ts';
 import type { LockService } from '../protocol/service.ts';
 import { TransientMap } from '../transient-map.ts';
 import { checkLimit, type Limits } from './limits.ts';
+import type { Principal } from './principal.ts';
 import type { ServerCall } from './server-call.ts';
+import { Shares } from './shares.ts';
 import type { CallEnd } from './tracing.ts';
 
 /**
@@ -36,6 +38,12 @@ class Entry {
   used = true;
   /** When the session was last renewed, in ms of the monotonic clock; 0 before the first renewal. */
   renewedMs = 0;
+  /** Takes the session out of its client's share. */
+  readonly giveBack: () => void;
+
+  constructor(giveBack: () => void) {
+    this.giveBack = giveBack;
+  }
 }
 
 /**
@@ -46,6 +54,7 @@ export class SessionTable {
   readonly #service: Pick<LockService, 'listen'>;
   readonly #clock: Clock;
   readonly #limits: Limits;
+  readonly #shares: Shares;
   readonly #entries = new Map<string, Entry>();
   #timer: Timer | undefined;
   /** How many acquires at this server may still be waiting for a lock. */
@@ -55,6 +64,7 @@ export class SessionTable {
     this.#service = service;
     this.#clock = clock;
     this.#limits = limits;
+    this.#shares = new Shares(limits, 'sessions', 'close sessions, or ask another server');
   }
 
   get size(): number {
@@ -65,17 +75,18 @@ export class SessionTable {
     return this.size >= this.#limits.sessions;
   }
 
-  /** @throws LimitError if the server has as many sessions as it may have. */
-  checkRoom(): void {
-    checkLimit(this.#limits, 'sessions', this.#entries.size, 'close sessions, or ask another server');
+  /** @throws LimitError if the server or the client has as many sessions as it may have. */
+  checkRoom(principal: Principal): void {
+    this.#shares.checkRoom(principal);
   }
 
   /**
    * Notes that a session is alive. If the server already has too many sessions, it still serves this one, but remembers nothing
    * about it.
    */
-  use(session: string): void {
-    if (this.#entries.has(session) || this.size < this.#limits.sessions) this.#entry(session).proven = true;
+  use(session: string, principal: Principal): void {
+    if (this.#entries.has(session) || this.#shares.hasRoom(principal))
+      this.#entry(session, principal).proven = true;
   }
 
   /** Whether the session was alive when it last used this server. */
@@ -108,7 +119,7 @@ export class SessionTable {
    * @throws LimitError if there are too many sessions, or if this session has too many locks or requests.
    */
   asked({ session, request: id }: RequestId, request: ServerCall): boolean {
-    const entry = this.#entry(session);
+    const entry = this.#entry(session, request.principal);
     const earlier = entry.requests.get(id);
     if (earlier === undefined) {
       const { locksPerSession: most } = this.#limits;
@@ -188,10 +199,11 @@ export class SessionTable {
    * Passes the events of a session on to `subscriber`.
    *
    * @returns a function that stops this.
-   * @throws LimitError if there are too many sessions.
+   * @throws ForbiddenError; LimitError if there are too many sessions.
    */
-  subscribe(session: string, subscriber: Subscriber): () => void {
-    const entry = this.#entry(session);
+  subscribe(session: string, principal: Principal, subscriber: Subscriber): () => void {
+    principal.requireSession(session);
+    const entry = this.#entry(session, principal);
     entry.subscribers.add(subscriber);
     entry.unlisten ??= this.#service.listen(session, (event) => {
       const request = entry.requests.get(event.request);
@@ -208,8 +220,8 @@ export class SessionTable {
     return () => {
       entry.subscribers.delete(subscriber);
       if (entry.subscribers.size > 0 || this.#entries.get(session) !== entry) return;
-      this.#stopListening(entry, { outcome: 'disconnected' });
-      if (entry.requests.size === 0) this.#entries.delete(session);
+      if (entry.requests.size === 0) this.#drop(session, entry, { outcome: 'disconnected' });
+      else this.#stopListening(entry, { outcome: 'disconnected' });
     };
   }
 
@@ -222,6 +234,7 @@ export class SessionTable {
   #drop(session: string, entry: Entry, end: CallEnd): void {
     this.#stopListening(entry, end);
     this.#entries.delete(session);
+    entry.giveBack();
   }
 
   /**
@@ -234,11 +247,10 @@ export class SessionTable {
     for (const request of entry.requests.values()) this.settle(request, end);
   }
 
-  #entry(session: string): Entry {
+  #entry(session: string, principal: Principal): Entry {
     let entry = this.#entries.get(session);
     if (entry === undefined) {
-      this.checkRoom();
-      entry = new Entry();
+      entry = new Entry(this.#shares.take(principal));
       this.#entries.set(session, entry);
       this.#timer ??= this.#clock.setTimer(SWEEP_MS, () => this.#sweep(), { keepProcess: false });
     }

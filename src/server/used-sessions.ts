@@ -1,5 +1,6 @@
 import type { SessionEvent } from '../protocol/messages.ts';
 import { checkLimit, type Limits } from './limits.ts';
+import type { Principal } from './principal.ts';
 import type { ServerCall } from './server-call.ts';
 import type { SessionTable } from './session-table.ts';
 
@@ -31,18 +32,18 @@ export class UsedSessions {
     return this.#dead > this.#limits.unknownSessions;
   }
 
-  /** Begins to send the events of a session to the client. @throws LimitError if there are too many sessions. */
-  attach(session: string): void {
+  /** Begins to send the events of a session to the client. @throws ForbiddenError, LimitError */
+  attach(session: string, principal: Principal): void {
     if (this.#attached.has(session)) return;
     this.#checkRoom();
-    this.opened(session);
+    this.opened(session, principal);
   }
 
   /** Subscribes to a session that this client has opened. @throws LimitError if the server has no room left */
-  opened(session: string): void {
+  opened(session: string, principal: Principal): void {
     const heard = (event: SessionEvent) => this.#tell(session, event);
     const ended = () => this.#attached.delete(session);
-    this.#attached.set(session, this.#table.subscribe(session, { heard, ended }));
+    this.#attached.set(session, this.#table.subscribe(session, principal, { heard, ended }));
   }
 
   detach(session: string): void {

@@ -89,7 +89,9 @@ export class WebSockets {
     checkOrigin(request.headers, authenticator === undefined);
     if (authenticator === undefined) return ANYBODY;
     try {
-      return authenticator.identify(request);
+      const principal = authenticator.identify(request);
+      principal.requireSomeRight();
+      return principal;
     } catch (error) {
       // A browser cannot send the header `authorization` with a WebSocket. So the client may send its access token in its first
       // message.

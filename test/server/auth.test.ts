@@ -83,7 +83,7 @@ describe('who asks', () => {
     const right = await new RawSocket(server.url).opened();
     right.send({ id: 1, method: 'authenticate', params: { token: 'app' } });
     await right.find(({ event }) => event === 'hello');
-    expect(await right.session()).toMatch(/^[0-9a-f]{32}-[0-9a-z]+$/);
+    expect(await right.session()).toMatch(/^[0-9a-f]{32}_\w+-[0-9a-z]+$/);
   });
 
   it('what a client sends after a wrong token is ignored', async () => {

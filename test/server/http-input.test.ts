@@ -51,3 +51,20 @@ it('says that it does not read a compressed body', async () => {
   const answer = await post(url, ACQUIRE, gzipSync('{"ttlMs":60000}'), { 'content-encoding': 'gzip' });
   expect(answer).toMatchObject({ status: 415, parameter: 'Content-Encoding' });
 });
+
+it.each(['.', '..', '/a', 'a//b/', '%2F', 'a b+c?#'])(
+  'reaches the lock %j without its name in the path',
+  async (name) => {
+    const { url } = (await running()).server;
+    const holders = async () =>
+      (await ask(url, 'GET', `/v1/lock?${new URLSearchParams({ name })}`)).body.holders;
+    const acquire = async () => (await ask(url, 'POST', '/v1/lock/acquire', { name, ttlMs: 60_000 })).body;
+    const lease = await acquire();
+    expect(lease.name).toBe(name);
+    expect(await holders()).toMatchObject([{ token: lease.token }]);
+    expect((await ask(url, 'POST', '/v1/lock/release', lease)).status).toBe(200);
+    const { token } = await acquire();
+    expect((await ask(url, 'POST', '/v1/lock/break', { name, token, reason: 'test' })).status).toBe(200);
+    expect(await holders()).toEqual([]);
+  },
+);

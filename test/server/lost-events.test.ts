@@ -37,12 +37,12 @@ describe('a waiter whose connection dropped', () => {
     const { network, busy, other, held, waiting, drop } = await moved();
     // Server b is so busy that it accepts only renewals and releases.
     const load = busy.limits.requests;
-    for (let i = 0; i < load; i += 1) busy.intake.begin('inspect');
+    for (let i = 0; i < load; i += 1) busy.admission.begin('inspect');
     drop();
     await network.time.advance(500);
     await network.settle(held.release());
     await network.time.advance(500);
-    for (let i = 0; i < load; i += 1) busy.intake.end();
+    for (let i = 0; i < load; i += 1) busy.admission.end();
     const lease = await waiting;
     expect(await tokenOf(other)).toEqual([lease.token]);
   });

@@ -20,6 +20,11 @@ export class Exchange {
     return this.request.method ?? '';
   }
 
+  /** Whether an answer would come too late: the client is gone, or already has one. */
+  get isOver(): boolean {
+    return this.response.destroyed || this.response.headersSent;
+  }
+
   /**
    * The decoded parts of the path. `.` and `..` have no special meaning, since a lock can have such a name.
    *

@@ -1,21 +1,32 @@
 import { withResolvers } from '../../builtins.ts';
+import { OVERTIME_MS } from '../../client/settle.ts';
+import { repeat, within } from '../../clock.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
-import { AcquireTimeoutError, OutcomeUnknownError, type PawlError, SessionEndedError } from '../../errors.ts';
-import { findGrant } from '../../node/inspection.ts';
+import { AcquireTimeoutError, OutcomeUnknownError, SessionEndedError } from '../../errors.ts';
+import { holdersOf, storedRequestOf } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
 import { refusalOf } from '../../protocol/errors.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
 import { tickErrorOf } from '../../protocol/ticks.ts';
 import type { ServerContext } from '../context.ts';
-import { checkLimit } from '../limits.ts';
 import type { Principal } from '../principal.ts';
 import { ServerCall } from '../server-call.ts';
+import { Shares } from '../shares.ts';
 import { endOf } from '../tracing.ts';
 import type { Exchange } from './exchange.ts';
 
-/** How long a client has to repeat its acquire after its connection broke, in ms. */
-const REPEAT_MS = 1000;
+/** How often a copy of an acquire looks whether its request still waits, in ms. */
+const LOOK_EVERY_MS = 1000;
+
+/** The client of an acquire by HTTP. */
+export interface Caller {
+  readonly principal: Principal;
+  readonly exchange: Exchange;
+  readonly waitMs: number;
+  /** When the wait ends, in ms of the monotonic clock. */
+  readonly untilMs: number;
+}
 
 /**
  * Lets clients wait for a lock by HTTP: the request stays open until the client gets the lock.
@@ -26,36 +37,66 @@ const REPEAT_MS = 1000;
 export class LongPolls {
   readonly #engine: Engine;
   readonly #context: ServerContext;
-  /** For each acquire that waits, a function that ends its newest HTTP request. The key has the session and the request id. */
-  readonly #polls = new Map<string, () => void>();
+  readonly #shares: Shares;
+  /** For each acquire that waits, the functions that end its HTTP requests. The key has the session and the request id. */
+  readonly #polls = new Map<string, Set<() => void>>();
 
   constructor(engine: Engine, context: ServerContext) {
     this.#engine = engine;
     this.#context = context;
+    this.#shares = new Shares(context.limits, 'longPolls', 'try again later');
   }
 
   /**
-   * Acquires a lock, and waits for it up to `waitMs`.
+   * Lets `waitMs` bound all steps of an acquire, also if the store is silent (L5). The steps go on, and cancel the request.
+   *
+   * @throws OutcomeUnknownError if the time is up first; the error of `acquiring`.
+   */
+  async inTime<T>(name: string, waitMs: number, acquiring: Promise<T>): Promise<T> {
+    if (waitMs === 0) return acquiring;
+    const answer = await within(this.#context.clock, waitMs + OVERTIME_MS, acquiring);
+    if (answer === undefined) throw unknownOutcome(name);
+    return answer.value;
+  }
+
+  /**
+   * Acquires a lock, and waits for it as long as the caller wants.
    *
    * @param call must name exactly one lock.
+   * @param hasCopies whether copies of this call may arrive in any order. Then the newest is not always the one that the client
+   *   listens to. So a copy ends no other copy, and takes back no grant.
    * @throws AcquireTimeoutError, HeldError, and the other errors of an acquire.
    */
-  async acquire(
-    call: CallOf<'acquire'>,
-    waitMs: number,
-    principal: Principal,
-    exchange: Exchange,
-  ): Promise<GrantedLock> {
+  async acquire(call: CallOf<'acquire'>, caller: Caller, hasCopies = false): Promise<GrantedLock> {
+    const giveBack = call.wait ? this.#shares.take(caller.principal) : undefined;
+    try {
+      const [grant] = await this.#poll(call, caller, hasCopies);
+      if (grant === undefined) throw new Error('a grant without a lock');
+      return grant;
+    } finally {
+      giveBack?.();
+    }
+  }
+
+  /**
+   * Ends all waiting HTTP requests, because the server stops. The clients keep their places in the queues and can continue at
+   * another server. So they get the error that the outcome is unknown.
+   */
+  close(): void {
+    for (const polls of this.#polls.values()) for (const turnAway of polls) turnAway();
+  }
+
+  async #poll(call: CallOf<'acquire'>, caller: Caller, hasCopies: boolean): Promise<readonly GrantedLock[]> {
     const { clock, limits, handler, sessions } = this.#context;
+    const { principal, exchange, waitMs, untilMs } = caller;
     const name = call.locks[0]?.name ?? '';
-    if (call.wait) checkLimit(limits, 'longPolls', this.#polls.size, 'try again later');
     const { promise, resolve, reject } = withResolvers<readonly GrantedLock[]>();
     const { response } = exchange;
-    const stop = sessions.subscribe(call.session, {
+    const stop = sessions.subscribe(call.session, principal, {
       heard: (event) => {
         if (event.request !== call.request) return;
         if (event.kind === 'tickDone') reject(tickErrorOf(name, event));
-        // If the client has disconnected, ignore the grant. When the time is up, the lock is released.
+        // If the client has disconnected, ignore the grant. The end of the wait deals with it.
         if (event.kind !== 'granted' || response.destroyed) return;
         this.#isInForce(call, event.grants).then(
           (isInForce) => {
@@ -66,29 +107,26 @@ export class LongPolls {
       },
       ended: () => reject(new SessionEndedError('the engine ended it')),
     });
+    const leave = this.#join(call, () => reject(unknownOutcome(name)), hasCopies);
 
-    const key = `${call.session}/${call.request}`;
-    const turnAway = () => reject(unknownOutcome(name));
-    // If the client has repeated the acquire, end its earlier HTTP request.
-    this.#polls.get(key)?.();
-    this.#polls.set(key, turnAway);
-
-    const untilMs = clock.monotonicMs() + waitMs;
     // Only a queued acquire can time out. Before the store answers, nobody knows whether the lock is held.
     let isQueued = false;
     let isTimeUp = false;
     const checkTime = () => {
       if (isQueued && isTimeUp) reject(new AcquireTimeoutError(name, waitMs));
     };
-    const timeIsUp = () => {
-      isTimeUp = true;
-      checkTime();
+    const endAfter = (mostMs: number) => {
+      const timeIsUp = () => {
+        isTimeUp = true;
+        checkTime();
+      };
+      const restMs = Math.max(0, untilMs - clock.monotonicMs());
+      return clock.setTimer(Math.min(restMs, mostMs), timeIsUp, { keepProcess: false });
     };
-    let timer = clock.setTimer(waitMs, timeIsUp, { keepProcess: false });
+    let timer = endAfter(waitMs);
     const onClose = () => {
       timer.cancel();
-      const restMs = Math.max(0, untilMs - clock.monotonicMs());
-      timer = clock.setTimer(Math.min(restMs, REPEAT_MS), timeIsUp, { keepProcess: false });
+      timer = endAfter(limits.reconnectMs);
     };
     if (call.wait && response.destroyed) onClose();
     else if (call.wait) response.once('close', onClose);
@@ -101,29 +139,52 @@ export class LongPolls {
       else reject(refusalOf(answer, call.request));
     };
     const sender = { reply, refuse: (_: ServerCall, error: unknown) => reject(error) };
-    const request = new ServerCall(handler, sender, principal, call, 0, exchange);
+    const ask = () => {
+      isQueued = false;
+      const asked = new ServerCall(handler, sender, principal, call, 0, exchange);
+      handler.ask(asked);
+      return asked;
+    };
+    let request = ask();
+
+    // Only the server of the newest copy hears of the grant, and that server may cancel the request.
+    const look = async () => {
+      const stored = await storedRequestOf(this.#engine, call);
+      if (stored?.state !== 'waiting' && isQueued && !response.destroyed) request = ask();
+    };
+    const looks = hasCopies ? repeat(clock, LOOK_EVERY_MS, () => look().catch(() => {})) : undefined;
     try {
-      handler.ask(request);
-      const [grant] = await promise;
-      if (grant === undefined) throw new Error('a grant without a lock');
-      return grant;
+      return await promise;
     } catch (error) {
+      isQueued = false;
       sessions.settle(request, { ...endOf(error), outcome: 'gaveUp' });
-      throw error instanceof AcquireTimeoutError ? await this.#giveUp(principal, call, error) : error;
+      if (!(error instanceof AcquireTimeoutError)) throw error;
+      if (leave() > 0) throw unknownOutcome(name);
+      return await this.#giveUp(call, principal, error, hasCopies);
     } finally {
+      isQueued = false;
       response.off('close', onClose);
       timer.cancel();
+      looks?.cancel();
       stop();
-      if (this.#polls.get(key) === turnAway) this.#polls.delete(key);
+      leave();
     }
   }
 
   /**
-   * Ends all waiting HTTP requests, because the server stops. The clients keep their places in the queues and can continue at
-   * another server. So they get the error that the outcome is unknown.
+   * Notes an HTTP request for an acquire. It replaces the earlier ones, unless they are copies.
+   *
+   * @returns a function that removes the request, and returns how many others are left.
    */
-  close(): void {
-    for (const turnAway of [...this.#polls.values()]) turnAway();
+  #join({ session, request }: RequestId, turnAway: () => void, hasCopies: boolean): () => number {
+    const key = `${session}/${request}`;
+    const polls = this.#polls.get(key) ?? new Set();
+    if (!hasCopies) for (const earlier of polls) earlier();
+    this.#polls.set(key, polls.add(turnAway));
+    return () => {
+      if (polls.delete(turnAway) && polls.size === 0) this.#polls.delete(key);
+      return polls.size;
+    };
   }
 
   /**
@@ -132,26 +193,36 @@ export class LongPolls {
    */
   async #isInForce({ session, request }: RequestId, [grant]: readonly GrantedLock[]): Promise<boolean> {
     if (grant === undefined) return false;
-    const holder = await findGrant(this.#engine, grant.name, request);
-    return holder?.session === session && holder.token === grant.token;
+    const holders = await holdersOf(this.#engine, grant.name);
+    return holders.some(
+      (each) => each.session === session && each.request === request && each.token === grant.token,
+    );
   }
 
   /**
-   * Cancels an acquire after its time is up. The request leaves the queue, or releases the lock if it has just got it.
+   * Cancels an acquire after its time is up. The request leaves the queue. If it has just got the lock, it releases the lock,
+   * unless `keepGrant` is set.
    *
-   * @returns the error for the client. It is a timeout with the holders of the lock, or an unknown outcome if the acquire may
-   *   still succeed.
+   * @returns the grant that was kept.
+   * @throws a timeout with the holders of the lock, or an unknown outcome if the acquire may still succeed.
    */
-  async #giveUp(principal: Principal, id: RequestId, timeout: AcquireTimeoutError): Promise<PawlError> {
-    const { lock, waitedMs } = timeout;
+  async #giveUp(
+    call: CallOf<'acquire'>,
+    principal: Principal,
+    { lock, waitedMs }: AcquireTimeoutError,
+    keepGrant: boolean,
+  ): Promise<readonly GrantedLock[]> {
     const { handler } = this.#context;
-    try {
-      if ((await handler.giveUp(id, lock)).was === 'elsewhere') return unknownOutcome(lock);
-    } catch (cause) {
-      return unknownOutcome(lock, cause);
+    const { was } = await handler.giveUp(call, lock, keepGrant).catch((cause: unknown) => {
+      throw unknownOutcome(lock, cause);
+    });
+    if (was === 'elsewhere') throw unknownOutcome(lock);
+    if (was === 'held' && keepGrant) {
+      const answer = await handler.perform(principal, { ...call, wait: false });
+      if (answer.kind === 'granted') return answer.grants;
     }
     const state = await handler.perform(principal, { method: 'inspect', name: lock }).catch(() => undefined);
-    return new AcquireTimeoutError(lock, waitedMs, state?.holders);
+    throw new AcquireTimeoutError(lock, waitedMs, state?.holders);
   }
 }
 

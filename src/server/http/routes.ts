@@ -116,7 +116,7 @@ export interface RoutesOptions {
 export function routesOf({ context, polls, fixedLeases, watches, health }: RoutesOptions): readonly Route[] {
   const { limits, sessions, metrics } = context;
   const ready = (at: string) =>
-    route(at, 'Whether the engine accepts writes', {
+    route(at, 'Whether a new client could get a lock', {
       answer: 'text/plain',
       isOpen: true,
       serve: async ({ exchange }) => {
@@ -190,8 +190,8 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
       description: 'Server-sent events. The data of each is a LockState.',
       fields: { name: k.name },
       answer: 'text/event-stream',
-      serve: ({ fields, ask, exchange }) =>
-        watches.follow(() => ask({ method: 'inspect', ...fields }), exchange),
+      serve: ({ fields, ask, principal, exchange }) =>
+        watches.follow(() => ask({ method: 'inspect', ...fields }), principal, exchange),
     }),
     route('POST /v1/locks/{name}/acquire', 'Acquire a lock, waiting up to waitMs', {
       description:
@@ -200,7 +200,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         name: k.name,
         session: k.optional(id.session),
         request: k.described(
-          'Names this acquire, so that you can repeat it after a lost answer. Without a session: a new UUID, or nothing.',
+          'Names this acquire, so that you can repeat it after a lost answer. Without a session: a new UUID, or nothing. All calls with it are one request.',
           k.optional(id.request),
         ),
         ttlMs: k.described('How long the lease lasts, without a session.', k.optional(k.duration(1))),
@@ -213,12 +213,13 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         const { name, mode, permits, tick, waitMs, session, request, ttlMs, ...rest } = fields;
         const locks = [askedLock.read({ name, mode, permits, tick }, 'lock')];
         const call = { method: 'acquire', ...rest, locks, wait: waitMs > 0 } as const;
+        const caller = { principal, exchange, waitMs, untilMs: context.clock.monotonicMs() + waitMs };
         if (session === undefined)
-          return fixedLeases.acquire({ call, request, ttlMs, waitMs }, principal, exchange);
+          return polls.inTime(name, waitMs, fixedLeases.acquire({ call, request, ttlMs }, caller));
         if (ttlMs !== undefined)
           throw new InvalidArgumentError('ttlMs', 'omitted, since the session has its own', ttlMs);
         const own = { session, request: id.request.read(request, 'request') };
-        return { ...(await polls.acquire({ ...call, ...own }, waitMs, principal, exchange)), ...own };
+        return { ...(await polls.inTime(name, waitMs, polls.acquire({ ...call, ...own }, caller))), ...own };
       },
     }),
     route('POST /v1/locks/{name}/release', 'Release a lock', {
@@ -237,7 +238,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
           doneTickMs,
         });
         if (kind === 'notHeld') throw new NotHeldError(name, `no holder has token ${token}`);
-        if (kind === 'released') fixedLeases.released({ session, request });
+        if (kind === 'released') fixedLeases.released(session);
         return { released: true };
       },
     }),
@@ -274,7 +275,10 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         limit: k.optional(k.integer(1, LONGEST_PAGE), LONGEST_PAGE),
       },
       answer: overviewPage,
-      serve: ({ fields, principal }) => context.overview.page(principal, fields),
+      serve: ({ fields, principal }) => {
+        principal.requireSomeRight();
+        return context.overview.page(principal, fields);
+      },
     }),
     route('GET /v1/timeline', 'One lock: its leases, waiters and events', {
       fields: { lock: k.name },
@@ -285,6 +289,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
       answer: activityView,
       serve: ({ principal }) => {
         principal.checkTime(context.clock);
+        principal.requireSomeRight();
         return metrics.activity.view(context.clock.monotonicMs(), context.clock.wallMs());
       },
     }),
@@ -319,5 +324,15 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
     ready('GET /readyz'),
     ready('GET /healthz'),
   ];
+  routes.push(...routes.filter(({ path }) => path.startsWith(BY_PATH)).map(withoutNameInPath));
   return routes;
+}
+
+const BY_PATH = '/v1/locks/{name}';
+
+/** The same route with the name of the lock as a field. Libraries and proxies rewrite paths with `.`, `..` or slashes. */
+function withoutNameInPath(original: Route): Route {
+  const path = original.path.replace(BY_PATH, '/v1/lock');
+  const description = `As ${original.method} ${original.path}, for any name.`;
+  return { ...original, path, parts: path.split('/').slice(1), description };
 }

@@ -3,17 +3,20 @@ import { repeat } from '../../clock.ts';
 import { lockState } from '../../protocol/calls.ts';
 import type { LockState } from '../../protocol/service.ts';
 import type { ServerContext } from '../context.ts';
-import { checkLimit } from '../limits.ts';
+import type { Principal } from '../principal.ts';
+import { Shares } from '../shares.ts';
 import type { Exchange } from './exchange.ts';
 import { problemOf } from './problem.ts';
 
 /** Lets clients watch a lock by HTTP. They get changes of the lock as server-sent events. */
 export class Watches {
   readonly #context: ServerContext;
+  readonly #shares: Shares;
   readonly #open = new Set<AbortController>();
 
   constructor(context: ServerContext) {
     this.#context = context;
+    this.#shares = new Shares(context.limits, 'watches', 'watch less, or ask another server');
   }
 
   /**
@@ -22,9 +25,9 @@ export class Watches {
    * @param look reads the state.
    * @throws LimitError if too many clients watch; errors of the first `look`.
    */
-  async follow(look: () => Promise<LockState>, { response }: Exchange): Promise<void> {
+  async follow(look: () => Promise<LockState>, principal: Principal, { response }: Exchange): Promise<void> {
     const { limits, clock, log } = this.#context;
-    checkLimit(limits, 'watches', this.#open.size, 'watch less, or ask another server');
+    const giveBack = this.#shares.take(principal);
     const end = new AbortController();
     this.#open.add(end);
     response.once('close', () => end.abort());
@@ -52,6 +55,7 @@ export class Watches {
       if (response.headersSent) write(`event: problem\ndata: ${JSON.stringify(problemOf(error))}\n\n`);
       throw error;
     } finally {
+      giveBack();
       beat.cancel();
       this.#open.delete(end);
       if (response.headersSent) response.end();
