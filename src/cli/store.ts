@@ -1,13 +1,15 @@
-import { mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { accessFromEnvironment, connect, isServerAddress } from '../client/connect.ts';
+import { accessFromEnvironment, connect } from '../client/connect.ts';
 import { open } from '../client/open.ts';
 import type { Pawl } from '../client/pawl.ts';
 import type { Engine } from '../engines/engine.ts';
 import { messageOf } from '../engines/failures.ts';
-import { lacksScheme, openStore, schemeOf, withoutPassword } from '../engines/store-address.ts';
+import { openStore } from '../engines/store-address.ts';
 import { StoreUnusableError } from '../errors.ts';
+import { isServer, readAddress, urlsIn } from '../input/address.ts';
+import { withoutPassword } from '../input/passwords.ts';
 import { UsageError } from './usage.ts';
 
 /** Says where a command finds the locks: in a store (`db`), or at a server (`server`). */
@@ -33,18 +35,21 @@ export async function withStore<T>(
 
 /** Refuses the address of a server in `--db`, because users confuse `--db` and `--server`. @throws UsageError */
 function refuseServer(db: string): void {
-  const isUrl = isServerAddress(db);
-  if (!isUrl && !lacksScheme(db)) return;
-  const url = isUrl ? withoutPassword(db) : `http://${db}`;
+  if (/^[\w.-]+:\d{1,5}$/.test(db) && !existsSync(db))
+    throw new UsageError(
+      `"${db}" lacks its scheme. Write: --server http://${db}, or for a store, for example, --db redis://${db}`,
+    );
+  const address = readAddress('address', db);
+  if (!isServer(address)) return;
   throw new UsageError(
-    `--db and $PAWL_DB name a store, but this is the address of a server. Write: --server ${url}`,
+    `--db and $PAWL_DB name a store, but this is the address of a server. Write: --server ${withoutPassword(address.url)}`,
   );
 }
 
 /** Connects to a server or opens a store, calls `work`, and closes the connection or store. */
 export async function withPawl<T>({ db, server }: Place, work: (pawl: Pawl) => Promise<T>): Promise<T> {
   if (server === undefined) return withStore(db, work);
-  const pawl = await connect(server.split(','), accessFromEnvironment());
+  const pawl = await connect([server], accessFromEnvironment());
   try {
     return await work(pawl);
   } finally {
@@ -54,8 +59,9 @@ export async function withPawl<T>({ db, server }: Place, work: (pawl: Pawl) => P
 
 /** The name of a store or server for messages: the full path of a file, or an address without its password. */
 export function storeName({ db, server }: Place): string {
-  const address = server ?? db ?? defaultPath();
-  return schemeOf(address) === undefined ? resolve(address) : withoutPassword(address);
+  if (server !== undefined) return urlsIn(server).map(withoutPassword).join(',');
+  const address = readAddress('address', db ?? defaultPath());
+  return address.scheme === undefined ? resolve(address.path) : withoutPassword(address.url);
 }
 
 /**

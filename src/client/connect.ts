@@ -3,8 +3,9 @@ import type { PostgresPool } from '../engines/postgres/connection.ts';
 import type { PostgresJsClient } from '../engines/postgres/postgres-js.ts';
 import type { RedisConnection } from '../engines/redis/connection.ts';
 import type { NodeRedisClient } from '../engines/redis/node-redis.ts';
-import { ADDRESS_FORMS, type OpenedStore, openStore, schemeOf } from '../engines/store-address.ts';
+import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors.ts';
+import { isServer, readAddress } from '../input/address.ts';
 import { type OpenOptions, open } from './open.ts';
 import type { Pawl } from './pawl.ts';
 import type { ServerOptions } from './remote/connect-to-server.ts';
@@ -22,11 +23,6 @@ export type Where =
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
 
-/** Whether an address names a Pawl server, and not a store. */
-export function isServerAddress(address: string): boolean {
-  return ['http', 'https', 'ws', 'wss'].includes(schemeOf(address) ?? '');
-}
-
 /**
  * Opens a client. Clients that use the same store or server see the same locks.
  *
@@ -40,6 +36,8 @@ export function isServerAddress(address: string): boolean {
  * - An engine, such as `await postgresEngine({ pool, schema })` of `pawl/engines/postgres`, if you need the engine's options.
  * - Nothing: then the environment variable `PAWL_SERVER` or `PAWL_DB` must have the address.
  *
+ * Text that looks like a mistyped address never becomes a new file. To create a file with such a name, begin it with `./`.
+ *
  * Call `close()` when you no longer need the client. This also closes an engine that you passed, but not your own pool or
  * database client.
  *
@@ -48,7 +46,7 @@ export function isServerAddress(address: string): boolean {
  */
 export async function connect(where?: Where, options: ConnectOptions = {}): Promise<Pawl> {
   const { place, access } = where === undefined ? fromEnvironment() : { place: where, access: {} };
-  if (Array.isArray(place) || (typeof place === 'string' && isServerAddress(place))) {
+  if (Array.isArray(place) || (typeof place === 'string' && isServer(readAddress('where', place)))) {
     // Programs that do not use a Pawl server need not load the WebSocket code.
     const { connectToServer } = await import('./remote/connect-to-server.ts');
     return connectToServer([place].flat() as string[], { ...access, ...options });
@@ -63,7 +61,7 @@ export async function connect(where?: Where, options: ConnectOptions = {}): Prom
 }
 
 async function storeOf(place: Exclude<Where, readonly string[]>): Promise<OpenedStore> {
-  if (typeof place === 'string' && place !== '') return openStore(place);
+  if (typeof place === 'string') return openStore(place);
   if ((typeof place === 'object' && place !== null) || typeof place === 'function') {
     const engine = await engineOf(place);
     if (engine !== undefined) return { engine, close: () => engine.close() };
@@ -88,7 +86,7 @@ async function engineOf(client: Exclude<Where, string | readonly string[]>): Pro
 
 function fromEnvironment(): { place: string | readonly string[]; access: ServerOptions } {
   const { PAWL_SERVER: server, PAWL_DB: db } = process.env;
-  if (server) return { place: server.split(','), access: accessFromEnvironment() };
+  if (server) return { place: [server], access: accessFromEnvironment() };
   if (db) return { place: db, access: {} };
   const expected = 'set, as in connect("postgres://…"), unless PAWL_SERVER or PAWL_DB is set';
   throw new InvalidArgumentError('where', expected, undefined);
@@ -96,6 +94,6 @@ function fromEnvironment(): { place: string | readonly string[]; access: ServerO
 
 /** Reads the environment variables with the access token and the certificate authority of a Pawl server. */
 export function accessFromEnvironment(): ServerOptions {
-  const { PAWL_SERVER_TOKEN: token, PAWL_SERVER_CA: ca } = process.env;
+  const [token, ca] = [process.env.PAWL_SERVER_TOKEN, process.env.PAWL_SERVER_CA?.trim()];
   return { ...(token ? { token } : {}), ...(ca ? { tls: { ca } } : {}) };
 }

@@ -1,5 +1,10 @@
-import { existsSync } from 'node:fs';
-import { InvalidArgumentError } from '../errors.ts';
+import {
+  checkDriverUrl,
+  PERCENT_ENCODED,
+  readAddress,
+  type UrlAddress,
+  wrongAddress,
+} from '../input/address.ts';
 import { notInstalled } from './driver.ts';
 import type { Engine } from './engine.ts';
 
@@ -9,19 +14,20 @@ export interface OpenedStore {
   close(): Promise<void>;
 }
 
-const OPENERS: Readonly<Record<string, (address: string) => Promise<OpenedStore>>> = {
-  postgres: openPostgres,
-  postgresql: openPostgres,
-  redis: openRedis,
-  rediss: openRedis,
-  etcd: openEtcd,
-  etcds: openEtcd,
-  zookeeper: openZookeeper,
-};
+/** The stores that have a URL. `form` is shown in errors and in the help. */
+const STORES: readonly {
+  readonly schemes: readonly string[];
+  readonly form: string;
+  open(address: UrlAddress): Promise<OpenedStore>;
+}[] = [
+  { schemes: ['postgres', 'postgresql'], form: 'postgres://…', open: openPostgres },
+  { schemes: ['redis', 'rediss'], form: 'redis://…, rediss://…', open: openRedis },
+  { schemes: ['etcd', 'etcds'], form: 'etcd://HOST:PORT,…, etcds://…', open: openEtcd },
+  { schemes: ['zookeeper'], form: 'zookeeper://HOST:PORT,…/PATH', open: openZookeeper },
+];
 
 /** The valid forms of a store's address, as text for error messages and the CLI's help. */
-export const ADDRESS_FORMS =
-  'a file, or postgres://…, redis://…, rediss://…, etcd://HOST:PORT,…, etcds://… or zookeeper://HOST:PORT,…/PATH';
+export const ADDRESS_FORMS = `a file, or ${STORES.map(({ form }) => form).join(', ')}`;
 
 /**
  * Opens the store with this address.
@@ -29,74 +35,44 @@ export const ADDRESS_FORMS =
  * @throws InvalidArgumentError if the address has no known form; StoreUnusableError if the driver is not installed; and what the
  * engine throws.
  */
-export async function openStore(address: string): Promise<OpenedStore> {
-  const scheme = schemeOf(address);
-  if (scheme === undefined) {
-    // The user has probably forgotten the scheme, such as `redis://`. Without this error, SQLite would create a file with that
-    // name.
-    if (lacksScheme(address))
-      throw new InvalidArgumentError(
-        'address',
-        `written with its scheme, such as http://${address}`,
-        address,
-      );
+export async function openStore(text: string): Promise<OpenedStore> {
+  const address = readAddress('address', text);
+  if (address.scheme === undefined) {
     const { sqliteEngine } = await import('./sqlite/index.ts');
-    return alone(await sqliteEngine({ path: address }));
+    return alone(await sqliteEngine({ path: address.path }));
   }
-  const opener = Object.hasOwn(OPENERS, scheme) ? OPENERS[scheme] : undefined;
-  if (opener === undefined)
-    throw new InvalidArgumentError('address', ADDRESS_FORMS, withoutPassword(address));
-  return opener(address);
-}
-
-/** Whether an address is `HOST:PORT` without a scheme. The name of a file that exists is not. */
-export function lacksScheme(address: string): boolean {
-  return /^[\w.-]+:\d+$/.test(address) && !existsSync(address);
-}
-
-/** The scheme of an address in lower case, such as `redis` for `redis://…`. `undefined` if the address is the path of a file. */
-export function schemeOf(address: string): string | undefined {
-  return /^([A-Za-z][\w+.-]*):\/\//.exec(address)?.[1]?.toLowerCase();
+  const store = STORES.find(({ schemes }) => schemes.includes(address.scheme));
+  if (store === undefined) throw wrongAddress('address', ADDRESS_FORMS, address.url);
+  return store.open(address);
 }
 
 function alone(engine: Engine): OpenedStore {
   return { engine, close: () => engine.close() };
 }
 
-async function openPostgres(address: string): Promise<OpenedStore> {
+async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
+  checkDriverUrl('address', address);
   const { Pool } = (await import('pg').catch(notInstalled('pg'))).default;
   const { postgresEngine } = await import('./postgres/index.ts');
-  return alone(await postgresEngine({ pool: new Pool({ connectionString: address }) }));
+  return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
 }
 
-async function openRedis(address: string): Promise<OpenedStore> {
-  const { Redis } = await import('ioredis').catch(notInstalled('ioredis'));
-  const { redisEngine } = await import('./redis/index.ts');
-  const { leaveProcess } = await import('./redis/connection.ts');
-  const client = new Redis(address, { maxRetriesPerRequest: 1 });
-  // Ignore connection errors here. The engine reports them to its callers.
-  client.on('error', () => {});
-  leaveProcess(client);
-  const engine = redisEngine({ client });
-  const close = async () => {
-    await engine.close();
-    client.disconnect();
-  };
-  return { engine, close };
+async function openRedis(address: UrlAddress): Promise<OpenedStore> {
+  return (await import('./redis/from-address.ts')).openRedis(address);
 }
 
-async function openEtcd(address: string): Promise<OpenedStore> {
-  const { scheme, user, password, hosts, path } = addressParts(address);
+async function openEtcd({ url }: UrlAddress): Promise<OpenedStore> {
+  const { scheme, user, password, hosts, path } = addressParts(url);
   const { etcdEngine } = await import('./etcd/index.ts');
   const endpoints = hosts.map((host) => `${scheme === 'etcds' ? 'https' : 'http'}://${host}`);
   const account = user === undefined ? {} : { user, password: password ?? '' };
   return alone(await etcdEngine({ endpoints, ...account, ...(path === '' ? {} : { prefix: path }) }));
 }
 
-async function openZookeeper(address: string): Promise<OpenedStore> {
-  const { user, password, hosts, path, minTtlMs } = addressParts(address);
+async function openZookeeper({ url }: UrlAddress): Promise<OpenedStore> {
+  const { user, password, hosts, path, minTtlMs } = addressParts(url);
   const { zookeeperEngine } = await import('./zookeeper/index.ts');
-  const connect = `${hosts.join(',')}${path === '' ? '' : `/${path}`}`;
+  const connect = `${hosts.join(',')}${path === '' ? '' : `/${path.replace(/\/+$/, '')}`}`;
   const auth =
     user === undefined ? {} : { auth: { scheme: 'digest', credentials: `${user}:${password ?? ''}` } };
   return alone(zookeeperEngine({ connect, ...auth, ...(minTtlMs === undefined ? {} : { minTtlMs }) }));
@@ -121,34 +97,26 @@ export interface AddressParts {
 export function addressParts(address: string): AddressParts {
   const form =
     /^(\w+):\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/@?]+)(?:\/([^?]*))?(?:\?minTtlMs=(\d{1,9}))?$/.exec(address);
-  const wrong = () => new InvalidArgumentError('address', ADDRESS_FORMS, withoutPassword(address));
+  const wrong = (expected = ADDRESS_FORMS) => wrongAddress('address', expected, address);
   if (form === null) throw wrong();
   const [, scheme = '', user, password, list = '', path = '', minTtlMs] = form;
   const decoded = (text: string | undefined) => {
     try {
       return text === undefined ? undefined : decodeURIComponent(text);
     } catch {
-      throw wrong();
+      throw wrong(PERCENT_ENCODED);
     }
   };
-  const hosts = list.split(',');
-  if (hosts.includes('')) throw wrong();
+  // With a `/` in the password, the text before it looks like a host, and the real hosts like a path.
+  if (/@[^/]*:\d/.test(path)) throw wrong(PERCENT_ENCODED);
+  const hosts = list.split(',').map((host) => host.trim());
+  if (!hosts.every((host) => /^(?:\[[^\]]+\]|[^:]+)(?::\d{1,5})?$/.test(host))) throw wrong();
   return {
     scheme: scheme.toLowerCase(),
     user: decoded(user),
     password: decoded(password),
     hosts,
-    path: path.replace(/\/+$/, ''),
+    path: /^\/*$/.test(path) ? '' : path,
     minTtlMs: minTtlMs === undefined ? undefined : Number(minTtlMs),
   };
-}
-
-/**
- * The address without its password, for error messages. A password can contain any character. So this function may also remove
- * text that is not part of the password.
- */
-export function withoutPassword(address: string): string {
-  // Keep an `@` in a password of the query. It may be the one that ends the password before the host.
-  const query = address.replace(/([?&]\w*password=)[^&@]*(@?)[^&]*/gi, '$1…$2');
-  return query.replace(/:(?!\/\/).*@/s, ':…@');
 }

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { notInstalled } from '../../engines/driver.ts';
-import { schemeOf, withoutPassword } from '../../engines/store-address.ts';
-import { InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
 import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
+import { checkDriverUrl, readAddress, wrongAddress } from '../../input/address.ts';
 import { openSqlite } from '../../sqlite-driver.ts';
 import type { Token } from '../../token.ts';
 
@@ -37,13 +37,13 @@ export async function withDatabase<T>(
   fence: string | undefined,
   work: (database: GuardedDatabase) => Promise<T>,
 ): Promise<T> {
-  const scheme = schemeOf(address);
-  const open = scheme === undefined ? withSqlite : withPostgres;
-  if (scheme !== undefined && scheme !== 'postgres' && scheme !== 'postgresql') {
-    throw new InvalidArgumentError('db', DATABASE_FORMS, withoutPassword(address));
-  }
+  const place = readAddress('db', address);
   try {
-    return await open(address, fence, work);
+    if (place.scheme === undefined) return await withSqlite(place.path, fence, work);
+    if (!['postgres', 'postgresql'].includes(place.scheme))
+      throw wrongAddress('db', DATABASE_FORMS, place.url);
+    checkDriverUrl('db', place);
+    return await withPostgres(place.url, fence, work);
   } catch (error) {
     // Errors of Pawl stay as they are. An error with any other code comes from the database.
     if (error instanceof FenceError || !(error instanceof Error) || !('code' in error)) throw error;

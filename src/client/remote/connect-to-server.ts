@@ -1,6 +1,7 @@
 import { type Clock, systemClock, within } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors.ts';
+import { urlsIn, wrongAddress } from '../../input/address.ts';
 import { Pawl } from '../pawl.ts';
 import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
@@ -33,9 +34,11 @@ export async function connectToServer(
   options: ConnectToServerOptions,
 ): Promise<Pawl> {
   checkOptions(options, { token: 1, tls: 1, tracer: 1, clock: 1 });
-  const list = urls.map(socketUrl);
+  const list = urls.flatMap(socketUrls);
   if (list.length === 0) throw new InvalidArgumentError('where', EXPECTED, urls);
-  const { token, tls, clock = systemClock } = options;
+  const { tls, clock = systemClock } = options;
+  // A token that was read from a file ends in a newline.
+  const token = typeof options.token === 'string' ? options.token.trim() : options.token;
   if (token !== undefined && !/^[\x21-\x7e]{1,4096}$/.test(token))
     throw new InvalidArgumentError(
       'token',
@@ -61,16 +64,17 @@ export async function connectToServer(
 
 const EXPECTED = 'the URL of a server, such as http://127.0.0.1:7295';
 
-/**
- * Turns the address of a server into the address of its WebSocket.
- *
- * @throws InvalidArgumentError. Its message never contains the password of the address.
- */
-function socketUrl(text: string): string {
-  const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined;
-  const scheme = { 'http:': 'ws:', 'https:': 'wss:', 'ws:': 'ws:', 'wss:': 'wss:' }[url?.protocol ?? ''];
-  const hasCredentials = url !== undefined && url.username + url.password !== '';
-  if (url === undefined || scheme === undefined || hasCredentials || url.search !== '' || url.hash !== '')
-    throw new InvalidArgumentError('where', EXPECTED, hasCredentials ? 'a URL with a password' : text);
-  return `${scheme}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
+/** Turns the address of a server, or several with commas, into the addresses of their WebSockets. @throws InvalidArgumentError */
+function socketUrls(given: string): string[] {
+  if (typeof given !== 'string') throw new InvalidArgumentError('where', EXPECTED, given);
+  return urlsIn(given).map((part) => {
+    const url = URL.canParse(part) ? new URL(part) : undefined;
+    const scheme = { 'http:': 'ws:', 'https:': 'wss:', 'ws:': 'ws:', 'wss:': 'wss:' }[url?.protocol ?? ''];
+    if (url === undefined || scheme === undefined || /[$,]/.test(url.host))
+      throw wrongAddress('where', EXPECTED, given);
+    // With a `/` in the password, the `@` is in the path.
+    if (url.username + url.password + url.search + url.hash !== '' || /[^/]@/.test(url.pathname))
+      throw wrongAddress('where', `${EXPECTED}, without a password or a query`, given);
+    return `${scheme}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
+  });
 }

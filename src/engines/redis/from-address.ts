@@ -1,0 +1,50 @@
+import { StoreUnusableError } from '../../errors.ts';
+import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
+import { notInstalled } from '../driver.ts';
+import type { OpenedStore } from '../store-address.ts';
+import { redisEngine } from './index.ts';
+
+/** Opens `redis://…` or `rediss://…` with a connection of its own. @throws InvalidArgumentError, StoreUnusableError */
+export async function openRedis(address: UrlAddress): Promise<OpenedStore> {
+  checkUrl(address);
+  const { Redis } = await import('ioredis').catch(notInstalled('ioredis'));
+  const client = new Redis(address.url, { maxRetriesPerRequest: 1 });
+  /** Why there is no connection. The driver's own error for a command only says that it gave up. */
+  let trouble: Error | undefined;
+  client.on('error', (error: Error & { code?: string; command?: { name: string } }) => {
+    if (trouble instanceof StoreUnusableError) return;
+    // A new error, because the driver's error for a refused login contains the password.
+    trouble = new Error(error.message || error.code);
+    if (error.command?.name !== 'select' || !/range|cluster mode|NOPERM/.test(error.message)) return;
+    // The driver would go on in database 0.
+    trouble = new StoreUnusableError(`Database ${client.options.db} of Redis`, error.message);
+    client.disconnect();
+  });
+  client.on('ready', () => {
+    if (!(trouble instanceof StoreUnusableError)) trouble = undefined;
+  });
+  client.on('connect', () => client.stream.unref());
+  const send = client.call.bind(client);
+  const call = (command: string, ...args: string[]) =>
+    send(command, ...args).catch((error: unknown) => Promise.reject(trouble ?? error));
+  const engine = redisEngine({ client: Object.assign(client, { call }) });
+  const close = async () => {
+    await engine.close();
+    client.disconnect();
+  };
+  return { engine, close };
+}
+
+function checkUrl(address: UrlAddress): void {
+  checkDriverUrl('address', address);
+  const wrong = (expected: string) => wrongAddress('address', expected, address.url);
+  if (!URL.canParse(address.url)) throw wrong('a URL with a host');
+  const { username, password, pathname, searchParams } = new URL(address.url);
+  try {
+    decodeURIComponent(`${username}:${password}`);
+  } catch {
+    throw wrong(PERCENT_ENCODED);
+  }
+  if (!/^\d*\/?$/.test(pathname.slice(1)) || !/^\d+$/.test(searchParams.get('db') ?? '0'))
+    throw wrong('a URL whose database is a number, such as redis://HOST:PORT/0');
+}

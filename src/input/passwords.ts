@@ -1,0 +1,23 @@
+/**
+ * An address or connection string without its password, for messages. The text may be malformed, and a password can contain any
+ * character. So this may also hide text that is no password.
+ */
+export function withoutPassword(address: string): string {
+  const [scheme = ''] = /^[\s"'`]*(?:jdbc:)?[a-z][\w+.-]*:\/\//i.exec(address) ?? [];
+  // Cut at a secret parameter first: an `@` in its value is not the one before the host.
+  const rest = address
+    .slice(scheme.length)
+    .replace(/((?:pass|pwd|secret|token|key)[\w-]{0,20}\s*=).*/is, '$1…');
+  const hostAt = rest.lastIndexOf('@') + 1;
+  const account = hostAt === 0 ? '' : `${/^[\w.-]*:/.exec(rest)?.[0] ?? ''}…@`;
+  // What follows a colon and is no port may be a password whose `@` is missing.
+  const place = rest
+    .slice(hostAt)
+    .replace(/(\[[\da-f:.]+\])|:(?!\d{0,5}(?:[/,?\s"']|$)).*/gis, (_, ipv6) => ipv6 ?? ':…');
+  return scheme + account + place;
+}
+
+/** Text that was given in place of something else, for messages. If it may be an address, its password is hidden. */
+export function showable(text: string): string {
+  return /[@=]|:\/\//.test(text) ? withoutPassword(text) : text;
+}

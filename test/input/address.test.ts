@@ -1,0 +1,225 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect, isPawlError } from '../../src/index.ts';
+import { checkDriverUrl, readAddress } from '../../src/input/address.ts';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
+import { freePort } from '../engines/server-tools.ts';
+import { running } from '../server/setup.ts';
+
+const home = process.cwd();
+beforeEach(() => process.chdir(mkdtempSync(join(tmpdir(), 'pawl-address-'))));
+afterEach(() => {
+  const folder = process.cwd();
+  process.chdir(home);
+  rmSync(folder, { recursive: true });
+  vi.unstubAllEnvs();
+});
+
+const read = (text: string) => readAddress('address', text);
+
+async function lockAt(where?: string) {
+  await using pawl = await connect(where);
+  await pawl.withLock('x', () => {});
+  return pawl.guarantees.engine;
+}
+
+/** All that a log can show of the error of a call. */
+async function failureOf(call: () => unknown): Promise<string> {
+  try {
+    await call();
+    return '';
+  } catch (error) {
+    expect(isPawlError(error), inspect(error)).toBe(true);
+    return inspect(error, { depth: 10 }) + JSON.stringify(error);
+  }
+}
+
+describe('files', () => {
+  it.each([
+    ['host=db dbname=app', 'connection string'],
+    ['Host=db;Port=5432', 'connection string'],
+    ['PAWL_DB=redis://db', 'without a name and ='],
+    ...['a:1,b:2', 'a,b', '[::1]:7295', 'db:7295 ', 'db:7295\r', 'LocalHost', '10.0.0.1', 'app@db'].map(
+      (text) => [text, 'its scheme'],
+    ),
+    ['db.prod.example.com', 'its scheme'],
+    ['redis:db:6379', 'its scheme'],
+    ...['$DB', `\${DB}`, '$(DB)', '%DB%', '{{ db }}', '<db>', '~/x.db'].map((text) => [text, 'not expanded']),
+    ...['undefined', 'null', '[object Object]'].map((text) => [text, 'missing value']),
+    ...['"x.db"', "'redis://db'", '“x.db”'].map((text) => [text, 'without quotes']),
+    ['sqlite:x.db', 'only the path'],
+    ['file:x.db', 'only the path'],
+    ['jdbc:postgresql://db/app', 'without jdbc:'],
+    ['postgres:/db/app', 'with ://'],
+    ['a\nb', 'line breaks'],
+    [' ', 'a path or a URL'],
+    ['a:'.repeat(100_000), 'at most'],
+  ])('%# makes no file, and the error names the cause', async (text, cause) => {
+    await expect(connect(text)).rejects.toThrow(cause);
+    expect(readdirSync('.')).toEqual([]);
+  });
+
+  it.each([
+    'locks',
+    'redis',
+    'my locks.db',
+    'my.app.locks',
+    'a@2,b.sqlite',
+    'at-03:00.db',
+    'größe',
+    './localhost',
+    './a=$b:1',
+  ])('%s is the name of a new file', async (name) => {
+    expect(await lockAt(` ${name}\r\n`)).toBe('sqlite');
+    expect(readdirSync('.')).toContain(name.replace('./', ''));
+  });
+
+  it.each(['localhost', 'undefined', 'a=b', 'x.db\r', ' x'])(
+    'the file %j is used if it exists',
+    async (name) => {
+      writeFileSync(name, '');
+      await lockAt(name);
+      expect(readdirSync('.').filter((file) => !file.startsWith(name))).toEqual([]);
+    },
+  );
+
+  it('no text with ://, = or $ is a new file, unless it begins as a path does', async () => {
+    const part = fc.oneof(
+      fc.string({ unit: 'binary' }),
+      fc.constantFrom('', ' ', '.', './', '/', 'a/', '.db', '"', 'redis'),
+    );
+    await fc.assert(
+      fc.asyncProperty(part, fc.constantFrom('://', '=', '$'), part, async (before, sign, after) => {
+        const text = before + sign + after;
+        await failureOf(() => {
+          if (read(text).scheme === undefined && !/^\.{0,2}[/\\]/.test(text.trim())) expect.unreachable(text);
+        });
+      }),
+      { numRuns: 1000 },
+    );
+  });
+});
+
+describe('URLs', () => {
+  it('the case of a scheme and surrounding spaces change nothing', () => {
+    const space = fc.string({ unit: fc.constantFrom(' ', '\t', '\r', '\n', '\u00a0', '\ufeff') });
+    const scheme = fc.mixedCase(fc.constantFrom('rediss', 'etcds', 'https', 'postgres'));
+    fc.assert(
+      fc.property(space, scheme, space, (before, written, after) => {
+        const lower = written.toLowerCase();
+        expect(read(`${before}${written}://U:Pw@db/A${after}`)).toEqual({
+          scheme: lower,
+          url: `${lower}://U:Pw@db/A`,
+        });
+      }),
+    );
+  });
+
+  it('REDISS:// speaks TLS', async () => {
+    const first = Promise.withResolvers<number>();
+    const server = createServer((socket) =>
+      socket.once('data', (bytes) => {
+        first.resolve(bytes[0]);
+        socket.destroy();
+      }),
+    );
+    const port = await freePort();
+    server.listen(port, '127.0.0.1');
+    onTestFinished(() => void server.close());
+    await using _pawl = await connect(` REDISS://127.0.0.1:${port}`);
+    const TLS_HANDSHAKE = 22;
+    expect(await first.promise).toBe(TLS_HANDSHAKE);
+  });
+
+  it('servers can be listed with commas and spaces, in an argument and in the environment', async () => {
+    const list = ` http://127.0.0.1:${await freePort()}, ${(await running()).server.url.toUpperCase()}\r`;
+    expect(await lockAt(list)).toBe('memory');
+    vi.stubEnv('PAWL_SERVER', list);
+    expect(await lockAt()).toBe('memory');
+  });
+
+  it.each([
+    'postgres:///app?host=/run/postgresql',
+    'postgres://me@/app?host=/run/postgresql',
+    'postgres://%2Frun%2Fpostgresql/app',
+    'postgres://me@corp:p@ss@db:5432/app',
+    'postgres://db:5432/app?user=me@corp',
+    'postgres://me:100%@[::1]:5432/a@b',
+  ])('%s goes to the driver', (url) => {
+    expect(() => checkDriverUrl('address', read(url))).not.toThrow();
+  });
+
+  it('no error shows a password, however the address is mistyped', async () => {
+    const place = `127.0.0.1:${await freePort()}`;
+    // An `@` is left out before a separator: such an address is valid, and names another host.
+    const password = fc
+      .string({ unit: fc.constantFrom(...'#/?%:=&$ ,;"\\é1'), maxLength: 3 })
+      .map((odd) => `S3c${odd}R3t`);
+    const scheme = fc.constantFrom('postgres', 'redis', 'etcd', 'zookeeper', 'http', 'other');
+    const form = fc.constantFrom(
+      ...[
+        '"S://u:P@H/0"',
+        'jdbc:S://H/0?password=P',
+        'S:/u:P@H',
+        'S//u:P@H',
+        'u:P@H',
+        ':P@H',
+        'DB=S://u:P@H',
+        '/app/S:/u:P@H/0',
+      ],
+      ...[
+        'host=H password=P',
+        'Server=H;Pwd=P;',
+        'H,password=P',
+        'H:app:u:P',
+        'S://u:P@H:x',
+        'S://u:P@H,,/0',
+      ],
+    );
+    await fc.assert(
+      fc.asyncProperty(form, scheme, password, fc.boolean(), async (written, name, secret, asServer) => {
+        const text = written.replace(/\b[SPH]\b/g, (part) => ({ S: name, P: secret, H: place })[part]);
+        const failure = await failureOf(() => connect(asServer ? [text] : text));
+        expect(failure).toContain('PAWL_INVALID_ARGUMENT');
+        expect(failure).not.toMatch(/S3c|R3t/);
+      }),
+      { numRuns: 1000 },
+    );
+    expect(readdirSync('.')).toEqual([]);
+  });
+
+  it.each(['postgres', 'redis', 'etcd', 'zookeeper', 'http'])(
+    '%s: a part of a password is never taken for a port',
+    async (scheme) => {
+      const failure = await failureOf(() => connect(`${scheme}://127.0.0.1:1/R3t@127.0.0.1:1`));
+      expect(failure).toMatch(/PAWL_INVALID_ARGUMENT/);
+      expect(failure).not.toContain('R3t');
+    },
+  );
+});
+
+describe.skipIf(!haveRedis())('redis://', () => {
+  it('refuses a database that does not exist, a wrong password, and names the cause', async () => {
+    const server = new RedisServer();
+    onTestFinished(() => server.stop());
+    await server.start();
+    const at = `127.0.0.1:${server.port}`;
+    await expect(lockAt(`redis://${at}/16`)).rejects.toThrow(/Database 16 of Redis.*out of range/);
+    await expect(lockAt(`redis://${at}/pawl`)).rejects.toThrow('database is a number');
+    await expect(lockAt(`redis://u:100%@${at}`)).rejects.toThrow('percent-encoded');
+    const refused = await failureOf(() => lockAt(`redis://u:S3cret@${at}`));
+    expect(refused).toContain('WRONGPASS');
+    expect(refused).not.toContain('S3cret');
+    expect(await lockAt(`redis://${at}/15`)).toBe('redis');
+  }, 60_000);
+
+  it('names a closed port', async () => {
+    const port = await freePort();
+    await expect(lockAt(`redis://127.0.0.1:${port}`)).rejects.toThrow(`ECONNREFUSED 127.0.0.1:${port}`);
+  }, 60_000);
+});
