@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import ssl
-from datetime import datetime
+from datetime import date
 
-from .lease import Lease
+from .lease import PATIENCE, Lease
+from .paths import about_lock
 from .servers import Servers
+from .ticks import tick_ms
 
 
 class Client:
@@ -28,7 +30,7 @@ class Client:
         """
         servers = servers or os.environ.get("PAWL_SERVER") or "http://127.0.0.1:7295"
         urls = servers.split(",") if isinstance(servers, str) else list(servers)
-        if tls is None and any(url.strip().startswith("https:") for url in urls):
+        if tls is None and any(url.strip().lower().startswith("https:") for url in urls):
             tls = ssl.create_default_context(cafile=os.environ.get("PAWL_SERVER_CA"))
         self._servers = Servers(urls, token or os.environ.get("PAWL_SERVER_TOKEN"), tls)
 
@@ -41,23 +43,34 @@ class Client:
         shared: bool = False,
         permits: int | None = None,
         owner: dict[str, str] | None = None,
-        tick: datetime | None = None,
+        tick: date | int | None = None,
     ) -> Lease:
         """Acquires a lock. Use the lease in a `with` block, or call its `release()`.
 
         ttl:     how long the lock stays closed if this process dies, in seconds.
-        wait:    how long to wait for the lock, in seconds. 0 for one attempt, None for no limit.
+        wait:    how long to wait for the lock, in seconds. 0 for one attempt, None for no limit. A wait above 0 bounds the
+                 whole call, plus at most 1 s, also if no server answers.
         shared:  hold the lock together with other shared holders.
         permits: how many may hold it at the same time, if it is a semaphore.
         owner:   what others see of the holder. Unless given: host and pid.
         tick:    the scheduled time of a job that runs on several machines. One of them gets the lock for it, and the others
-                 a TickDoneError.
+                 a TickDoneError. A datetime with a time zone, a date (midnight in UTC), or a whole number such as ms since 1970.
 
         Raises HeldError, AcquireTimeoutError, EngineUnavailableError, and other subclasses of PawlError.
         After an error nothing is held.
         """
         lease = Lease(self._servers, name, ttl)
-        run = tick and {"atMs": round(tick.timestamp() * 1000)}
+        run = None if tick is None else {"atMs": tick_ms("tick", tick)}
         options = {"mode": "shared" if shared else "exclusive", "permits": permits, "owner": owner, "tick": run}
         lease._acquire(wait, {key: value for key, value in options.items() if value is not None})
         return lease
+
+    def reset_job(self, name: str, done_tick: date | int | None = None) -> int | None:
+        """Forgets the last done tick of a job, or replaces it by `done_tick`. Needs the right `break`.
+
+        Returns the last done tick before the reset, as a number. None if there was none.
+        """
+        body = {} if done_tick is None else {"doneTickMs": tick_ms("done_tick", done_tick)}
+        # Sent only once: a repetition could forget a tick that was done in between.
+        answer, _ = about_lock(name, "reset-job", body, lambda *call: self._servers.ask("POST", *call, PATIENCE))
+        return answer.get("previousTickMs")

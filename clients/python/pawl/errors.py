@@ -59,6 +59,11 @@ class TickDoneError(PawlError):
 
     code = "PAWL_TICK_DONE"
 
+    @property
+    def later_tick_ms(self) -> int | None:
+        """The later tick, if this one is skipped because that one is done. None if this tick is done."""
+        return self.answer.get("laterTickMs")
+
 
 class QueueFullError(PawlError):
     """Too many others wait for this lock."""

@@ -8,14 +8,16 @@ import socket
 import threading
 import time
 import uuid
-from urllib.parse import quote
 
 from .clock import now
 from .errors import EngineUnavailableError, InvalidArgumentError, LeaseLostError, NotHeldError, PawlError, SessionEndedError
+from .paths import about_lock
 from .servers import RETRY_PAUSE, Servers
 
 #: How long to try to reach a server when a session is opened or a lock is released, in seconds.
 PATIENCE = 5.0
+#: How long an acquire waits for an answer after its wait is over, in seconds. Ending its session takes a little more.
+OVERTIME = 0.7
 #: Longest wait for a lock in one request, in seconds. A longer wait takes several.
 LONGEST_POLL = 10.0
 #: The part of a TTL that is left when the clocks of this machine and of the store run apart by a thousandth.
@@ -42,6 +44,7 @@ class Lease:
         #: Set when nobody may renew the session any more.
         self._over = threading.Event()
         self._released = False
+        self._pid = os.getpid()
 
     @property
     def remaining(self) -> float:
@@ -58,20 +61,20 @@ class Lease:
             raise LeaseLostError(f"The lease on {self.name!r} (token {self.token}) is over. Another may hold the lock now.")
 
     def release(self) -> None:
-        """Gives the lock back. A second call does nothing.
+        """Gives the lock back. A second call does nothing, and neither does a call in a forked child.
 
         If no server answers within 5 s, it returns all the same: nobody renews the lease, so it ends with its TTL.
 
         Raises LeaseLostError if the lease ended before, so that another may have worked at the same time.
         """
-        if self._released:
+        if self._released or os.getpid() != self._pid:
             return
         self._released = True
         try:
             self.check()
             self._over.set()
             body = {"session": self._session, "request": self._request, "token": str(self.token)}
-            self._servers.call("POST", f"{self._path}/release", body, PATIENCE)
+            about_lock(self.name, "release", body, lambda *call: self._servers.call("POST", *call, PATIENCE))
         except EngineUnavailableError:
             return
         except (NotHeldError, SessionEndedError) as error:
@@ -90,26 +93,24 @@ class Lease:
             if error is None:
                 raise
 
-    @property
-    def _path(self) -> str:
-        return f"/v1/locks/{quote(self.name, safe='')}"
-
     def _acquire(self, wait: float | None, options: dict) -> None:
         """Opens the session and waits for the lock. After an error nothing is left of both."""
         until = math.inf if wait is None else now() + _ms("wait", wait) / 1000
+        limit = until + (OVERTIME if wait else PATIENCE)
         options = {"owner": {"host": socket.gethostname(), "pid": str(os.getpid())}, **options}
         try:
-            answer, sent = self._servers.call("POST", "/v1/sessions", {"ttlMs": _ms("ttl", self._ttl)}, PATIENCE)
+            body = {"ttlMs": _ms("ttl", self._ttl)}
+            answer, sent = self._servers.call("POST", "/v1/sessions", body, min(PATIENCE, limit - now()))
             self._session, self._deadline = answer["session"], sent + self._ttl * DRIFT
             threading.Thread(target=self._keep_alive, name=f"pawl {self.name}", daemon=True).start()
-            self.token = int(self._wait(until, wait == 0, options)["token"])
+            self.token = int(self._wait(until, limit, wait == 0, options)["token"])
             if self.remaining == 0:
                 raise SessionEndedError("The session could not be renewed while the client waited. Acquire again.")
         except BaseException:
-            self._end()
+            self._end(min(1.0, limit - now()))
             raise
 
-    def _wait(self, until: float, once: bool, options: dict) -> dict:
+    def _wait(self, until: float, limit: float, once: bool, options: dict) -> dict:
         """Asks for the lock until a server says yes or no. The request id makes each repetition the same acquire."""
         while True:
             left = max(0.001, until - now())
@@ -118,12 +119,12 @@ class Lease:
             hangs_up = left > LONGEST_POLL
             wait = 0 if once else _ms("wait", min(left, 2 * LONGEST_POLL))
             body = {**options, "session": self._session, "request": self._request, "waitMs": wait}
-            timeout = LONGEST_POLL if hangs_up else left + PATIENCE / 2
+            timeout = LONGEST_POLL if hangs_up else PATIENCE / 2 if once else max(0.001, limit - now())
             try:
-                return self._servers.ask("POST", f"{self._path}/acquire", body, timeout, hangs_up)[0]
+                return about_lock(self.name, "acquire", body, lambda *call: self._servers.ask("POST", *call, timeout, hangs_up))[0]
             except EngineUnavailableError:
                 # As long as the session can be renewed, some server answers. So try again.
-                if self.remaining == 0 or now() > until + PATIENCE:
+                if self.remaining == 0 or now() + RETRY_PAUSE >= limit:
                     raise
             time.sleep(RETRY_PAUSE)
 
@@ -152,12 +153,12 @@ class Lease:
                 return self._end()
             self._deadline, pause = sent + self._ttl * DRIFT, self._ttl / 3
 
-    def _end(self) -> None:
+    def _end(self, patience: float = 1.0) -> None:
         """Ends the session, and with it all that it holds or waits for. If that fails, it ends with its TTL."""
         self._over.set()
         try:
             if self._session:
-                self._servers.call("DELETE", f"/v1/sessions/{self._session}", {}, 1.0)
+                self._servers.call("DELETE", f"/v1/sessions/{self._session}", {}, patience)
         except PawlError:
             pass
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 import ssl
 import time
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from .clock import now
 from .errors import EngineUnavailableError, InvalidArgumentError, error_of
@@ -22,10 +23,10 @@ class Servers:
         self._urls = [urlsplit(url.strip().rstrip("/")) for url in urls]
         for url in self._urls:
             if url.scheme not in ("http", "https") or not url.hostname:
-                raise InvalidArgumentError(f"servers must be URLs such as http://127.0.0.1:7295, not {url.geturl()!r}")
+                raise InvalidArgumentError(f"servers must be URLs such as http://127.0.0.1:7295, not {_shown(url)!r}")
         self._headers = {"Content-Type": "application/json"}
         if token:
-            self._headers["Authorization"] = f"Bearer {token}"
+            self._headers["Authorization"] = f"Bearer {token.strip()}"
         self._tls = tls
         self._current = 0
 
@@ -59,7 +60,7 @@ class Servers:
             connection.close()
         if not (hangs_up and isinstance(error, TimeoutError)):
             self._current = (index + 1) % len(self._urls)
-        raise EngineUnavailableError(f"{url.geturl()} gave no answer: {type(error).__name__}: {error}") from error
+        raise EngineUnavailableError(f"{_shown(url)} gave no answer: {type(error).__name__}: {error}") from error
 
     def call(self, method: str, path: str, body: dict, patience: float) -> tuple[dict, float]:
         """As `ask`, but asks one server after the other until one answers, for `patience` seconds at most."""
@@ -72,3 +73,8 @@ class Servers:
                 if now() + RETRY_PAUSE >= until:
                     raise
             time.sleep(RETRY_PAUSE)
+
+
+def _shown(url: SplitResult) -> str:
+    """An address for a message, without what may be a password. By mistake, it may be the address of a store."""
+    return re.sub(r"(?i)(password=).*", r"\1…", re.sub(r":(?!//).*@", ":…@", url.geturl(), flags=re.DOTALL))

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import posixpath
 import re
 import subprocess
 import tempfile
@@ -83,7 +84,9 @@ class _Passing(BaseHTTPRequestHandler):
         if self.server.down:
             return
         connection = HTTPConnection("127.0.0.1", self.server.server.port, timeout=30)
-        connection.request(self.command, self.path, body, dict(self.headers))
+        # As proxies do: decode slashes, fold them, and resolve dots.
+        path = posixpath.normpath(self.path.replace("%2F", "/"))
+        connection.request(self.command, path, body, dict(self.headers))
         response = connection.getresponse()
         answer = response.read()
         connection.close()

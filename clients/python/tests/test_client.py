@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 import unittest
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from unittest import mock
 
 import pawl
@@ -55,6 +55,63 @@ class ClientTest(unittest.TestCase):
         with self.assertRaises(pawl.TickDoneError):
             self.client.acquire(self.lock, tick=tick)
         self.client.acquire(self.lock, tick=tick + timedelta(hours=1)).release()
+
+    def test_j1_a_doubtful_tick_is_refused_and_does_not_stop_the_job(self) -> None:
+        ahead = datetime.now(timezone.utc) + timedelta(days=3)
+        for tick in (datetime(2026, 1, 31, 3), ahead, time.time_ns(), "2026-01-31", 1.5, True, -1):
+            with self.assertRaises(pawl.InvalidArgumentError, msg=repr(tick)):
+                self.client.acquire(self.lock, tick=tick)
+        self.client.acquire(self.lock, tick=date(2026, 1, 31)).release()
+        with self.assertRaisesRegex(pawl.InvalidArgumentError, "unit"):
+            self.client.acquire(self.lock, tick=1769817600)
+
+    def test_j1_a_skipped_tick_differs_from_a_done_one_until_the_job_is_reset(self) -> None:
+        self.client.acquire(self.lock, tick=2).release()
+        for tick, later in ((2, None), (0, 2)):
+            with self.assertRaises(pawl.TickDoneError) as raised:
+                self.client.acquire(self.lock, tick=tick)
+            self.assertEqual(later, raised.exception.later_tick_ms)
+        self.assertEqual(2, self.client.reset_job(self.lock))
+        self.client.acquire(self.lock, tick=0).release()
+
+    def test_s4_a_forked_child_does_not_release_the_lock(self) -> None:
+        program = """
+import os, pawl, sys
+with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
+    if os.fork() == 0:
+        sys.exit(0)
+    os.wait()
+    try:
+        pawl.Client(sys.argv[1]).acquire(sys.argv[2], wait=0)
+    except pawl.HeldError:
+        print("held")
+"""
+        command = [sys.executable, "-c", program, self.server.url, self.lock]
+        self.assertEqual("held\n", subprocess.check_output(command, cwd=ROOT / "clients/python", text=True))
+        self.assertEqual([], self.server.holders(self.lock))
+
+    def test_s2_names_that_a_proxy_would_rewrite_are_locks_of_their_own(self) -> None:
+        client = pawl.Client(self.proxy().url)
+        leases = [client.acquire(name, wait=0) for name in (".", "..", "folded", "/folded", "folded/", "a//b", "a/b")]
+        for lease in leases:
+            lease.release()
+
+    def test_l5_the_wait_bounds_the_time_limits_of_all_requests(self) -> None:
+        limits = []
+
+        def silent(connection) -> None:
+            limits.append(connection.timeout)
+            raise TimeoutError
+
+        with mock.patch("http.client.HTTPConnection.connect", silent), self.assertRaises(pawl.EngineUnavailableError):
+            self.client.acquire(self.lock, wait=0.2)
+        self.assertLess(max(limits), 1.2)
+        self.assertLessEqual(len(limits), 12)
+
+    def test_an_error_shows_no_password(self) -> None:
+        with self.assertRaises(pawl.InvalidArgumentError) as raised:
+            pawl.Client("postgres://app:secret@db/app")
+        self.assertNotIn("secret", str(raised.exception))
 
     def test_s1_each_grant_has_a_higher_token_and_is_given_back(self) -> None:
         tokens = []
