@@ -107,6 +107,14 @@ describe('sqliteEngine refuses', () => {
     for (const line of child.lines) expect(line).toMatch(/^PAWL_STORE_UNUSABLE .* this process may not /);
   });
 
+  it('check() says if a new process could not open the file', async () => {
+    const path = newPath();
+    const engine = await open(path);
+    expect(await engine.check()).toEqual([{ setting: 'journal_mode wal', warning: null }]);
+    linkSync(path, `${path}.copy`);
+    expect((await engine.check())[1].warning).toMatch(/a new process gets no lock.*hard links/);
+  });
+
   it('a format that is newer', async () => {
     const path = newPath();
     await (await sqliteEngine({ path })).close();

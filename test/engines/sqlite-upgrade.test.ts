@@ -16,7 +16,6 @@ const FORMAT_1 = `
   PRAGMA user_version = 1;
   INSERT INTO meta VALUES (1, 41, 3, 'another boot');
   INSERT INTO entry VALUES
-    (CAST('broken/x' AS BLOB), CAST('{}' AS BLOB), 7),
     (CAST('lock/x' AS BLOB), CAST('{"permits":null,"holders":[],"nextTicket":2,"waiting":1,"nextShared":0}' AS BLOB), 41),
     (CAST('wait/x/0000000000000001' AS BLOB), CAST('{"session":"gone","request":"r","mode":"exclusive","owner":{},"inbox":"i","delaySession":null,"ticket":1,"barging":false,"several":false}' AS BLOB), 41);
 `;

@@ -3,18 +3,15 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { decodeLock, encodeLock } from '../../src/core/records.ts';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { PREVIOUS, Release } from './release.ts';
-
-const LONG = { ttlMs: 600_000 };
+import { FIRST, LONG, PREVIOUS } from './old-clients.ts';
 
 /**
  * Runs `use` with a client of 4c317ed, and copies its records into a store of today. The records are the same in every engine.
  * The copies have the same versions, and each of their sessions is alive.
  */
 async function storedBy4c317ed(use) {
-  const release = new Release('4c317ed');
-  const oldEngine = (await release.load('pawl/engines/memory')).memoryEngine();
-  const old = (await release.load('pawl')).open(oldEngine);
+  const oldEngine = (await FIRST.load('pawl/engines/memory')).memoryEngine();
+  const old = (await FIRST.load('pawl')).open(oldEngine);
   const made = await use(old, oldEngine);
   const entries = await oldEngine.list('', 1000);
   await old.close();

@@ -1,12 +1,30 @@
 import type { DatabaseSync } from 'node:sqlite';
+import { StoreUnusableError } from '../../errors.ts';
 import type { Finding } from '../engine.ts';
+import { checkAccess, nameOf } from './opening.ts';
 
 /**
- * Checks a setting that another program can change. The engine makes all other settings itself. No program can find out whether
- * the disk really keeps flushed data.
+ * Checks what another program can change: a setting, and the rights to the file. The engine makes all other settings itself. No
+ * program can find out whether the disk really keeps flushed data.
  */
-export function sqliteFindings(db: DatabaseSync): readonly Finding[] {
+export function sqliteFindings(db: DatabaseSync, path: string): readonly Finding[] {
   const journal = String(db.prepare('PRAGMA journal_mode').get()?.journal_mode);
   const warning = 'another program changed it. Readers and writers now block each other';
-  return [{ setting: `journal_mode ${journal}`, warning: journal === 'wal' ? null : warning }];
+  return [
+    { setting: `journal_mode ${journal}`, warning: journal === 'wal' ? null : warning },
+    ...accessFindings(path),
+  ];
+}
+
+/** An open file stays writable when its rights change. Only the next process would notice. */
+function accessFindings(path: string): Finding[] {
+  try {
+    checkAccess(path, nameOf(path));
+    return [];
+  } catch (error) {
+    if (!(error instanceof StoreUnusableError)) throw error;
+    return [
+      { setting: 'opening the file is refused', warning: `a new process gets no lock. ${error.message}` },
+    ];
+  }
 }

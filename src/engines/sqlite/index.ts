@@ -73,7 +73,7 @@ export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine
     const checkFile = watchFile(path, where);
     // The constructor prepares SQL statements. For this, SQLite reads the schema, which another process may have locked.
     const engine = await busyRetry.run(
-      () => new SqliteEngine(new SqliteConnection(db, where, checkFile), clock, busyRetry),
+      () => new SqliteEngine(new SqliteConnection(db, where, checkFile), path, clock, busyRetry),
     );
     await engine.noticeRestart();
     return engine;
@@ -91,14 +91,16 @@ class SqliteEngine implements Engine {
   readonly #tables: Tables;
   readonly #transactions: Transactions;
   readonly #endings: EndingsFeed;
+  readonly #path: string;
   readonly #clock: Clock;
   #closed = false;
 
-  constructor(connection: SqliteConnection, clock: Clock, busyRetry: BusyRetry) {
+  constructor(connection: SqliteConnection, path: string, clock: Clock, busyRetry: BusyRetry) {
     const { db } = connection;
     const entries = new Entries(db);
     const sessions = new SqliteSessions(db);
     this.#connection = connection;
+    this.#path = path;
     this.#clock = clock;
     this.#snapshots = new Snapshots({ connection, busyRetry, checkOpen: () => this.#checkOpen() });
     this.#transactions = new Transactions({
@@ -200,7 +202,7 @@ class SqliteEngine implements Engine {
   }
 
   check(): Promise<readonly Finding[]> {
-    return this.#snapshot(() => sqliteFindings(this.#connection.db));
+    return this.#snapshot(() => sqliteFindings(this.#connection.db, this.#path));
   }
 
   async close(): Promise<void> {

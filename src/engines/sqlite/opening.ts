@@ -48,7 +48,7 @@ export async function openDatabase(
   bootId: string,
 ): Promise<DatabaseSync> {
   const where = nameOf(path);
-  checkFile(path, where);
+  checkAccess(path, where);
   let db: DatabaseSync | undefined;
   try {
     const opened = openSqlite(path);
@@ -125,7 +125,7 @@ function checkEncoding(db: DatabaseSync, where: string): void {
 }
 
 /** Checks the file and its directory, to give a clear error. SQLite itself would only say "unable to open database file". */
-function checkFile(path: string, where: string): void {
+export function checkAccess(path: string, where: string): void {
   const file = stat(path, where);
   if (file?.isDirectory()) {
     throw new StoreUnusableError(where, 'it is a directory. Use the path of a file in it');

@@ -1,30 +1,18 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreCorruptError, StoreUnusableError, StoreVersionError } from '../../errors.ts';
+import { upgradeToRevision1 } from './legacy/tables.ts';
 
 /**
  * SQLite stores this number in the database file. It shows that the database belongs to Pawl. Its bytes are the letters "Pawl".
  */
 export const APPLICATION_ID = 0x5061776c;
 
-/**
- * The SQL that upgrades older tables. The first step changes format 1 into format 2, and so on. Add a step whenever the tables
- * change.
- */
-const UPGRADES: readonly string[] = [
-  `
-    ALTER TABLE meta RENAME COLUMN wake_seq TO message_seq;
-    ALTER TABLE wake RENAME TO message;
-    ALTER TABLE message RENAME COLUMN message TO text;
-    DROP INDEX wake_inbox;
-    CREATE INDEX message_inbox ON message (inbox);
-    DELETE FROM entry WHERE key >= CAST('broken/' AS BLOB) AND key < CAST('broken0' AS BLOB);
-    UPDATE entry SET value = CAST(json_set(CAST(value AS TEXT), '$.sinceMs', unixepoch() * 1000) AS BLOB)
-      WHERE key >= CAST('wait/' AS BLOB) AND key < CAST('wait0' AS BLOB);
-  `,
-];
+/** The format of the tables. Older code refuses a higher format, so additions raise {@link REVISION} instead. */
+export const FORMAT = 2;
 
-/** The format of the tables that this version of Pawl uses. */
-export const FORMAT = UPGRADES.length + 1;
+/** The first step makes revision 1, and so on. Add a step for each addition to the tables. */
+const UPGRADES: readonly ((db: DatabaseSync) => void)[] = [upgradeToRevision1];
+const REVISION = UPGRADES.length;
 
 /**
  * Text is stored as UTF-8 bytes, so that its order is always the same. Also, early versions of `node:sqlite` cut text at a NUL
@@ -38,7 +26,8 @@ const TABLES = `
     id INTEGER PRIMARY KEY CHECK (id = 1),
     version INTEGER NOT NULL,
     message_seq INTEGER NOT NULL,
-    boot_id TEXT NOT NULL
+    boot_id TEXT NOT NULL,
+    revision INTEGER NOT NULL DEFAULT ${REVISION}
   ) STRICT;
   CREATE TABLE entry (
     key BLOB PRIMARY KEY,
@@ -67,7 +56,7 @@ const TABLES = `
 /**
  * Finds out whether the database has Pawl's tables.
  *
- * @returns `empty` if there are no tables, `old` if the tables have an older format, `ready` if they have the current format.
+ * @returns `empty` if there are no tables, `old` if the tables have an older format or revision, otherwise `ready`.
  * @throws {StoreUnusableError} if the database belongs to another application.
  * @throws {StoreVersionError} if a newer Pawl created the tables.
  * @throws {StoreCorruptError} if the database has Pawl's mark but not Pawl's data.
@@ -83,7 +72,7 @@ export function identify(db: DatabaseSync, where: string): 'empty' | 'old' | 're
     if (tables.length === 0 || db.prepare('SELECT id FROM meta').all().length === 0) {
       throw new StoreCorruptError(where, 'the record with its version is missing');
     }
-    return format < FORMAT ? 'old' : 'ready';
+    return revisionOf(db) < REVISION ? 'old' : 'ready';
   }
   const { objects } = db.prepare('SELECT count(*) AS objects FROM sqlite_schema').get() as {
     objects: number;
@@ -103,13 +92,17 @@ export function createTables(db: DatabaseSync, bootId: string): void {
   db.prepare('INSERT INTO meta (id, version, message_seq, boot_id) VALUES (1, 0, 0, ?)').run(bootId);
 }
 
-/**
- * Upgrades the tables. Call this within a transaction, and only if {@link identify} has returned `old`. Processes that still run
- * an older Pawl must be restarted.
- */
+/** Upgrades the tables. Call this within a transaction, and only if {@link identify} has returned `old`. */
 export function upgradeTables(db: DatabaseSync): void {
-  for (const step of UPGRADES.slice(pragma(db, 'user_version') - 1)) db.exec(step);
-  db.exec(`PRAGMA user_version = ${FORMAT}`);
+  for (const step of UPGRADES.slice(revisionOf(db))) step(db);
+  db.exec(`UPDATE meta SET revision = ${REVISION}`);
+}
+
+function revisionOf(db: DatabaseSync): number {
+  // Older tables have no such column. The row's version can be too large for a number.
+  const meta = db.prepare('SELECT * FROM meta');
+  meta.setReadBigInts(true);
+  return Number(meta.get()?.revision ?? 0);
 }
 
 function pragma(db: DatabaseSync, name: 'application_id' | 'user_version'): number {
