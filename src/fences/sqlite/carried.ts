@@ -1,6 +1,8 @@
 import type { Token } from '../../token.ts';
 import { FenceUsageError } from '../errors.ts';
 import { hasTable, type SqliteDatabase } from './client.ts';
+import { guardTables } from './guard-tables.ts';
+import { upgradeGuards } from './legacy/guards.ts';
 
 /*
  * Guards are triggers that find writes without a current token. They must know the tokens of the present transaction. SQLite has
@@ -9,21 +11,6 @@ import { hasTable, type SqliteDatabase } from './client.ts';
  * Only one transaction writes at a time. It must delete its tokens before it commits. SQLite enforces this: each row refers to a
  * row that never exists, so a commit with such rows fails.
  */
-
-/**
- * The names of the tables that exist while there are guards. They contain a `$`, which the table of a fence cannot have in its
- * name.
- */
-export function guardTables(table: string): { carried: string; never: string; unfenced: string } {
-  return { carried: `${table}$carried`, never: `${table}$never`, unfenced: `${table}$unfenced` };
-}
-
-export function createCarried(table: string): string {
-  const { carried, never } = guardTables(table);
-  return `CREATE TABLE IF NOT EXISTS ${never} (id INTEGER PRIMARY KEY);
-    CREATE TABLE IF NOT EXISTS ${carried} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL,
-      finish_first INTEGER NOT NULL DEFAULT 1 REFERENCES ${never} (id) DEFERRABLE INITIALLY DEFERRED) WITHOUT ROWID`;
-}
 
 /** Shows the tokens of a connection's transactions to the guards. Does nothing if the database has no guard. */
 export class CarriedTokens {
@@ -34,6 +21,7 @@ export class CarriedTokens {
   #statements: Statements | undefined;
 
   constructor(db: SqliteDatabase, table: string) {
+    upgradeGuards(db, table);
     this.#db = db;
     this.#table = guardTables(table).carried;
     this.#version = db.prepare('PRAGMA schema_version');

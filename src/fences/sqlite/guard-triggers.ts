@@ -1,7 +1,8 @@
+import { FenceUsageError } from '../errors.ts';
 import { columnsOf, type GuardMode, type PatternPart } from '../guard.ts';
 import { identifier } from '../sql.ts';
-import { guardTables } from './carried.ts';
-import { literal } from './client.ts';
+import { literal, type SqliteDatabase } from './client.ts';
+import { guardTables } from './guard-tables.ts';
 
 export interface GuardedTable {
   readonly name: string;
@@ -11,6 +12,9 @@ export interface GuardedTable {
 }
 
 type Operation = 'INSERT' | 'UPDATE' | 'DELETE';
+
+/** The format of a guard's triggers and tables. Each trigger has it in its comment. */
+const FORMAT = 2;
 
 /** How many columns a record of an UPDATE looks at. SQLite limits the depth of an expression. */
 const MOST_COLUMNS = 200;
@@ -52,14 +56,31 @@ END`;
 }
 
 function mark(mode: GuardMode, resource: string | undefined): string {
-  return `/*pawl ${JSON.stringify({ mode, resource }).replaceAll('*/', '*\\/')}*/`;
+  return `/*pawl ${JSON.stringify({ format: FORMAT, mode, resource }).replaceAll('*/', '*\\/')}*/`;
 }
 
-/** Reads the settings of a guard from the SQL text of a trigger. `undefined` if the trigger does not belong to a guard. */
+/** All triggers of the database, also those of the user. */
+export function triggersOf(db: SqliteDatabase): { name: string; on: string; sql: string }[] {
+  return db
+    .prepare(`SELECT name, tbl_name AS "on", sql FROM sqlite_master WHERE type = 'trigger' ORDER BY tbl_name`)
+    .all() as { name: string; on: string; sql: string }[];
+}
+
+/**
+ * Reads the settings of a guard from the SQL text of a trigger. `undefined` if the trigger does not belong to a guard.
+ *
+ * @throws FenceUsageError if the guard has a higher format
+ */
 export function readMark(sql: string): { mode: GuardMode; resource: string | undefined } | undefined {
   const [, text] = /\/\*pawl (\{.*?\})\*\/\n/s.exec(sql) ?? [];
   if (text === undefined) return undefined;
-  const { mode, resource } = JSON.parse(text);
+  const { format, mode, resource } = JSON.parse(text);
+  if (format > FORMAT) {
+    throw new FenceUsageError(
+      'guard',
+      `A guard has format ${format}, but this Pawl only reads up to ${FORMAT}. Upgrade Pawl.`,
+    );
+  }
   return { mode, resource };
 }
 

@@ -13,7 +13,6 @@ import {
 } from '../guard.ts';
 import { checkFenceTable, DEFAULT_TABLE, identifier } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
-import { createCarried, guardTables } from './carried.ts';
 import {
   atomically,
   createFenceTable,
@@ -22,7 +21,9 @@ import {
   literal,
   type SqliteDatabase,
 } from './client.ts';
-import { type GuardedTable, guardTriggers, readMark } from './guard-triggers.ts';
+import { createGuardTables, guardTables } from './guard-tables.ts';
+import { type GuardedTable, guardTriggers, readMark, triggersOf } from './guard-triggers.ts';
+import { oldUnfencedTable, upgradeGuards } from './legacy/guards.ts';
 
 export interface SqliteGuardOptions extends GuardOptions {
   /** The table where the fence stores its tokens. Default: `pawl_fence`. */
@@ -53,15 +54,10 @@ export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): v
   }
   const guarded = findTable(db, table);
   checkColumns(table, pattern, guarded);
-  const { unfenced } = guardTables(fenceTable);
   inOneStep(db, table, () => {
+    upgradeGuards(db, fenceTable);
     createFenceTable(db, fenceTable);
-    db.exec(createCarried(fenceTable));
-    db.exec(
-      `CREATE TABLE IF NOT EXISTS ${unfenced} (relation TEXT NOT NULL, operation TEXT NOT NULL, reason TEXT NOT NULL, statement TEXT NOT NULL,
-         row TEXT NOT NULL, count INTEGER NOT NULL, first_ms INTEGER NOT NULL, last_ms INTEGER NOT NULL,
-         PRIMARY KEY (relation, operation, reason, statement)) WITHOUT ROWID`,
-    );
+    db.exec(createGuardTables(fenceTable));
     dropTriggers(db, guarded.name);
     for (const trigger of guardTriggers(guarded, fenceTable, mode, resource, pattern)) db.exec(trigger);
   });
@@ -81,8 +77,9 @@ export function removeGuard(
   checkFenceTable(fenceTable);
   const { name } = findTable(db, table);
   const { carried, never, unfenced } = guardTables(fenceTable);
-  if (!hasTable(db, unfenced)) return;
+  if (recordTables(db, fenceTable).length === 0) return;
   inOneStep(db, table, () => {
+    upgradeGuards(db, fenceTable);
     dropTriggers(db, name);
     db.exec(`DELETE FROM ${unfenced} WHERE relation = ${literal(name)}`);
     if (guardsOf(db).length > 0) return;
@@ -95,10 +92,10 @@ export function guardReport(db: SqliteDatabase, options: { readonly fenceTable?:
   const { fenceTable = DEFAULT_TABLE } = options;
   checkOptions('guard', options, { fenceTable: 1 });
   checkFenceTable(fenceTable);
-  const { unfenced } = guardTables(fenceTable);
-  if (!hasTable(db, unfenced)) return { guards: [], unfenced: [] };
+  const selects = recordTables(db, fenceTable).map((table) => `SELECT * FROM ${table}`);
+  if (selects.length === 0) return { guards: [], unfenced: [] };
   const records = db
-    .prepare(`SELECT * FROM ${unfenced} ORDER BY count DESC, relation, operation, statement`)
+    .prepare(`${selects.join(' UNION ALL ')} ORDER BY count DESC, relation, operation, statement`)
     .all() as Recorded[];
   return {
     guards: guardsOf(db),
@@ -107,6 +104,12 @@ export function guardReport(db: SqliteDatabase, options: { readonly fenceTable?:
       return unfencedWrites(each, { application: undefined, role: undefined, query, row: each.row });
     }),
   };
+}
+
+/** The tables in which the guards of a fence record writes. There is none without a guard. */
+function recordTables(db: SqliteDatabase, fenceTable: string): string[] {
+  const tables = [guardTables(fenceTable).unfenced, oldUnfencedTable(db, fenceTable) ?? []].flat();
+  return tables.filter((table) => hasTable(db, table));
 }
 
 interface Recorded extends RecordedWrites {
@@ -156,12 +159,6 @@ function dropTriggers(db: SqliteDatabase, table: string): void {
   for (const { name, on, sql } of triggersOf(db)) {
     if (on === table && readMark(sql) !== undefined) db.exec(`DROP TRIGGER ${identifier(name)}`);
   }
-}
-
-function triggersOf(db: SqliteDatabase): { name: string; on: string; sql: string }[] {
-  return db
-    .prepare(`SELECT name, tbl_name AS "on", sql FROM sqlite_master WHERE type = 'trigger' ORDER BY tbl_name`)
-    .all() as { name: string; on: string; sql: string }[];
 }
 
 function inOneStep(db: SqliteDatabase, table: string, work: () => void): void {

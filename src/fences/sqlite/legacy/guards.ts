@@ -1,0 +1,55 @@
+import { identifier } from '../../sql.ts';
+import { atomically, inTransaction, type SqliteDatabase, whenFree } from '../client.ts';
+import { createGuardTables, guardTables } from '../guard-tables.ts';
+import { triggersOf } from '../guard-triggers.ts';
+
+/* The release 4c317ed named the tables of guards with `_` instead of `$`. */
+
+/** The table in which guards of 4c317ed record writes. `undefined` if this fence has no such guards. */
+export function oldUnfencedTable(db: SqliteDatabase, fenceTable: string): string | undefined {
+  // The user may have a table with the same name, but hardly with this column.
+  const column = db
+    .prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = 'finish_first'")
+    .get(`${fenceTable}_carried`);
+  return column === undefined ? undefined : `${fenceTable}_unfenced`;
+}
+
+/**
+ * Moves the guards of 4c317ed, and the writes that they recorded, to today's tables, in one step. Only reads if there are none.
+ *
+ * @throws FenceBusyError
+ */
+export function upgradeGuards(db: SqliteDatabase, fenceTable: string): void {
+  if (oldUnfencedTable(db, fenceTable) === undefined) return;
+  const work = () => upgrade(db, fenceTable);
+  whenFree(db, fenceTable, () => (inTransaction(db) ? work() : atomically(db, work)));
+}
+
+function upgrade(db: SqliteDatabase, fenceTable: string): void {
+  const old = oldUnfencedTable(db, fenceTable);
+  // Another process was faster.
+  if (old === undefined) return;
+  // Today's tables exist already if e9f8702 has installed a guard.
+  db.exec(createGuardTables(fenceTable));
+  db.exec(
+    `INSERT INTO ${guardTables(fenceTable).unfenced} SELECT * FROM ${old} WHERE true
+     ON CONFLICT (relation, operation, reason, statement) DO UPDATE SET count = count + excluded.count,
+       first_ms = min(first_ms, excluded.first_ms), last_ms = max(last_ms, excluded.last_ms)`,
+  );
+  for (const { name, sql } of triggersOf(db)) {
+    const renamed = withTodaysTables(sql, fenceTable);
+    if (renamed !== sql) db.exec(`DROP TRIGGER ${identifier(name)}; ${renamed}`);
+  }
+  for (const part of ['carried', 'never', 'unfenced']) db.exec(`DROP TABLE ${fenceTable}_${part}`);
+}
+
+/**
+ * Replaces the names in a trigger's text, outside of quotes and comments. Making the trigger anew could fail: its columns may have
+ * been renamed since, and 4c317ed accepted more resource patterns.
+ */
+function withTodaysTables(sql: string, fenceTable: string): string {
+  const names = new RegExp(`'[^']*'|"[^"]*"|/\\*.*?\\*/|\\b${fenceTable}_(carried|unfenced)\\b`, 'gs');
+  return sql.replace(names, (text, part?: 'carried' | 'unfenced') =>
+    part === undefined ? text : guardTables(fenceTable)[part],
+  );
+}
