@@ -116,7 +116,7 @@ async function commitPart(
     const txn: Txn = {
       compare: [{ key: layout.floor, modRevision: floor.writtenAt }],
       success: part.map((write) => ({ txn: toTxn(layout, floor, messageKeys, write) })),
-      failure: [],
+      failure: part.some(({ puts }) => puts.length > 0) ? [quotaCheck(layout)] : [],
     };
     const answer = await connection.call(txnMethod, txn, false).catch((error: unknown) => {
       // The lease for the messages has expired, so etcd has changed nothing. Try again with a new lease.
@@ -137,10 +137,18 @@ async function commitPart(
         ),
       );
     }
-    // Somebody has raised the version in the meantime (see `floor.ts`), so etcd has changed nothing. Read the new offset and try
+    // Somebody has raised the version in the meantime (see `floor.ts`), so etcd has changed no entry. Read the new offset and try
     // again.
     await floors.reload();
   }
+}
+
+/**
+ * Before 3.5.33 and 3.6.14, etcd checks its quota only for puts that are not nested. It counts both branches of a transaction, so
+ * this put can stand in the branch that almost never runs.
+ */
+function quotaCheck(layout: Layout): Op {
+  return { put: { key: layout.quota, value: '' } };
 }
 
 /**

@@ -3,7 +3,15 @@ import type { Clock } from '../../clock.ts';
 import { ClosedError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
-import { codeOf, detailsOf, isAboutToken, STATUS, toPawlError, UnreachableError } from './failures.ts';
+import {
+  codeOf,
+  detailsOf,
+  isAboutToken,
+  isFromLearner,
+  STATUS,
+  toPawlError,
+  UnreachableError,
+} from './failures.ts';
 import { decodeAuthenticate, encodeAuthenticate, encodeNothing } from './messages.ts';
 
 /** A method of etcd's gRPC API, with functions that encode its request and decode its answer. */
@@ -58,7 +66,8 @@ export class EtcdConnection {
   readonly #address: EtcdAddress;
   readonly #clients = new Map<Endpoint, Client>();
   #current = 0;
-  #token: Promise<string> | undefined;
+  /** Resolves with `undefined` while etcd has authentication switched off. */
+  #token: Promise<string | undefined> | undefined;
   #closed = false;
 
   /** @throws InvalidArgumentError if an address or a certificate is not valid. */
@@ -119,7 +128,7 @@ export class EtcdConnection {
       } catch (error) {
         if (error instanceof ClosedError) throw error;
         lastError = error;
-        const surelyNot: boolean = !sent || isAboutToken(error);
+        const surelyNot: boolean = !sent || isAboutToken(error) || isFromLearner(error);
         sent = sent && !surelyNot;
         if (!this.#turnFrom(member, error)) break;
         if (!surelyNot && !repeatable) break;
@@ -150,7 +159,7 @@ export class EtcdConnection {
    */
   #turnFrom(member: number, error: unknown): boolean {
     if (isAboutToken(error) && this.#token !== undefined) this.forgetToken();
-    else if (MOVE_ON.has(codeOf(error))) this.#moveOn(member);
+    else if (MOVE_ON.has(codeOf(error)) || isFromLearner(error)) this.#moveOn(member);
     else return false;
     return true;
   }
@@ -201,9 +210,13 @@ export class EtcdConnection {
     metadata.set('hasleader', 'true');
     const { user, password } = this.#address;
     if (user === undefined || password === undefined) return metadata;
-    this.#token ??= this.#send(client, authenticate, { user, password }, metadata.clone());
+    this.#token ??= this.#send(client, authenticate, { user, password }, metadata.clone()).catch((error) => {
+      if (/authentication is not enabled/.test(detailsOf(error))) return undefined;
+      throw error;
+    });
     try {
-      metadata.set('token', await this.#token);
+      const token = await this.#token;
+      if (token !== undefined) metadata.set('token', token);
     } catch (error) {
       this.#token = undefined;
       throw error;

@@ -99,15 +99,25 @@ export function toPawlError(error: unknown, sent: boolean): EngineUnavailableErr
 
 function adviceOn(error: unknown, said: string): string {
   if (error instanceof UnreachableError) return error.advice;
+  if (/space exceeded/.test(said))
+    return 'Compact and defragment it, or raise --quota-backend-bytes. Then disarm its alarm.';
   const account = REFUSED.has(codeOf(error)) && /user|password|permission|authenticat/i.test(said);
   return account
     ? 'Check user and password, and that this user may read and write the keys under the prefix.'
     : CHECK_MEMBERS;
 }
 
-/** Whether the authentication token is no longer valid. If so, etcd has done nothing. */
+/** Whether the authentication token is no longer valid, or is needed since a short time. If so, etcd has done nothing. */
 export function isAboutToken(error: unknown): boolean {
-  return codeOf(error) === STATUS.UNAUTHENTICATED || /revision of auth store is old/.test(detailsOf(error));
+  return (
+    codeOf(error) === STATUS.UNAUTHENTICATED ||
+    /revision of auth store is old|user name is empty/.test(detailsOf(error))
+  );
+}
+
+/** Whether the member is a learner, which only copies the data of the others. If so, it has done nothing. */
+export function isFromLearner(error: unknown): boolean {
+  return /not supported for learner/i.test(detailsOf(error));
 }
 
 export function detailsOf(error: unknown): string {

@@ -1,5 +1,7 @@
-import type { Finding } from '../engine.ts';
+import type { Engine, Finding } from '../engine.ts';
+import { trialFindings } from '../trial.ts';
 import type { EtcdConnection, Method } from './connection.ts';
+import { codeOf, STATUS } from './failures.ts';
 import { decodeMembers, decodeStatus, encodeNothing } from './messages.ts';
 
 const statusMethod: Method<null, ReturnType<typeof decodeStatus>> = {
@@ -13,18 +15,37 @@ const membersMethod: Method<null, number> = {
   decode: decodeMembers,
 };
 
-/** Checks whether the state of the etcd cluster is safe for locks. */
-export async function etcdFindings(connection: EtcdConnection): Promise<readonly Finding[]> {
+const TRIAL_TTL_MS = 30_000;
+
+/** Checks whether the state of the etcd cluster is safe for locks, and tries this client's rights. */
+export async function etcdFindings(
+  connection: Pick<EtcdConnection, 'call'>,
+  engine: Engine,
+): Promise<readonly Finding[]> {
   const [status, members] = await Promise.all([
-    connection.call(statusMethod, null, true),
-    connection.call(membersMethod, null, true),
+    connection.call(statusMethod, null, true).catch(unlessDenied),
+    connection.call(membersMethod, null, true).catch(unlessDenied),
   ]);
+  return [
+    ...(status === undefined
+      ? [{ setting: 'version and alarms hidden from this user', warning: null }]
+      : statusFindings(status)),
+    ...(members === undefined ? [] : [{ setting: `members ${members}`, warning: membersWarning(members) }]),
+    ...(status?.hasLeader === false ? [] : await trialFindings(engine, TRIAL_TTL_MS)),
+  ];
+}
+
+/** Some versions of etcd show their state only to an administrator. Locks do not need this right. */
+function unlessDenied(error: unknown): undefined {
+  if (codeOf(error) !== STATUS.PERMISSION_DENIED) throw error;
+}
+
+function statusFindings(status: ReturnType<typeof decodeStatus>): Finding[] {
   const findings: Finding[] = [
     {
       setting: `version ${status.version}`,
       warning: isOld(status.version) ? 'older than 3.4, the oldest version that Pawl supports' : null,
     },
-    { setting: `members ${members}`, warning: membersWarning(members) },
   ];
   if (!status.hasLeader)
     findings.push({

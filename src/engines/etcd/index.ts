@@ -15,6 +15,7 @@ import { Floors } from './floor.ts';
 import { Inboxes } from './inboxes.ts';
 import { Layout, prepareLayout } from './layout.ts';
 import { ShortLeases } from './leases.ts';
+import { leaveSlashedPrefix } from './legacy/slashed-prefix.ts';
 import { EtcdSessions } from './sessions.ts';
 import { Watches } from './watches.ts';
 
@@ -33,7 +34,7 @@ export interface EtcdEngineOptions {
    */
   readonly endpoints: readonly string[];
   readonly tls?: EtcdTls;
-  /** Set `user` and `password` if etcd has authentication enabled. */
+  /** Set `user` and `password` if etcd has authentication enabled, or will have. */
   readonly user?: string;
   readonly password?: string;
   /**
@@ -62,6 +63,7 @@ export async function etcdEngine(options: EtcdEngineOptions): Promise<Engine> {
   try {
     const layout = new Layout(place);
     await prepareLayout(connection, layout);
+    if (prefix !== place) await leaveSlashedPrefix(connection, new Layout(prefix), layout);
     return engineOn(connection, layout);
   } catch (error) {
     connection.close();
@@ -74,7 +76,7 @@ function engineOn(connection: EtcdConnection, layout: Layout): Engine {
   const watches = new Watches(connection);
   const sessions = new EtcdSessions(connection, layout);
   const messageLeases = new ShortLeases(connection, MESSAGE_MS);
-  return new EngineOfParts({
+  const engine: Engine = new EngineOfParts({
     name: 'The etcd engine',
     guarantees: etcdGuarantees,
     commitsAtOnce: COMMITS_AT_ONCE,
@@ -87,11 +89,12 @@ function engineOn(connection: EtcdConnection, layout: Layout): Engine {
     endings: new Endings(connection, layout, watches),
     inboxes: new Inboxes(layout, watches),
     raiseVersion: (version) => floors.raise(version),
-    check: () => etcdFindings(connection),
+    check: () => etcdFindings(connection, engine),
     close: async () => {
       watches.close();
       sessions.close();
       connection.close();
     },
   });
+  return engine;
 }

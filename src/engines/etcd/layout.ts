@@ -10,12 +10,15 @@ const CLAIM = '.cleaner';
 export class Layout {
   readonly format: string;
   readonly floor: string;
+  /** Nobody reads this key. A commit names it so that etcd checks its quota. */
+  readonly quota: string;
   readonly #prefix: string;
 
   constructor(prefix: string) {
     this.#prefix = prefix;
     this.format = `${prefix}/format`;
     this.floor = `${prefix}/floor`;
+    this.quota = `${prefix}/quota`;
   }
 
   /** The key that stores an entry of the engine. */

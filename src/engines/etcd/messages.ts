@@ -30,11 +30,12 @@ export type Op =
 
 /**
  * A condition of a transaction. Either the key was last written at the revision `modRevision`, or the key exists. With
- * `modRevision` 0, the key must not exist.
+ * `modRevision` 0, the key must not exist. With `notAfter`, no existing key of the range was written after that revision.
  */
 export type Compare =
   | { readonly key: string; readonly modRevision: number }
-  | { readonly key: string; readonly exists: true };
+  | { readonly key: string; readonly exists: true }
+  | { readonly key: string; readonly end?: string; readonly notAfter: number };
 
 export interface Txn {
   readonly compare: readonly Compare[];
@@ -75,6 +76,7 @@ function writeTxn(writer: WireWriter, { compare, success, failure }: Txn): void 
 }
 
 const GREATER = 1;
+const LESS = 2;
 const TARGET_VERSION = 0;
 const TARGET_MOD = 2;
 
@@ -88,7 +90,13 @@ function writeCompare(writer: WireWriter, compare: Compare): void {
   }
   writer.integer(2, TARGET_MOD);
   writer.text(3, compare.key);
-  writer.chosen(6, compare.modRevision);
+  if ('modRevision' in compare) {
+    writer.chosen(6, compare.modRevision);
+    return;
+  }
+  writer.integer(1, LESS);
+  writer.chosen(6, compare.notAfter + 1);
+  writer.text(64, compare.end ?? '');
 }
 
 function writeOp(writer: WireWriter, op: Op): void {

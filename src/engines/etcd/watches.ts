@@ -140,7 +140,7 @@ export class Watches {
    * always tell which of the two it is.
    */
   #refused(stream: ClientDuplexStream<WatchRequest, WatchNews>, { cancelReason }: WatchNews): void {
-    const aboutToken = /auth token|auth store is old/.test(cancelReason);
+    const aboutToken = /auth token|auth store is old|user name is empty|permission denied/.test(cancelReason);
     const outdated = aboutToken && !this.#refusedBefore;
     this.#refusedBefore = true;
     if (aboutToken) this.#connection.forgetToken();

@@ -1,4 +1,5 @@
-import type { Finding } from '../engine.ts';
+import type { Engine, Finding } from '../engine.ts';
+import { trialFindings } from '../trial.ts';
 import { dialNew } from './dial.ts';
 import type { MainConnection } from './main-connection.ts';
 import { dataOperation } from './protocol.ts';
@@ -8,19 +9,22 @@ const CONFIG = '/zookeeper/config';
 const SHORTEST_MS = 1;
 const LONGEST_MS = 2 ** 31 - 1;
 const WELCOME_LIMIT_MS = 2000;
+const TRIAL_TTL_MS = 30_000;
 
 /**
- * Checks whether the settings of the ZooKeeper servers are safe for locks. Some settings may be hidden from this client.
+ * Checks whether the settings of the ZooKeeper servers are safe for locks, and tries this client's rights. Some settings may be hidden from this client.
  *
  * @throws EngineUnavailableError
  */
-export async function zookeeperFindings(main: MainConnection, minTtlMs: number): Promise<Finding[]> {
+export async function zookeeperFindings(main: MainConnection, engine: Engine): Promise<Finding[]> {
+  const { minTtlMs } = engine.guarantees;
   const [config] = (await main.multiRead([dataOperation(CONFIG)])).results;
   const [shortestMs, longestMs] = await Promise.all([granted(main, SHORTEST_MS), granted(main, LONGEST_MS)]);
   const tooShort = `sessions shorter than that are refused, but minTtlMs is ${minTtlMs}`;
   const findings: Finding[] = [
     { setting: `minSessionTimeout ${shortestMs}`, warning: shortestMs > minTtlMs ? tooShort : null },
     { setting: `maxSessionTimeout ${longestMs}`, warning: null },
+    ...(await trialFindings(engine, Math.min(Math.max(shortestMs, minTtlMs, TRIAL_TTL_MS), longestMs))),
   ];
   // This client has no permission to read the list of servers. So check only the other settings.
   if (config?.data === undefined) return findings;

@@ -41,7 +41,7 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
   const sessions = new ZooKeeperSessions({ main, layout, maxSessions, engine: guarantees.engine });
   const endings = new Endings(main, layout, prepare);
   const inboxes = new Inboxes(main, layout, clock, prepare);
-  return new EngineOfParts({
+  const engine: Engine = new EngineOfParts({
     name: 'The ZooKeeper engine',
     guarantees,
     clock,
@@ -52,7 +52,7 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
     endings,
     inboxes,
     raiseVersion: (version) => raiseFloor(main, layout, version),
-    check: () => zookeeperFindings(main, minTtlMs),
+    check: () => zookeeperFindings(main, engine),
     close: async () => {
       endings.close();
       inboxes.close();
@@ -60,4 +60,5 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
       await main.close();
     },
   });
+  return engine;
 }

@@ -2,6 +2,7 @@ import { StoreCorruptError } from '../../errors.ts';
 import { checkFormat } from '../format.ts';
 import { refused } from './failures.ts';
 import { FIRST_FLOOR } from './floor.ts';
+import { deletionsOfGuards } from './legacy/guards.ts';
 import type { MainConnection } from './main-connection.ts';
 import {
   type Acl,
@@ -15,8 +16,9 @@ import {
   type ZkSession,
 } from './protocol.ts';
 
-/** The format of Pawl's data in ZooKeeper. Increase this number if a new version of Pawl stores the data in another way. */
+/** The format of Pawl's data in ZooKeeper. Older code refuses a higher format, so additions raise {@link REVISION} instead. */
 const FORMAT = 1;
+const REVISION = 1;
 /**
  * The number of write counters (see `write-counters.ts`). Never change it without a new format: all engines must use the same
  * counter for a key.
@@ -30,7 +32,7 @@ export const MESSAGE = 'm-';
 /**
  * The paths of all nodes that Pawl creates in ZooKeeper:
  *
- * - `format`: the format of the data
+ * - `format`, `revision`: the numbers of this layout
  * - `floor`: the offset between transaction ids and versions, see `floor.ts`
  * - `keys/…`: the entries
  * - `counter/<n>`: a write counter, see `write-counters.ts`
@@ -47,6 +49,7 @@ export class Layout {
   readonly opened: string;
   readonly inboxes: string;
   readonly #format: string;
+  readonly #revision: string;
   readonly #counters: string;
   readonly #acl: Buffer;
 
@@ -58,6 +61,7 @@ export class Layout {
     this.opened = `${root}/opened`;
     this.inboxes = `${root}/inbox`;
     this.#format = `${root}/format`;
+    this.#revision = `${root}/revision`;
     this.#counters = `${root}/counter`;
     this.#acl = encodeAcl(acl);
   }
@@ -98,19 +102,39 @@ export class Layout {
    * @throws StoreVersionError if a newer Pawl created the nodes, StoreCorruptError, EngineUnavailableError
    */
   async prepare(main: MainConnection): Promise<void> {
-    if (!(await this.#checkFormat(main))) {
+    let revision = await this.#revisionOf(main);
+    if (revision === undefined) {
       await this.#createAll(main);
-      await this.#checkFormat(main);
+      revision = await this.#revisionOf(main);
     }
+    if (revision === 0) await this.#upgrade(main);
   }
 
-  /** Checks the format of the data. @returns false if the store is new and has no format yet. */
-  async #checkFormat(main: MainConnection): Promise<boolean> {
-    const [found] = (await main.multiRead([dataOperation(this.#format)])).results;
-    if (found?.code === CODE.noNode) return false;
-    if (found?.data === undefined) throw refused(found?.code ?? 0);
-    checkFormat(`The ZooKeeper path "${this.root}"`, found.data.toString(), FORMAT);
-    return true;
+  /** Checks the format of the data. @returns its revision, or `undefined` if the store is new. */
+  async #revisionOf(main: MainConnection): Promise<number | undefined> {
+    const [format, revision] = (await main.multiRead([this.#format, this.#revision].map(dataOperation)))
+      .results;
+    if (format?.code === CODE.noNode) return undefined;
+    if (format?.data === undefined) throw refused(format?.code ?? 0);
+    checkFormat(`The ZooKeeper path "${this.root}"`, format.data.toString(), FORMAT);
+    return Number(revision?.data?.toString() ?? 0);
+  }
+
+  /** Makes revision 1, in one transaction. If another engine is faster, the node `revision` exists, and nothing happens. */
+  async #upgrade(main: MainConnection): Promise<void> {
+    const deletions = await deletionsOfGuards(main, this.root, COUNTERS);
+    // Without old counters, only the number is missing. A client that may not write it can use the store anyway.
+    if (deletions.length === 0) await main.operate(this.#createRevision(), CODE.nodeExists, CODE.noAuth);
+    else await createOnce(main, [this.#createRevision(), ...this.#createCounters(), ...deletions]);
+  }
+
+  #createRevision(): Operation {
+    return this.create(this.#revision, Buffer.from(`${REVISION}`));
+  }
+
+  #createCounters(): Operation[] {
+    const counters = Array.from({ length: COUNTERS }, (_, counter) => this.counter(counter));
+    return [this.#counters, ...counters].map((path) => this.create(path));
   }
 
   async #createAll(main: MainConnection): Promise<void> {
@@ -120,17 +144,20 @@ export class Layout {
       await main.operate(this.create(path), CODE.nodeExists, CODE.noAuth);
       if (at < 0) break;
     }
-    const { results } = await main.multi([
+    await createOnce(main, [
       this.create(this.#format, Buffer.from(`${FORMAT}`)),
+      this.#createRevision(),
       this.create(this.floor, FIRST_FLOOR),
-      ...[this.keys, this.sessions, this.opened, this.inboxes, this.#counters].map((path) =>
-        this.create(path),
-      ),
-      ...Array.from({ length: COUNTERS }, (_, counter) => this.create(this.counter(counter))),
+      ...[this.keys, this.sessions, this.opened, this.inboxes].map((path) => this.create(path)),
+      ...this.#createCounters(),
     ]);
-    const failed = results.find(({ code }) => code !== CODE.ok);
-    if (failed !== undefined && failed.code !== CODE.nodeExists) throw refused(failed.code);
   }
+}
+
+/** Runs a transaction that another engine may have run already. */
+async function createOnce(main: MainConnection, operations: readonly Operation[]): Promise<void> {
+  const failed = (await main.multi(operations)).results.find(({ code }) => code !== CODE.ok);
+  if (failed !== undefined && failed.code !== CODE.nodeExists) throw refused(failed.code);
 }
 
 /** The number of the write counter for a key. It is a hash (FNV-1a) of the key's bytes. */

@@ -1,0 +1,113 @@
+import { rewriteRecord } from '../../../core/legacy/rewriting.ts';
+import { LOCK_PREFIX } from '../../../core/names.ts';
+import { EngineUnavailableError } from '../../../errors.ts';
+import { endOf } from '../../key-ranges.ts';
+import type { EtcdConnection } from '../connection.ts';
+import { ofOneRevision } from '../entries.ts';
+import { codeOf, detailsOf, STATUS } from '../failures.ts';
+import { Floor } from '../floor.ts';
+import type { Layout } from '../layout.ts';
+import { leaseOf, NO_LEASE } from '../leases.ts';
+import type { Compare, Op, PutOp } from '../messages.ts';
+import { existing, inParts, rangeOf, transact } from '../transactions.ts';
+
+/*
+ * The release 4c317ed kept the slashes at the ends of a prefix, and later ones drop them. So its data can be in another place than
+ * today's. One transaction copies it, and closes the old place.
+ */
+
+/** The format of a closed place. 4c317ed refuses to start there. */
+const CLOSED = '2';
+/** etcd allows 128 operations, and adds up the longest list of each level of a transaction. */
+const MOST_RANGES = 90;
+const PUTS_TOGETHER = 30;
+const ATTEMPTS = 20;
+
+/**
+ * Moves locks, sessions and the token floor from `old` to `today`, once. If this fails, the old place is unchanged.
+ *
+ * @throws EngineUnavailableError, StoreCorruptError
+ */
+export async function leaveSlashedPrefix(
+  connection: EtcdConnection,
+  old: Layout,
+  today: Layout,
+): Promise<void> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
+    if ((await closeIfUnused(connection, old)) || (await move(connection, old, today))) return;
+  }
+  throw cannotMove(old, today, 'they keep changing. Stop the processes of 4c317ed');
+}
+
+/** @returns false if 4c317ed has data in the old place that was not moved yet. */
+async function closeIfUnused(connection: EtcdConnection, { format: key }: Layout): Promise<boolean> {
+  try {
+    const close = [{ put: { key, value: CLOSED } }];
+    const answer = await transact(connection, [{ key, modRevision: 0 }], close, [{ range: { key } }]);
+    return answer.succeeded || rangeOf(answer, 0).kvs[0]?.value !== '1';
+  } catch (error) {
+    // With this account, 4c317ed cannot have used the old place either.
+    if (codeOf(error) === STATUS.PERMISSION_DENIED) return true;
+    throw error;
+  }
+}
+
+/** @returns false if the data has changed meanwhile. */
+async function move(connection: EtcdConnection, old: Layout, today: Layout): Promise<boolean> {
+  const folders = [old.entry(''), old.alive(''), old.opened('')].map((key) => ({ key, end: endOf(key) }));
+  const singles = [old.format, old.floor, today.floor].map((key) => ({ key }));
+  const { revision, ranges } = await ofOneRevision(connection, [...folders, ...singles]);
+  const [entries = [], alive = [], opened = [], [format] = [], [oldFloor] = [], [todaysFloor] = []] = ranges;
+  if (format?.value !== '1') return true;
+  const [from, to] = [new Floor(oldFloor), new Floor(todaysFloor)];
+
+  const copies = entries.map(({ key, value, modRevision }) => ({
+    key: today.entry(old.keyOf(key)),
+    value: rewriteRecord(old.keyOf(key), value, from.versionAt(modRevision)),
+  }));
+  const isLock = (key: string) => key.startsWith(today.entry(LOCK_PREFIX));
+  const locks = copies.map(({ key }) => key).filter(isLock);
+  const [contested] = await existing(connection, locks);
+  if (contested !== undefined && alive.length > 0) {
+    throw cannotMove(
+      old,
+      today,
+      `"${today.keyOf(contested)}" is in use in both places. Stop the processes of 4c317ed, and wait for their TTL`,
+    );
+  }
+  // Records of ended sessions must not replace those of a lock in use.
+  const puts: PutOp[] =
+    contested === undefined ? copies : copies.filter(({ key }) => key.startsWith(today.entry('broken/')));
+  for (const { key, value } of opened) puts.push({ key: today.opened(old.sessionOf(key)), value });
+  for (const id of alive.map(({ key }) => old.sessionOf(key)))
+    puts.push({ key: today.alive(id), value: '', lease: leaseOf(id) });
+  if (from.offset > to.offset)
+    puts.push({ key: today.floor, value: to.raised(from.versionAt(revision), revision) });
+  // A running process of 4c317ed checks the floor in each read and write, and fails if it cannot read it.
+  puts.push({ key: old.format, value: CLOSED }, { key: old.floor, value: 'moved' });
+
+  const written = contested === undefined ? inParts(locks, Math.ceil(locks.length / MOST_RANGES)) : [];
+  const spans = written.map((keys) => ({ key: keys[0] ?? '', end: `${keys.at(-1)}\0` }));
+  const unchanged = [...folders, ...singles, ...spans].map(
+    (range): Compare => ({ ...range, notAfter: revision }),
+  );
+  const nested = inParts(puts, PUTS_TOGETHER).map(
+    (part): Op => ({ txn: { compare: [], success: part.map((put) => ({ put })), failure: [] } }),
+  );
+  try {
+    return (await transact(connection, unchanged, nested)).succeeded;
+  } catch (error) {
+    if (codeOf(error) === NO_LEASE) return false;
+    if (!/too many operations|too large|larger than max/.test(detailsOf(error))) throw error;
+    throw cannotMove(
+      old,
+      today,
+      `${puts.length} keys are too many for one transaction. Release the locks with 4c317ed, or raise etcd's --max-txn-ops and --max-request-bytes`,
+    );
+  }
+}
+
+function cannotMove(old: Layout, today: Layout, why: string): EngineUnavailableError {
+  const what = `The locks that the release 4c317ed stored under "${old.entry('')}" in etcd`;
+  return new EngineUnavailableError(`${what} cannot be moved to "${today.entry('')}": ${why}.`, 'definite');
+}
