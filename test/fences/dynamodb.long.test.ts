@@ -275,4 +275,31 @@ describe('the fence in DynamoDB, by dynalite', () => {
       await expect(fence.raise(id, 1n, { id })).rejects.toThrow(usage);
     }
   });
+
+  it.each([
+    '(attribute_not_exists(paid) OR paid = :yes)',
+    ' ( attribute_not_exists(paid) OR (paid = :yes) ) ',
+    '(attribute_not_exists(paid)) OR (paid = :yes)',
+    'attribute_not_exists(paid) OR paid = :yes',
+  ])('S7: takes the condition "%s", which does not get past the token', async (ConditionExpression) => {
+    const id = newId();
+    const fence = dynamodbFence(document, options);
+    const input = { Key: { id }, ConditionExpression, ExpressionAttributeValues: { ':yes': true } };
+    await fence.update(id, 2n, input);
+    await expect(fence.update(id, 1n, input)).rejects.toThrow(stale);
+  });
+
+  it('S7: refuses a stored text that only sorts like a low token, and a higher format', async () => {
+    const id = newId();
+    const fence = dynamodbFence(document, options);
+    const raiseOver = async (stored: object) => {
+      await document.put({ TableName: table, Item: { id, ...stored } });
+      await fence.raise(id, 2n ** 62n, { id });
+    };
+    for (const text of ['', '1', '007']) await expect(raiseOver({ pawl_token: text })).rejects.toThrow(usage);
+    await expect(raiseOver({ pawl_token_layout: '2.0' })).rejects.toMatchObject({
+      code: 'PAWL_FENCE_VERSION',
+    });
+    await raiseOver({ pawl_token_layout: '1.5' });
+  });
 });

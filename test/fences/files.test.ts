@@ -18,6 +18,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Bearer } from '../../src/fences/bearer.ts';
 import { fileFence } from '../../src/fences/files/index.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { fencedValue } from './fenced-value.ts';
 
 let folder: string;
@@ -233,4 +234,32 @@ describe('whatever stale and current writers do to a file', () => {
       { numRuns: 25 },
     );
   }, 60_000);
+});
+
+describe('the stored state of the fence around a file', () => {
+  const change = (sql: string) => {
+    const db = new DatabaseSync(`${path}.pawl-fence`);
+    db.exec(sql);
+    db.close();
+  };
+
+  it('U3: is shared with the previous release, also with a higher revision', async () => {
+    const old = (await PREVIOUS.load('pawl/fences/files')).fileFence(path);
+    await fileFence(path).write(5n, 'new');
+    change('PRAGMA user_version = 1007');
+    await expect(old.write(4n, 'late')).rejects.toThrow(stale);
+    await old.write(6n, 'old');
+    await expect(fileFence(path).write(5n, 'late')).rejects.toThrow(stale);
+  });
+
+  it.each([
+    ['PRAGMA user_version = 2000', 'PAWL_FENCE_VERSION'],
+    ['DROP TABLE pawl_fence', 'PAWL_FENCE_USAGE'],
+    ['PRAGMA ignore_check_constraints = ON; UPDATE pawl_fence SET token = -1', 'PAWL_FENCE_USAGE'],
+  ])('S7: refuses the write after %s', async (sql, code) => {
+    await fileFence(path).write(5n, 'kept');
+    change(sql);
+    await expect(fileFence(path).write(6n, 'lost')).rejects.toMatchObject({ code });
+    expect(content()).toBe('kept');
+  });
 });

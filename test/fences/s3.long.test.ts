@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type S3Like, s3Fence } from '../../src/fences/s3/index.ts';
 import { runDocumented } from '../engines/server-tools.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { CEPH_KEY, CephServer, haveCeph } from './ceph-server.ts';
 import { fencedValue } from './fenced-value.ts';
 import { tellPauses } from './pauses.ts';
@@ -332,5 +333,53 @@ describe.skipIf(!haveCeph())('the fence in S3, by the gateway of Ceph', () => {
     await expect(s3Fence(s3, { bucket: 'no-such-bucket' }).write(key, 1n, 'x')).rejects.toMatchObject({
       name: 'NoSuchBucket',
     });
+  });
+
+  it('S7: creates an object where a missing one is answered with 403, and never replaces a hidden one', async () => {
+    // Ceph answers 404 to the owner of a bucket. This client gets the answers of S3 to an account without `s3:ListBucket`.
+    const denied = Object.assign(new Error('Access Denied'), {
+      $metadata: { httpStatusCode: 403, attempts: 1 },
+    });
+    const hiding = (isHidden: (status?: number) => boolean): S3Like => {
+      const hide = (answer) =>
+        answer.then(
+          (found) => (isHidden() ? Promise.reject(denied) : found),
+          (error) => Promise.reject(isHidden(error.$metadata.httpStatusCode) ? denied : error),
+        );
+      return {
+        headObject: (input) => hide(s3.headObject(input)),
+        getObject: (input) => hide(s3.getObject(input)),
+        putObject: (input) => s3.putObject(input),
+      };
+    };
+    const [one, other] = [newKey(), newKey()];
+    const fence = s3Fence(
+      hiding((status) => status === 404),
+      { bucket },
+    );
+    await fence.raise(one, 5n);
+    await fence.write(other, 5n, 'kept');
+    await expect(fence.write(one, 4n, 'late')).rejects.toThrow(stale);
+    await expect(
+      s3Fence(
+        hiding(() => true),
+        { bucket },
+      ).write(other, 4n, 'late'),
+    ).rejects.toBe(denied);
+    expect(text((await fence.read(other))?.body)).toBe('kept');
+  });
+
+  it('U3: shares an object with the previous release, and refuses a higher format', async () => {
+    const key = newKey();
+    const [fence, old] = [
+      s3Fence(s3, { bucket }),
+      (await PREVIOUS.load('pawl/fences/s3')).s3Fence(s3, { bucket }),
+    ];
+    await fence.write(key, 5n, 'new');
+    await expect(old.write(key, 4n, 'late')).rejects.toThrow(stale);
+    await old.raise(key, 6n);
+    await expect(fence.write(key, 5n, 'late')).rejects.toThrow(stale);
+    await put(key, 'x', { Metadata: { 'pawl-layout': '2.0' } });
+    await expect(fence.write(key, 9n, 'y')).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION' });
   });
 });

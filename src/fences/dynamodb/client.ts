@@ -61,6 +61,7 @@ export interface Dynamodb {
   get(input: DynamodbGet): Promise<DynamodbFound>;
   /** Converts a string to a value for the driver. */
   text(value: string): unknown;
+  number(value: number): unknown;
   /** The string in a value of the driver. `undefined` if the value is not a string. */
   textOf(value: unknown): string | undefined;
 }
@@ -74,7 +75,8 @@ export function driverOf(client: DynamodbLike | DynamodbDocumentLike): Dynamodb 
       update: (input) => client.updateItem(input as never),
       get: (input) => client.getItem(input as never),
       text: (value) => ({ S: value }),
-      textOf: (value) => asText((value as { S?: unknown }).S),
+      number: (value) => ({ N: `${value}` }),
+      textOf: (value) => asText((value as { S?: unknown } | null)?.S),
     };
   }
   if ('update' in client && 'put' in client) {
@@ -83,6 +85,7 @@ export function driverOf(client: DynamodbLike | DynamodbDocumentLike): Dynamodb 
       update: (input) => client.update(input as never),
       get: (input) => client.get(input as never),
       text: (value) => value,
+      number: (value) => value,
       textOf: asText,
     };
   }

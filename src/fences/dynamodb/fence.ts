@@ -1,4 +1,4 @@
-import { MAX_TOKEN, parseToken, type Token } from '../../token.ts';
+import type { Token } from '../../token.ts';
 import { failureOf } from '../aws-failure.ts';
 import {
   type Bearer,
@@ -10,6 +10,8 @@ import {
   refusal,
 } from '../bearer.ts';
 import { FenceUsageError, StaleTokenError, TokenJumpError, WriteUnknownError } from '../errors.ts';
+import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../layout.ts';
+import { DIGITS, parseSortable, sortable } from '../sortable-token.ts';
 import {
   type DynamodbDocumentLike,
   type DynamodbInput,
@@ -96,6 +98,9 @@ export function dynamodbFence(
     );
   }
 
+  // Absent in this layout, so that the user's items get only one more attribute.
+  const names = { [ATTRIBUTE]: attribute, [LAYOUT]: `${attribute}_layout` };
+
   const keyIn = (resource: string, item: Item | undefined): Item => {
     const missing = keyNames.find((name) => item?.[name] === undefined);
     if (item === undefined || missing !== undefined) {
@@ -112,17 +117,17 @@ export function dynamodbFence(
       TableName: table,
       Key: key,
       ConsistentRead: true,
-      ProjectionExpression: ATTRIBUTE,
-      ExpressionAttributeNames: { [ATTRIBUTE]: attribute },
+      ProjectionExpression: `${ATTRIBUTE}, ${LAYOUT}`,
+      ExpressionAttributeNames: names,
     });
+    const where = (name: string) => `The attribute "${name}" of ${JSON.stringify(key)} in ${table}`;
+    const layout = item?.[names[LAYOUT]];
+    if (layout !== undefined) checkLayout(table, driver.textOf(layout), where(names[LAYOUT]));
     const value = item?.[attribute];
     if (value === undefined) return undefined;
-    const token = parseToken(driver.textOf(value)?.replace(/^0+/, ''));
-    if (token !== undefined) return token;
-    throw new FenceUsageError(
-      table,
-      `The attribute "${attribute}" of ${JSON.stringify(key)} in ${table} is not a token, so another program wrote it. Correct or remove it, or use another attribute.`,
-    );
+    const token = parseSortable(driver.textOf(value));
+    if (token === undefined) throw unreadableState(table, where(attribute));
+    return token;
   };
 
   /** Adds the check of the token to a write. */
@@ -130,11 +135,13 @@ export function dynamodbFence(
     ...input,
     TableName: table,
     ConditionExpression: conditionOf(claim, input.ConditionExpression),
-    ExpressionAttributeNames: { ...input.ExpressionAttributeNames, [ATTRIBUTE]: attribute },
+    ExpressionAttributeNames: { ...input.ExpressionAttributeNames, ...names },
     ExpressionAttributeValues: {
       ...input.ExpressionAttributeValues,
-      [TOKEN]: driver.text(tokenText(claim.token)),
-      ...(claim.floor > 0n ? { [FLOOR]: driver.text(tokenText(claim.floor)) } : {}),
+      [TOKEN]: driver.text(sortable(claim.token)),
+      [FLOOR]: driver.text(sortable(claim.floor > 0n ? claim.floor : 1n)),
+      [LENGTH]: driver.number(DIGITS),
+      [FORMAT]: driver.text(`${KNOWN_FORMAT}.`),
     },
   });
 
@@ -183,7 +190,7 @@ export function dynamodbFence(
     const claim = claimOf(resource, bearer, rules);
     const { Item: item } = input;
     const key = keyIn(resource, item);
-    const written = { ...item, [attribute]: driver.text(tokenText(claim.token)) };
+    const written = { ...item, [attribute]: driver.text(sortable(claim.token)) };
     return settle(resource, claim, key, input, driver.put({ ...fenced(claim, input), Item: written }));
   };
 
@@ -198,28 +205,33 @@ export function dynamodbFence(
 }
 
 /* The fence adds these names to your expressions. Do not use them yourself. */
-export const ATTRIBUTE = '#pawlToken';
-export const TOKEN = ':pawlToken';
-export const FLOOR = ':pawlFloor';
+const ATTRIBUTE = '#pawlToken';
+const LAYOUT = '#pawlLayout';
+const TOKEN = ':pawlToken';
+const FLOOR = ':pawlFloor';
+const LENGTH = ':pawlLength';
+const FORMAT = ':pawlFormat';
 
-/**
- * The token as a string of 19 digits. DynamoDB sorts such strings like numbers. A `DynamoDBDocument` could not read a number of
- * this size.
- */
-export function tokenText(token: Token): string {
-  return token.toString().padStart(MAX_TOKEN.toString().length, '0');
+function conditionOf({ floor }: Claim, own: string | undefined): string {
+  const inRange = `size(${ATTRIBUTE}) = ${LENGTH} AND ${ATTRIBUTE} BETWEEN ${FLOOR} AND ${TOKEN}`;
+  const token = floor > 0n ? inRange : `attribute_not_exists(${ATTRIBUTE}) OR (${inRange})`;
+  const fence = `(${token}) AND (attribute_not_exists(${LAYOUT}) OR begins_with(${LAYOUT}, ${FORMAT}))`;
+  return own === undefined ? fence : `${grouped(own.trim())} AND ${fence}`;
 }
 
-export function conditionOf({ floor }: Claim, own: string | undefined): string {
-  const fence =
-    floor > 0n
-      ? `(${ATTRIBUTE} BETWEEN ${FLOOR} AND ${TOKEN})`
-      : `(attribute_not_exists(${ATTRIBUTE}) OR ${ATTRIBUTE} <= ${TOKEN})`;
-  return own === undefined ? fence : `(${own}) AND ${fence}`;
+/** Puts a condition in parentheses, unless it is: DynamoDB refuses double ones. An expression has no string literals. */
+function grouped(condition: string): string {
+  let depth = 0;
+  for (const char of condition.slice(0, -1)) {
+    if (char === '(') depth += 1;
+    if (char === ')') depth -= 1;
+    if (depth === 0) return `(${condition})`;
+  }
+  return condition;
 }
 
 /** Adds the token to an update expression. An expression can have only one SET, so the token goes into an existing SET. */
-export function settingToken(update = ''): string {
+function settingToken(update = ''): string {
   const set = `SET ${ATTRIBUTE} = ${TOKEN}`;
   const withSet = update.replace(/(^|\s)SET\s/i, `$1${set}, `);
   return withSet === update ? `${set} ${update}`.trimEnd() : withSet;

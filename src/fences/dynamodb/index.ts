@@ -1,3 +1,5 @@
+/** @deprecated Import it from `pawl/fences`. */
+export { WriteUnknownError } from '../errors.ts';
 export type {
   DynamodbDocumentLike,
   DynamodbLike,

@@ -3,7 +3,7 @@ import type { DatabaseSync } from 'node:sqlite';
 import { openSqlite, sqliteResultCode } from '../../sqlite-driver.ts';
 import { parseToken, type Token } from '../../token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
+import { FenceUsageError, FenceVersionError } from '../errors.ts';
 import { hasTable, whenFree } from '../sqlite/client.ts';
 import { sqliteFence } from '../sqlite/index.ts';
 import { unfinishedName } from './replacement.ts';
@@ -15,6 +15,11 @@ export interface LockedState {
   /** @throws StaleTokenError, MissingTokenError, InvalidTokenError, InvalidSequencerError, TokenJumpError */
   raise(bearer: Bearer): void;
 }
+
+/** The database's `user_version` is 1000 times the format, plus the revision. The releases left it 0. */
+const FORMAT = 1;
+const REVISIONS = 1000;
+const LAYOUT = FORMAT * REVISIONS + 1;
 
 /** SQLite's error codes for a damaged database, and for a file that is not a database. */
 const SQLITE_CORRUPT = 11;
@@ -48,9 +53,10 @@ export class StateFile {
     return this.#open((db) => {
       // If `act` throws an error, closing the database undoes the transaction.
       db.exec('BEGIN IMMEDIATE');
+      if (this.#layoutOf(db) < LAYOUT) db.exec(`PRAGMA user_version = ${LAYOUT}`);
       const fence = sqliteFence(db, this.#rules);
       const result = act({
-        highest: () => highestIn(db),
+        highest: () => this.#highestIn(db),
         raise: (bearer) => {
           takeOver(db, this.#resource);
           fence.raise(this.#resource, bearer);
@@ -64,7 +70,28 @@ export class StateFile {
   /** The highest token accepted so far. Does not create the database if it is missing. */
   highest(): Token | undefined {
     if (!existsSync(this.#path)) return undefined;
-    return this.#open(highestIn);
+    return this.#open((db) => {
+      this.#layoutOf(db);
+      return this.#highestIn(db);
+    });
+  }
+
+  /** @throws FenceVersionError; FenceUsageError if the tokens are gone */
+  #layoutOf(db: DatabaseSync): number {
+    const layout = Number(db.prepare('PRAGMA user_version').get()?.user_version);
+    const format = Math.floor(layout / REVISIONS);
+    if (format > FORMAT) throw new FenceVersionError(this.#resource, format, FORMAT);
+    if (layout !== 0 && !hasTable(db, 'pawl_fence')) throw unreadable(this.#resource, this.#path);
+    return layout;
+  }
+
+  /** The highest token that is stored under any name. A database belongs to one file, which may have been renamed. */
+  #highestIn(db: DatabaseSync): Token | undefined {
+    if (!hasTable(db, 'pawl_fence')) return undefined;
+    const text = db.prepare('SELECT CAST(max(token) AS TEXT) AS token FROM pawl_fence').get()?.token;
+    const token = parseToken(text);
+    if (token === undefined && text !== null) throw unreadable(this.#resource, this.#path);
+    return token;
   }
 
   #open<T>(use: (db: DatabaseSync) => T): T {
@@ -112,13 +139,6 @@ function attempt<T>(act: () => T): T | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** The highest token that is stored under any name. A database belongs to one file, which may have been renamed. */
-function highestIn(db: DatabaseSync): Token | undefined {
-  if (!hasTable(db, 'pawl_fence')) return undefined;
-  const row = db.prepare('SELECT CAST(max(token) AS TEXT) AS token FROM pawl_fence').get();
-  return parseToken(row?.token);
 }
 
 /** If the fenced file was renamed, stores the highest token also under the new name. */

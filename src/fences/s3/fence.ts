@@ -138,12 +138,14 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
   const settle = async (
     key: string,
     bearer: Bearer,
-    next: () => Promise<{ found: Found | undefined; content: Partial<S3Put> & { Body?: Uint8Array } }>,
+    next: (
+      unlessHidden: (error: unknown) => undefined,
+    ) => Promise<{ found: Found | undefined; content: Partial<S3Put> & { Body?: Uint8Array } }>,
   ): Promise<void> => {
     const claim = claimOf(key, bearer, rules);
     let refusedEtag: string | undefined;
     for (let attempt = 1; attempt <= attempts; attempt += 1) {
-      const { found, content } = await next();
+      const { found, content } = await next(attempt === 1 ? hidden : rethrow);
       const refused = refusal(key, claim, found?.token);
       if (refused !== undefined) throw refused;
       if (found !== undefined && found.etag === refusedEtag) isBare = !isBare;
@@ -167,12 +169,12 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
   const raise = async (key: string, bearer: Bearer): Promise<void> => {
     checkResource(key);
     const claim = claimOf(key, bearer, rules);
-    const there = await look(key);
+    const there = await look(key).catch(hidden);
     const refused = refusal(key, claim, there?.token);
     if (refused !== undefined) throw refused;
     if (there?.token === claim.token) return;
-    await settle(key, bearer, async () => {
-      const object = await load(key);
+    await settle(key, bearer, async (unlessHidden) => {
+      const object = await load(key).catch(unlessHidden);
       if (object === undefined) return { found: undefined, content: {} };
       const { found, body } = object;
       const kept = { ...keptOf(found.head), Metadata: otherMetadata(found.head.Metadata) };
@@ -189,7 +191,10 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
     checkResource(key);
     checkWriteOptions(key, body, more);
     const Body = typeof body === 'string' ? Buffer.from(body) : body;
-    await settle(key, bearer, async () => ({ found: await look(key), content: { ...more, Body } }));
+    await settle(key, bearer, async (unlessHidden) => ({
+      found: await look(key).catch(unlessHidden),
+      content: { ...more, Body },
+    }));
   };
 
   const read = async (key: string): Promise<S3Content | undefined> => {
@@ -204,6 +209,18 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
   };
 
   return { raise, write, read, highest };
+}
+
+/**
+ * Without the right `s3:ListBucket`, S3 answers 403 for a missing object. So a first write takes the object as missing. That is
+ * safe, because it writes only if the object does not exist.
+ */
+function hidden(error: unknown): undefined {
+  if (failureOf(error).status !== 403) throw error;
+}
+
+function rethrow(error: unknown): never {
+  throw error;
 }
 
 /** Other parameters of `PutObject`: `ContentType`, `Metadata`, `ServerSideEncryption`, … */

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { parseToken, type Token } from '../../token.ts';
 import { FenceUsageError } from '../errors.ts';
+import { checkLayout, LAYOUT } from '../layout.ts';
 import type { S3Head } from './client.ts';
 
 /*
@@ -11,6 +12,7 @@ import type { S3Head } from './client.ts';
  */
 
 const TOKEN = 'pawl-token';
+const LAYOUT_NAME = 'pawl-layout';
 /**
  * This metadata lists the ids of the last writes, the newest last. If the answer to a write is lost, the writer looks for its id
  * here.
@@ -35,16 +37,18 @@ export interface Found {
 /**
  * Reads the token and the ids of the last writes from the metadata of an object.
  *
- * @throws FenceUsageError if there is no ETag, or another program wrote the metadata
+ * @throws FenceUsageError if there is no ETag, or another program wrote the metadata; FenceVersionError
  */
 export function foundIn(resource: string, head: S3Head): Found {
   const { ETag: etag, Metadata: metadata = {} } = head;
   if (etag === undefined) {
     throw new FenceUsageError(resource, `"${resource}" has no ETag, but a conditional write needs one.`);
   }
+  const layout = metadata[LAYOUT_NAME];
+  if (layout !== undefined) checkLayout(resource, layout, `The metadata ${LAYOUT_NAME} of "${resource}"`);
   const text = metadata[TOKEN];
   const token = parseToken(text);
-  if (text !== undefined && token === undefined) {
+  if ((text ?? metadata[WRITES]) !== undefined && token === undefined) {
     throw new FenceUsageError(
       resource,
       `The metadata ${TOKEN} of "${resource}" is "${text}" and not a token, so another program wrote it. Correct or remove it.`,
@@ -71,7 +75,11 @@ export function metadataOf(
   hasContent: boolean,
 ): Record<string, string> {
   const writes = [...(before?.writes ?? []), write].slice(-WRITES_KEPT).join(' ');
-  const metadata = { [TOKEN]: token.toString(), [WRITES]: writes };
+  const metadata = {
+    [TOKEN]: token.toString(),
+    [WRITES]: writes,
+    [LAYOUT_NAME]: before?.head.Metadata?.[LAYOUT_NAME] ?? LAYOUT,
+  };
   return hasContent ? metadata : { ...metadata, [RAISED_ONLY]: 'true' };
 }
 
@@ -81,7 +89,7 @@ export function otherMetadata(metadata: Readonly<Record<string, string>> = {}): 
 }
 
 export function isFences(name: string): boolean {
-  return [TOKEN, WRITES, RAISED_ONLY].includes(name.toLowerCase());
+  return [TOKEN, LAYOUT_NAME, WRITES, RAISED_ONLY].includes(name.toLowerCase());
 }
 
 /** Adds the mark of a write to the end of the content. */
