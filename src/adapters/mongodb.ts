@@ -1,0 +1,121 @@
+import { type Adapter, has } from './adapter.ts';
+
+export type MongoDocument = Record<string, unknown>;
+
+/** A `ClientSession` of the driver `mongodb`, which Mongoose uses too. The interface lists only what Pawl uses. */
+export interface MongoSession {
+  readonly id?: unknown;
+  inTransaction(): boolean;
+  startTransaction(options?: object): void;
+  commitTransaction(): Promise<unknown>;
+  endSession(): Promise<unknown>;
+}
+
+/** A `Collection` of the driver `mongodb`. The interface lists only what Pawl uses. */
+export interface MongoCollection {
+  find(filter: object, options: object): { toArray(): Promise<MongoDocument[]> };
+  updateOne(filter: object, update: object, options: object): Promise<{ matchedCount: unknown }>;
+  deleteMany(filter: object, options: object): Promise<{ deletedCount: unknown }>;
+}
+
+export interface MongoDatabase {
+  readonly databaseName: string;
+  collection(name: string): MongoCollection;
+  command(command: object, options: object): Promise<MongoDocument>;
+}
+
+/** A `MongoClient`. Without a name, `db` gives the database of the connection string. */
+export interface Driver {
+  db(name?: string): MongoDatabase;
+  startSession(): MongoSession;
+}
+
+/** A user's MongoDB client, whatever its library. */
+export interface MongoHandle {
+  readonly dialect: 'mongodb';
+  /** Waits until the library is ready, and gives `undefined` if it has no connection. `db` is the database that it uses by default, if that can be known. */
+  connect(): Promise<{ readonly client: Driver; readonly db: MongoDatabase | undefined } | undefined>;
+  /** Runs the work of a transaction, so that the library can find its session. */
+  within<T>(session: MongoSession, work: () => T): T;
+  /** The session, if the user passed one instead of a client. */
+  readonly session?: MongoSession;
+}
+
+export const mongodb: Adapter<MongoHandle> = {
+  name: 'mongodb',
+  open(object) {
+    if (has<Driver>(object, 'db', 'startSession')) return driverHandle(object, true);
+    if (!has(object, 'inTransaction', 'startTransaction', 'advanceClusterTime')) return undefined;
+    const session = object as MongoSession & { readonly client: Driver };
+    return { ...driverHandle(session.client, !mayHideDatabase(session.client)), session };
+  },
+};
+
+function driverHandle(client: Driver, knowsDatabase: boolean): MongoHandle {
+  return {
+    dialect: 'mongodb',
+    connect: async () => ({ client, db: knowsDatabase ? client.db() : undefined }),
+    within: (_session, work) => work(),
+  };
+}
+
+/** Mongoose does not pass its option `dbName` on to the client. It is usual where the connection string names no database. */
+function mayHideDatabase(client: Driver): boolean {
+  const { options, s } = client as { options?: { driverInfo?: { name?: string } }; s?: { url?: string } };
+  return options?.driverInfo?.name === 'Mongoose' && !/:\/\/[^/]*\/[^?]/.test(s?.url ?? '');
+}
+
+/** Whether a session's transaction has not sent anything yet, and so has no snapshot. */
+export function isUnused(session: MongoSession): boolean {
+  return (session as { transaction?: { isStarting?: boolean } }).transaction?.isStarting === true;
+}
+
+/**
+ * A stand-in for a session that cannot end the session's transaction, and that the driver refuses after `revoke`.
+ *
+ * Ending the session is not enough. The driver sends operations outside the transaction from the moment that the commit begins,
+ * and Mongoose saves a document without its session if that has ended. The driver reads `serverSession` as it builds each command.
+ */
+export function revocable(
+  session: MongoSession,
+  refuse: (why: 'ending' | 'ended') => never,
+): { session: MongoSession; revoke(): void } {
+  let isRevoked = false;
+  const get = (target: MongoSession, name: string | symbol) => {
+    if (ENDING.has(name)) return () => refuse(isRevoked ? 'ended' : 'ending');
+    if (isRevoked && name === 'hasEnded') return false;
+    if (isRevoked && (name === 'client' || name === 'serverSession')) refuse('ended');
+    return Reflect.get(target, name);
+  };
+  const revoke = () => {
+    isRevoked = true;
+  };
+  return { session: new Proxy(session, { get }), revoke };
+}
+
+const ENDING = new Set<string | symbol>([
+  'startTransaction',
+  'commitTransaction',
+  'abortTransaction',
+  'withTransaction',
+  'endSession',
+]);
+
+/** What an error of the driver means. `undefined` for all other errors. */
+export function failureOf(
+  error: unknown,
+): 'timeout' | 'duplicate' | 'aborted' | 'killed' | 'denied' | undefined {
+  if (!has(error, 'hasErrorLabel')) return undefined;
+  const failure = error as Error & { code?: unknown; hasErrorLabel(label: string): boolean };
+  const code = Number(failure.code);
+  if (failure.hasErrorLabel('TransientTransactionError')) return 'aborted';
+  if (code === INTERRUPTED) return 'killed';
+  if (code === UNAUTHORIZED) return 'denied';
+  if (code === MAX_TIME_EXPIRED || failure.name === 'MongoOperationTimeoutError') return 'timeout';
+  return code === DUPLICATE_KEY ? 'duplicate' : undefined;
+}
+
+const UNAUTHORIZED = 13;
+const MAX_TIME_EXPIRED = 50;
+const DUPLICATE_KEY = 11000;
+const INTERRUPTED = 11601;

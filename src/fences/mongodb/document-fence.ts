@@ -1,0 +1,147 @@
+import { has } from '../../adapters/adapter.ts';
+import { failureOf, type MongoCollection, type MongoDocument } from '../../adapters/mongodb.ts';
+import type { Token } from '../../token.ts';
+import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
+import { FenceUsageError } from '../errors.ts';
+import { checkLayout, unreadableState } from '../layout.ts';
+import { parseSortable, sortable } from '../sortable-token.ts';
+import { DURABLY, READING } from './tokens.ts';
+
+export interface DocumentFenceOptions extends BearerRules {
+  /** The field that stores the highest accepted token, as a string of 19 digits. Default: `pawl_token`. */
+  readonly field?: string | undefined;
+}
+
+/** A `Collection` of `mongodb`, or `Model.collection` of Mongoose. */
+export interface MongodbCollection {
+  updateOne(...args: never[]): unknown;
+  findOne(...args: never[]): unknown;
+}
+
+/** A fence for each document of a collection. The document itself stores the highest accepted token. */
+export interface DocumentFence {
+  /**
+   * Stores the token. From then on, the fence refuses lower tokens. Call this before you first read the document (S8): then no
+   * earlier holder can write after your read. If the document does not exist, this creates one with only the `_id` and the token.
+   *
+   * @throws StaleTokenError, MissingTokenError, InvalidTokenError, InvalidSequencerError, TokenJumpError, FenceVersionError;
+   *   errors of the driver, after which the token may be stored or not
+   */
+  raise(resource: string, bearer: Bearer, id: unknown): Promise<void>;
+  /**
+   * Changes or creates the document with this `_id`, unless it has accepted a higher token. Do not delete or replace the document
+   * in another way, because that would delete its token.
+   *
+   * @param update operators, such as `{ $set: { total: 150 } }`
+   * @throws as {@link raise}
+   */
+  update(
+    resource: string,
+    bearer: Bearer,
+    id: unknown,
+    update: Readonly<Record<`$${string}`, object>>,
+  ): Promise<void>;
+  /** The highest token that the document has accepted. */
+  highest(id: unknown): Promise<Token | undefined>;
+}
+
+/**
+ * Creates a fence for single documents. It needs no transactions, so it also works on a MongoDB server without a replica set.
+ *
+ * @throws FenceUsageError if the collection or an option is invalid
+ */
+export function documentFence(
+  collection: MongodbCollection,
+  options: DocumentFenceOptions = {},
+): DocumentFence {
+  checkRules(options, { field: 1 });
+  const { field = 'pawl_token', ...rules } = options;
+  // A model of Mongoose is a function. Its schema would drop the token.
+  if (typeof collection !== 'object' || !has(collection, 'updateOne', 'findOne')) {
+    throw new FenceUsageError(
+      'mongodb',
+      'A document fence needs a Collection of mongodb. With Mongoose, pass Model.collection.',
+    );
+  }
+  if (typeof field !== 'string' || !/^[^$.\0]+$/.test(field) || field === '_id') {
+    throw new FenceUsageError(
+      'mongodb',
+      'The field of a fence must be a name without "$" and ".", and not "_id".',
+    );
+  }
+  const documents = collection as Pick<MongoCollection, 'updateOne'> & {
+    findOne(filter: object, options: object): Promise<MongoDocument | null>;
+  };
+  // Absent in this layout, so that the user's documents get only one more field.
+  const layout = `${field}_layout`;
+
+  const highest = async (resource: string, id: unknown): Promise<Token | undefined> => {
+    const projection = { [field]: 1, [layout]: 1 };
+    const found = await documents.findOne(byId(resource, id), {
+      ...READING,
+      readConcern: { level: 'local' },
+      projection,
+    });
+    if (found?.[layout] !== undefined)
+      checkLayout(resource, found[layout], `The field "${layout}" of "${resource}"`);
+    if (found?.[field] === undefined) return undefined;
+    const token = parseSortable(found[field]);
+    if (token === undefined) throw unreadableState(resource, `The field "${field}" of "${resource}"`);
+    return token;
+  };
+
+  const update: DocumentFence['update'] = async (resource, bearer, id, operators) => {
+    checkResource(resource);
+    const claim = claimOf(resource, bearer, rules);
+    checkOperators(resource, operators);
+    const change = { ...operators, $set: { ...operators.$set, [field]: sortable(claim.token) } };
+    let stored = await highest(resource, id);
+    for (;;) {
+      const refused = refusal(resource, claim, stored);
+      if (refused !== undefined) throw refused;
+      const upsert = stored === undefined;
+      const filter = {
+        ...byId(resource, id),
+        [field]: stored === undefined ? { $exists: false } : sortable(stored),
+      };
+      let duplicate: unknown;
+      try {
+        const { matchedCount } = await documents.updateOne(filter, change, { ...DURABLY, upsert });
+        if (upsert || Number(matchedCount) === 1) return;
+      } catch (error) {
+        if (failureOf(error) !== 'duplicate') throw error;
+        duplicate = error;
+      }
+      const before = stored;
+      stored = await highest(resource, id);
+      // No other holder came first, so the duplicate is in a unique index of the user.
+      if (duplicate !== undefined && stored === before) throw duplicate;
+    }
+  };
+
+  return {
+    raise: (resource, bearer, id) => update(resource, bearer, id, {}),
+    update,
+    highest: (id) => highest(String(id), id),
+  };
+}
+
+/** `$eq` keeps an id that looks like an operator a value. */
+function byId(resource: string, id: unknown): object {
+  if (id === undefined || id === null)
+    throw new FenceUsageError(resource, `The _id of "${resource}" is ${id}.`);
+  return { _id: { $eq: id } };
+}
+
+function checkOperators(resource: string, update: unknown): void {
+  if (
+    typeof update === 'object' &&
+    update !== null &&
+    Object.keys(update).every((name) => name.startsWith('$'))
+  )
+    return;
+  throw new FenceUsageError(
+    resource,
+    'An update must be an object of operators, such as { $set: { total: 150 } }.',
+  );
+}

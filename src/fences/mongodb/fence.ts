@@ -1,0 +1,200 @@
+import { handleOf } from '../../adapters/list.ts';
+import { failureOf, type MongoHandle, type MongoSession } from '../../adapters/mongodb.ts';
+import type { Token } from '../../token.ts';
+import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
+import { FenceUsageError } from '../errors.ts';
+import type { Check } from '../transaction.ts';
+import { type ResourceClaim, Store } from './store.ts';
+import { runTransaction } from './transaction.ts';
+import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
+
+export interface MongodbFenceOptions extends BearerRules {
+  /** The database of the fence's collection. Default: that of the connection string, or the `dbName` of Mongoose. */
+  readonly database?: string | undefined;
+  /** The collection that stores the tokens. Default: `pawl_fence`. */
+  readonly collection?: string | undefined;
+}
+
+/** A fence that stores its tokens in the same MongoDB as your data. One transaction checks the token and writes. */
+export interface MongodbFence {
+  /**
+   * Checks the token, runs `work` once and commits, in one transaction. Pass the session to each operation of the work. If an
+   * earlier holder is still inside its transaction, this ends that transaction.
+   *
+   * @returns what `work` returns
+   * @throws as {@link raise}; what `work` throws; TransactionEndedError if MongoDB aborted the transaction; WriteUnknownError if
+   *   the answer to the commit was lost; FenceUsageError on a single server
+   */
+  transaction<D extends MongodbClient, T>(
+    db: D,
+    resource: string,
+    bearer: Bearer,
+    work: (session: SessionOf<D>) => T,
+  ): Promise<Awaited<T>>;
+  /**
+   * Checks the token in a transaction that you opened. Call this before its first operation, and abort if it throws.
+   *
+   * @throws as {@link raise}; FenceUsageError outside a transaction; transient errors of the driver, after which
+   *   `withTransaction` tries again
+   */
+  fenced(session: MongodbSession, resource: string, bearer: Bearer): Promise<void>;
+  /**
+   * Stores the token. From then on, the fence refuses lower tokens. Call this before you read outside a fenced transaction (S8).
+   *
+   * @throws StaleTokenError, MissingTokenError, InvalidTokenError, InvalidSequencerError, TokenJumpError, FenceBusyError,
+   *   FenceVersionError; errors of the driver, after which the token may be stored or not
+   */
+  raise(db: MongodbClient, resource: string, bearer: Bearer): Promise<void>;
+  /**
+   * Deletes the stored tokens that are lower than `below`, to save space. From then on, the fence refuses all tokens lower than
+   * `below`, for every resource.
+   *
+   * @param below the result of `pawl.oldestToken()`. A higher value could lock out present holders.
+   * @returns the number of deleted tokens
+   */
+  forget(db: MongodbClient, below: Token): Promise<number>;
+  /** The highest token accepted so far. */
+  highest(db: MongodbClient, resource: string): Promise<Token | undefined>;
+  /** Creates the fence's collection. The other methods do this on first use. */
+  migrate(db: MongodbClient): Promise<void>;
+}
+
+/**
+ * Creates a fence for data in a MongoDB replica set. For a single server, see `documentFence`.
+ *
+ * @throws FenceUsageError if an option is invalid
+ */
+export function mongodbFence(options: MongodbFenceOptions = {}): MongodbFence {
+  const fence = new TransactionFence(options);
+  const using = async <T>(db: unknown, resource: string, use: (store: Store) => Promise<T>) =>
+    fence.using(mongoOf(resource, db), resource, use);
+  return {
+    transaction: async (db, resource, bearer, work) =>
+      fence.transaction(mongoOf(resource, db), [{ resource, bearer }], work as (session: unknown) => never),
+    fenced: async (session, resource, bearer) =>
+      fence.fenced(mongoOf(resource, session), [{ resource, bearer }]),
+    raise: (db, resource, bearer) =>
+      using(db, resource, async (store) => {
+        await store.raise(fence.claimOf({ resource, bearer }));
+        // Its write waits for a majority, which then also has the token.
+        await store.tokens.create();
+      }),
+    forget: (db, below) =>
+      using(db, 'mongodb', async (store) => {
+        checkToken('mongodb', below);
+        await store.tokens.create();
+        await store.tokens.read('');
+        return store.tokens.forget(below);
+      }),
+    highest: (db, resource) =>
+      using(db, resource, async (store) => {
+        checkResource(resource);
+        return (await store.tokens.read(resource)).token;
+      }),
+    migrate: (db) => using(db, 'mongodb', (store) => store.tokens.create()),
+  };
+}
+
+/** The fence for several resources at once, as leases use it. */
+export class TransactionFence {
+  readonly #database: string | undefined;
+  readonly #collection: string;
+  readonly #rules: BearerRules;
+  /** By client, then by database. */
+  readonly #stores = new WeakMap<object, Map<string, Store>>();
+
+  constructor(options: MongodbFenceOptions) {
+    checkRules(options, { database: 1, collection: 1 });
+    const { database, collection = 'pawl_fence', ...rules } = options;
+    if (database !== undefined && (typeof database !== 'string' || !/^[^/\\. "$\0]{1,63}$/.test(database))) {
+      throw new FenceUsageError('mongodb', 'The option "database" must be the name of a MongoDB database.');
+    }
+    if (typeof collection !== 'string' || !/^[^$\0]+$/.test(collection)) {
+      throw new FenceUsageError(
+        'mongodb',
+        'The option "collection" must be the name of a MongoDB collection.',
+      );
+    }
+    this.#database = database;
+    this.#collection = collection;
+    this.#rules = rules;
+  }
+
+  async transaction<T>(
+    mongo: MongoHandle,
+    [first, ...others]: readonly [Check, ...Check[]],
+    work: (session: MongoSession) => T,
+  ): Promise<Awaited<T>> {
+    const claims = [this.claimOf(first), ...others.map((check) => this.claimOf(check))] as const;
+    if (mongo.session !== undefined) {
+      throw new FenceUsageError(
+        first.resource,
+        'A fenced transaction needs the client, but got a session. To fence the transaction of a session, use lease.fence(session).',
+      );
+    }
+    const store = await this.using(mongo, first.resource, async (found) => {
+      await found.checkTransactions(first.resource);
+      await found.create();
+      return found;
+    });
+    return runTransaction(mongo, store, claims, work);
+  }
+
+  async fenced(mongo: MongoHandle, checks: readonly [Check, ...Check[]]): Promise<void> {
+    const [{ resource }] = checks;
+    const claims = checks.map((check) => this.claimOf(check));
+    const { session } = mongo;
+    if (!session?.inTransaction()) {
+      throw new FenceUsageError(
+        resource,
+        `The fence of "${resource}" needs a session whose transaction has begun. Call it first inside withTransaction.`,
+      );
+    }
+    await this.using(mongo, resource, async (store) => {
+      await store.checkTransactions(resource);
+      await store.enter(claims, session);
+    });
+  }
+
+  claimOf({ resource, bearer }: Check): ResourceClaim {
+    checkResource(resource);
+    return { resource, claim: claimOf(resource, bearer, this.#rules) };
+  }
+
+  /** Runs statements of the fence itself, and names a right that they lack. */
+  async using<T>(mongo: MongoHandle, resource: string, use: (store: Store) => Promise<T>): Promise<T> {
+    const found = await mongo.connect();
+    if (found === undefined)
+      throw new FenceUsageError(resource, 'Mongoose is not connected. Call its connect first.');
+    const { client } = found;
+    const db = this.#database === undefined ? found.db : client.db(this.#database);
+    if (db === undefined) {
+      throw new FenceUsageError(
+        resource,
+        'A session of Mongoose does not tell its dbName. Name the database in the connection string, or in the option "database" of the fence.',
+      );
+    }
+    const stores = this.#stores.get(client) ?? new Map<string, Store>();
+    const store = stores.get(db.databaseName) ?? new Store(client, db, this.#collection);
+    this.#stores.set(client, stores.set(db.databaseName, store));
+    try {
+      return await use(store);
+    } catch (cause) {
+      if (failureOf(cause) !== 'denied') throw cause;
+      throw new FenceUsageError(
+        resource,
+        `The account may not use ${db.databaseName}.${this.#collection}, so nothing was written. Allow find, insert, update and remove there, or set the option "database".`,
+        { cause },
+      );
+    }
+  }
+}
+
+function mongoOf(resource: string, db: unknown): MongoHandle {
+  const handle = handleOf(db);
+  if (handle?.dialect === 'mongodb') return handle;
+  throw new FenceUsageError(
+    resource,
+    'A fence in MongoDB needs a MongoClient of mongodb, or mongoose or one of its connections.',
+  );
+}

@@ -1,0 +1,8 @@
+export {
+  type DocumentFence,
+  type DocumentFenceOptions,
+  documentFence,
+  type MongodbCollection,
+} from './document-fence.ts';
+export { type MongodbFence, type MongodbFenceOptions, mongodbFence } from './fence.ts';
+export type { MongodbClient, MongodbSession, SessionOf } from './types.ts';

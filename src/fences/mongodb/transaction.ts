@@ -1,0 +1,76 @@
+import { failureOf, type MongoHandle, type MongoSession, revocable } from '../../adapters/mongodb.ts';
+import { FenceUsageError, StaleTokenError, TransactionEndedError, WriteUnknownError } from '../errors.ts';
+import type { ResourceClaim, Store } from './store.ts';
+import { checkClaim, DURABLY } from './tokens.ts';
+
+const TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, ...DURABLY };
+
+/** Checks the tokens and runs `work` once, in one transaction. */
+export async function runTransaction<T>(
+  mongo: MongoHandle,
+  store: Store,
+  claims: readonly [ResourceClaim, ...ResourceClaim[]],
+  work: (session: MongoSession) => T,
+): Promise<Awaited<T>> {
+  const [{ resource }] = claims;
+  const session = await begin(store, claims);
+  const lent = revocable(session, (why) => {
+    throw new FenceUsageError(
+      resource,
+      why === 'ending'
+        ? `The work on "${resource}" tried to begin or end a transaction in the fenced session. Return to commit, or throw to abort.`
+        : `The fenced transaction on "${resource}" has ended, so its session sent nothing. Await every operation inside the work. To use a document of Mongoose later, call $session(null) on it.`,
+    );
+  });
+  let isCommitting = false;
+  try {
+    let result: Awaited<T>;
+    try {
+      // A query of Mongoose runs only when it is awaited.
+      result = await mongo.within(lent.session, async () => work(lent.session));
+    } finally {
+      lent.revoke();
+    }
+    isCommitting = true;
+    await session.commitTransaction();
+    return result;
+  } catch (error) {
+    const failure = failureOf(error);
+    if (failure === 'aborted' || (failure === 'killed' && !isCommitting)) {
+      throw (await staleAmong(store, claims)) ?? new TransactionEndedError(resource, error);
+    }
+    throw isCommitting ? new WriteUnknownError(resource, error) : error;
+  } finally {
+    // This aborts the transaction if it is still open.
+    await session.endSession();
+  }
+}
+
+/** Opens a transaction that has passed the fence. A conflict means that another one came first, which the next attempt waits for. */
+async function begin(store: Store, claims: readonly ResourceClaim[]): Promise<MongoSession> {
+  for (;;) {
+    const session = store.client.startSession();
+    try {
+      session.startTransaction(TRANSACTION);
+      await store.enter(claims, session);
+      return session;
+    } catch (error) {
+      await session.endSession();
+      const failure = failureOf(error);
+      if (failure !== 'aborted' && failure !== 'killed') throw error;
+    }
+  }
+}
+
+/** Finds out whether a later holder has ended the transaction. */
+async function staleAmong(
+  store: Store,
+  claims: readonly ResourceClaim[],
+): Promise<StaleTokenError | undefined> {
+  try {
+    for (const { resource, claim } of claims) checkClaim(resource, claim, await store.tokens.read(resource));
+  } catch (error) {
+    if (error instanceof StaleTokenError) return error;
+  }
+  return undefined;
+}
