@@ -1,13 +1,19 @@
 import type { Adapter, Unsupported } from './adapter.ts';
 import { type AdaptedClient, custom } from './custom.ts';
 import { type Drizzle, type DrizzleTransaction, drizzle, type SyncDrizzle } from './drizzle.ts';
+import { ioredis } from './ioredis.ts';
 import { type Knex, type KnexTransaction, knex } from './knex.ts';
 import { type Kysely, type KyselyTransaction, kysely } from './kysely.ts';
+import { redisCall } from './legacy/redis-call.ts';
 import { type MikroOrm, type MikroOrmTransaction, mikroOrm } from './mikro-orm.ts';
+import { type MongoHandle, mongodb } from './mongodb.ts';
+import { mongoose } from './mongoose.ts';
 import { type Mysql2, type Mysql2Transaction, mysql2 } from './mysql2.ts';
+import { nodeRedis } from './node-redis.ts';
 import { type ConnectionOf, type Pg, pg } from './pg.ts';
 import { type PostgresJs, type PostgresJsTransaction, postgresJs } from './postgres-js.ts';
 import { type Prisma, type PrismaTransaction, prisma } from './prisma.ts';
+import type { RedisHandle } from './redis.ts';
 import { type Sequelize, type SequelizeTransaction, sequelize } from './sequelize.ts';
 import type { SqlHandle, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
 import { sqlite } from './sqlite.ts';
@@ -15,7 +21,7 @@ import { type TypeOrm, type TypeOrmTransaction, typeorm } from './typeorm.ts';
 
 /* The list of all libraries. To add one, write its file and enter it here: once for run time, and once for the types. */
 
-export type Handle = SqlHandle | SyncSqliteHandle;
+export type Handle = SqlHandle | SyncSqliteHandle | RedisHandle | MongoHandle;
 
 /** ORMs come before drivers, because some have methods with the same names as a driver's. */
 export const ADAPTERS: readonly Adapter<Handle>[] = [
@@ -26,11 +32,16 @@ export const ADAPTERS: readonly Adapter<Handle>[] = [
   typeorm,
   sequelize,
   mikroOrm,
+  mongoose,
   pg,
   postgresJs,
   mysql2,
   sqlite,
+  mongodb,
+  ioredis,
+  nodeRedis,
   custom,
+  redisCall,
 ];
 
 /** A client of an ORM or query builder. Its type does not say which database it uses. */
@@ -74,4 +85,4 @@ export function handleOf(client: unknown): Handle | Unsupported | undefined {
 }
 
 /** The names of all libraries, for error messages. */
-export const LIBRARIES = ADAPTERS.map(({ name }) => name).join(', ');
+export const LIBRARIES = [...new Set(ADAPTERS.map(({ name }) => name))].join(', ');

@@ -1,8 +1,8 @@
+import { handleOf } from '../adapters/list.ts';
 import type { Engine } from '../engines/engine.ts';
 import type { PostgresPool } from '../engines/postgres/connection.ts';
 import type { PostgresJsClient } from '../engines/postgres/postgres-js.ts';
-import type { RedisConnection } from '../engines/redis/connection.ts';
-import type { NodeRedisClient } from '../engines/redis/node-redis.ts';
+import type { RedisEngineClient } from '../engines/redis/connection.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { isServer, readAddress } from '../input/address.ts';
@@ -11,14 +11,7 @@ import type { Pawl } from './pawl.ts';
 import type { ServerOptions } from './remote/connect-to-server.ts';
 
 /** Where the locks are stored: an address, a database client, or an engine. */
-export type Where =
-  | string
-  | readonly string[]
-  | PostgresPool
-  | PostgresJsClient
-  | RedisConnection
-  | NodeRedisClient
-  | Engine;
+export type Where = string | readonly string[] | PostgresPool | PostgresJsClient | RedisEngineClient | Engine;
 
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
@@ -79,8 +72,8 @@ async function engineOf(client: Exclude<Where, string | readonly string[]>): Pro
   // Only a `Pool` of `pg` has both `query` and `options`. A single `Client` cannot be used: it has only one connection.
   if ('query' in client && 'options' in client)
     return (await import('../engines/postgres/index.ts')).postgresEngine({ pool: client });
-  if ('duplicate' in client && ('call' in client || 'sendCommand' in client))
-    return (await import('../engines/redis/index.ts')).redisEngine({ client });
+  if (handleOf(client)?.dialect === 'redis')
+    return (await import('../engines/redis/index.ts')).redisEngine({ client: client as RedisEngineClient });
   return undefined;
 }
 

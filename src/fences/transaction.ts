@@ -1,8 +1,9 @@
+import type { RedisArgument } from '../adapters/redis.ts';
 import type { Bearer } from './bearer.ts';
 import { FenceUsageError } from './errors.ts';
 import type { MysqlPool } from './mysql/client.ts';
 import type { ConnectionOf, PostgresConnection, PostgresPool } from './postgres/client.ts';
-import type { RedisArgument, RedisClient } from './redis/client.ts';
+import type { RedisClient } from './redis/client.ts';
 import type { SqliteDatabase } from './sqlite/client.ts';
 
 /** A client of `postgres` (postgres.js). */

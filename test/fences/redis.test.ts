@@ -186,14 +186,18 @@ describe.skipIf(!available)('the fence in Redis', () => {
     expect(await redis.lrange('list', 0, -1)).toEqual(['once']);
   });
 
-  it('S7: a prefix of ioredis stands before the key of the fence, and before no key of a batch', async () => {
+  it('S7: a prefix of ioredis stands before the key of the fence, and not twice before a whole key', async () => {
     const own = new Redis(server.port, '127.0.0.1', { keyPrefix: 'app:' });
     const fence = redisFence(own);
     await fence.commands('account', 5n, [['SET', 'app:account', 1]]);
     expect(await fence.highest('account')).toBe(5n);
     await expect(fence.raise('account', 4n)).rejects.toThrow(stale);
     expect(await own.get('account')).toBe('1');
-    expect((await redis.keys('*')).sort()).toEqual(['app:account', 'app:pawl-fence:{account}']);
+    expect((await redis.keys('*')).sort()).toEqual([
+      'app:account',
+      'app:pawl-fence:layout',
+      'app:pawl-fence:{account}',
+    ]);
     own.disconnect();
   });
 

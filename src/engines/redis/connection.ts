@@ -1,65 +1,61 @@
-import { createHash } from 'node:crypto';
+import type { Duplicating } from '../../adapters/ioredis.ts';
+import type { NodeRedis, NodeRedisSubscriber } from '../../adapters/node-redis.ts';
+import { type RedisArgument, type RedisHandle, runScript } from '../../adapters/redis.ts';
 import type { Clock } from '../../clock.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError, StoreUnusableError } from '../../errors.ts';
 import { inTime, messageOf } from '../failures.ts';
 import { toPawlError } from './failures.ts';
+import { keyPrefixOf } from './legacy/key-prefix.ts';
 
-/**
- * A connection to Redis, such as the class `Redis` of ioredis. The interface lists only what Pawl uses, so users do not need the
- * types of ioredis.
- */
-export interface RedisConnection {
+/** A `Redis` or `Cluster` of ioredis. The interface lists only a part of it, so users do not need the types of ioredis. */
+export interface RedisConnection extends Duplicating {
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
-  /**
-   * @param options replace those of this connection
-   * @param clusterOptions replace those of this connection if it is a client of a Redis cluster
-   */
-  duplicate(options?: object, clusterOptions?: object): RedisSubscriber;
 }
 
-/** The engine's second connection, which receives published messages. */
-export interface RedisSubscriber {
-  subscribe(channel: string): Promise<unknown>;
-  unsubscribe(channel: string): Promise<unknown>;
-  on(event: 'message', listener: (channel: string, message: string) => void): unknown;
-  on(event: 'error', listener: (error: Error) => void): unknown;
-  on(event: 'connect', listener: () => void): unknown;
-  /** The socket. A client of a Redis cluster has no such property. */
-  readonly stream?: { unref?(): unknown };
-  disconnect(): void;
+/** A connected client of the package `redis` (node-redis). The interface lists only a part of it. */
+export interface NodeRedisClient {
+  sendCommand(args: string[]): Promise<unknown>;
+  duplicate(): NodeRedisSubscriber;
 }
 
-/** Lets the process exit while the connection is open. */
-export function leaveProcess(client: Pick<RedisSubscriber, 'on' | 'stream'>): void {
-  client.on('connect', () => client.stream?.unref?.());
-}
+/** A client of ioredis, or a connected client, cluster, Sentinel client or pool of node-redis. */
+export type RedisEngineClient = RedisConnection | NodeRedisClient | NodeRedis;
 
-/** Runs Lua scripts in Redis. If Redis has a script in its cache, only the script's hash is sent. */
+/** Runs commands and Lua scripts on the server that has the keys of one store. */
 export class ScriptRunner {
-  readonly #connection: RedisConnection;
+  readonly #redis: RedisHandle;
   readonly #clock: Clock;
-  readonly #keys: readonly string[];
-  readonly #digests = new Map<string, string>();
+  readonly #tag: string;
+  readonly #names: readonly string[];
+  #keys: readonly string[] | undefined;
 
-  constructor(connection: RedisConnection, clock: Clock, keys: readonly string[]) {
-    this.#connection = connection;
+  /** @param names each script gets one key for each name: the client's `keyPrefix`, the hash tag, a colon and the name. */
+  constructor(redis: RedisHandle, clock: Clock, tag: string, names: readonly string[]) {
+    this.#redis = redis;
     this.#clock = clock;
-    this.#keys = keys;
+    this.#tag = tag;
+    this.#names = names;
   }
 
-  /** Runs a script with the engine's keys. @throws EngineUnavailableError */
-  async run(script: string, args: readonly (string | number)[]): Promise<unknown> {
-    const rest = [this.#keys.length, ...this.#keys, ...args];
+  /** The client's `keyPrefix`, if the store's keys lack it. Known after the first script. */
+  get ignoredKeyPrefix(): string | undefined {
+    const { keyPrefix } = this.#redis;
+    return this.#keys?.[0]?.startsWith(keyPrefix + this.#tag) === false ? keyPrefix : undefined;
+  }
+
+  /** Runs a script with the engine's keys. @throws EngineUnavailableError, StoreUnusableError */
+  async run(script: string, args: readonly RedisArgument[]): Promise<unknown> {
     try {
-      return await inTime(this.#clock, this.#connection.call('EVALSHA', this.#digest(script), ...rest));
+      this.#keys ??= await inTime(this.#clock, this.#findKeys());
+      return await inTime(this.#clock, runScript(this.#redis, script, this.#keys, args));
     } catch (error) {
-      if (!messageOf(error).startsWith('NOSCRIPT')) throw toPawlError(error);
+      throw error instanceof StoreUnusableError ? error : toPawlError(error);
     }
-    try {
-      return await inTime(this.#clock, this.#connection.call('EVAL', script, ...rest));
-    } catch (error) {
-      throw toPawlError(error);
-    }
+  }
+
+  /** Sends a command without keys, such as `INFO`. Call this after the first script. @throws errors of the driver */
+  call(command: string, ...args: RedisArgument[]): Promise<unknown> {
+    return this.#redis.send([command, ...args], { key: this.#keys?.[0] });
   }
 
   /** Waits until all subscriptions are active. @throws EngineUnavailableError if this fails or takes too long. */
@@ -72,12 +68,8 @@ export class ScriptRunner {
     }
   }
 
-  #digest(script: string): string {
-    let digest = this.#digests.get(script);
-    if (digest === undefined) {
-      digest = createHash('sha1').update(script).digest('hex');
-      this.#digests.set(script, digest);
-    }
-    return digest;
+  async #findKeys(): Promise<string[]> {
+    const keyPrefix = await keyPrefixOf(this.#redis, this.#tag);
+    return this.#names.map((name) => `${keyPrefix}${this.#tag}:${name}`);
   }
 }

@@ -1,13 +1,13 @@
 import type { Clock } from '../../clock.ts';
 import type { Finding } from '../engine.ts';
 import { clockFinding } from '../store-clock.ts';
-import type { RedisConnection } from './connection.ts';
+import type { ScriptRunner } from './connection.ts';
 
 /**
  * Checks those settings of the Redis server that decide whether locks can be lost. Hosted servers often do not report their
  * settings.
  */
-export async function redisFindings(connection: RedisConnection, clock: Clock): Promise<readonly Finding[]> {
+export async function redisFindings(connection: ScriptRunner, clock: Clock): Promise<readonly Finding[]> {
   const [appendonly, appendfsync, policy, maxmemory, info, clocks] = await Promise.all([
     setting(connection, 'appendonly'),
     setting(connection, 'appendfsync'),
@@ -32,10 +32,15 @@ export async function redisFindings(connection: RedisConnection, clock: Clock): 
       'tokens can repeat after a failover, because Pawl cannot tell one server from another. Allow the command INFO';
     findings.push({ setting: 'replication id unknown', warning });
   }
+  if (connection.ignoredKeyPrefix !== undefined) {
+    const warning =
+      'the locks are stored without this prefix, where an earlier release put them. Clients with other prefixes may share them';
+    findings.push({ setting: `keyPrefix ${connection.ignoredKeyPrefix}`, warning });
+  }
   return findings;
 }
 
-async function timeOf(connection: RedisConnection): Promise<number> {
+async function timeOf(connection: ScriptRunner): Promise<number> {
   const [seconds, micros] = ((await connection.call('TIME')) as unknown[]).map(Number);
   return (seconds ?? 0) * 1000 + (micros ?? 0) / 1000;
 }
@@ -59,7 +64,7 @@ function persistence(appendonly: string | undefined, appendfsync: string | undef
   return { setting: `appendfsync ${appendfsync ?? 'unknown'}`, warning: warnings[appendfsync ?? ''] ?? null };
 }
 
-async function setting(connection: RedisConnection, name: string): Promise<string | undefined> {
+async function setting(connection: ScriptRunner, name: string): Promise<string | undefined> {
   try {
     const answer = await connection.call('CONFIG', 'GET', name);
     const value = Array.isArray(answer) ? answer[1] : (answer as Record<string, unknown>)[name];

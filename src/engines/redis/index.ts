@@ -1,4 +1,6 @@
 import { randomBytes } from 'node:crypto';
+import { handleOf } from '../../adapters/list.ts';
+import type { RedisHandle } from '../../adapters/redis.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
@@ -20,11 +22,10 @@ import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { encodeBatch, resultOf } from './commit.ts';
-import { type RedisConnection, ScriptRunner } from './connection.ts';
+import { type RedisEngineClient, ScriptRunner } from './connection.ts';
 import { rangeOf, toEntries, toEntry } from './entries.ts';
 import { redisFindings } from './findings.ts';
-import { Inboxes } from './inboxes.ts';
-import { fromNodeRedis, isNodeRedis, type NodeRedisClient } from './node-redis.ts';
+import { Inboxes, type OpenSubscriber } from './inboxes.ts';
 import {
   COMMIT,
   CORRECT,
@@ -41,9 +42,9 @@ import {
   TIMES_LEFT,
 } from './scripts.ts';
 
+export type { RedisSubscriber } from '../../adapters/ioredis.ts';
 export { redisGuarantees } from '../guarantees.ts';
-export type { RedisConnection, RedisSubscriber } from './connection.ts';
-export type { NodeRedisClient } from './node-redis.ts';
+export type { NodeRedisClient, RedisConnection } from './connection.ts';
 
 /**
  * When an engine opens a session with a short TTL, it tells the other engines through this inbox. Each message is the TTL in ms.
@@ -52,10 +53,10 @@ const SHORT_SESSIONS = 'short-sessions';
 
 export interface RedisEngineOptions {
   /**
-   * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected `createClient(…)` of node-redis. The
-   * engine does not close this connection. It opens a second one to receive messages.
+   * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected client, cluster, Sentinel client or
+   * pool of node-redis. The engine does not close this connection. It opens a second one to receive messages.
    */
-  readonly client: RedisConnection | NodeRedisClient;
+  readonly client: RedisEngineClient;
   /** The prefix of all Redis keys: 1 to 64 letters, digits, `_`, `-`, `.` or `:`. Default `pawl`. */
   readonly prefix?: string;
   readonly clock?: Clock;
@@ -70,14 +71,14 @@ export interface RedisEngineOptions {
 export function redisEngine(options: RedisEngineOptions): Engine {
   checkOptions(options, { client: 1, prefix: 1, clock: 1 });
   const { prefix = 'pawl', clock = systemClock } = options;
-  const client = isNodeRedis(options.client) ? fromNodeRedis(options.client) : options.client;
-  if (typeof client?.call !== 'function' || typeof client.duplicate !== 'function') {
-    throw new InvalidArgumentError('client', 'a connection of ioredis or of node-redis', client);
+  const client = handleOf(options.client);
+  if (client?.dialect !== 'redis' || client.openSubscriber === undefined) {
+    throw new InvalidArgumentError('client', 'a connection of ioredis or of node-redis', options.client);
   }
   if (!/^[\w.:-]{1,64}$/.test(prefix)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or ":"', prefix);
   }
-  return new RedisEngine(client, `{${prefix}}`, clock);
+  return new RedisEngine(client, client.openSubscriber, `{${prefix}}`, clock);
 }
 
 class RedisEngine implements Engine {
@@ -88,22 +89,19 @@ class RedisEngine implements Engine {
   readonly #endings: EndingsFeed;
   readonly #storeClock: StoreClock;
   readonly #channels: string;
-  readonly #client: RedisConnection;
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(() => this.#checkFormat());
   #commits = 0;
   #closed = false;
 
-  constructor(client: RedisConnection, tag: string, clock: Clock) {
-    this.#client = client;
+  constructor(client: RedisHandle, openSubscriber: OpenSubscriber, tag: string, clock: Clock) {
     this.#clock = clock;
-    this.#scripts = new ScriptRunner(
-      client,
-      clock,
-      [...KEYS, `answers:${randomBytes(12).toString('hex')}`].map((key) => `${tag}:${key}`),
-    );
+    this.#scripts = new ScriptRunner(client, clock, tag, [
+      ...KEYS,
+      `answers:${randomBytes(12).toString('hex')}`,
+    ]);
     this.#channels = `${tag}:inbox:`;
-    this.#inboxes = new Inboxes(client, this.#channels);
+    this.#inboxes = new Inboxes(openSubscriber, this.#channels);
     this.#endings = new EndingsFeed({
       clock,
       look: async () => {
@@ -191,7 +189,7 @@ class RedisEngine implements Engine {
     this.#checkOpen();
     // If Redis does not answer, this fails in time and with a clear error. The calls of `redisFindings` do not.
     await this.#checkFormat();
-    return redisFindings(this.#client, this.#clock);
+    return redisFindings(this.#scripts, this.#clock);
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,9 @@
+import { handleOf } from '../../adapters/list.ts';
+import type { RedisHandle } from '../../adapters/redis.ts';
 import { nameProblem } from '../../core/names.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
-import { TOKEN_PREFIX } from './scripts.ts';
+import { TOKEN_PREFIX } from './keys.ts';
 
 /** Longest TTL and longest wait that are allowed, in ms: 30 days. */
 const LONGEST_MS = 30 * 24 * 3_600_000;
@@ -59,12 +61,15 @@ export function checkDuration(parameter: string, value: unknown, leastMs: number
 }
 
 /** @throws InvalidArgumentError if `clients` is not a list of different connections. */
-export function checkClients(clients: unknown): void {
-  const distinct = Array.isArray(clients) && clients.length > 0 && new Set(clients).size === clients.length;
-  if (distinct && clients.every((client) => typeof client?.call === 'function')) return;
+export function serversOf(clients: unknown): RedisHandle[] {
+  const all = Array.isArray(clients) ? clients : [];
+  const servers = [...new Set(all)]
+    .map((client) => handleOf(client))
+    .filter((client) => client?.dialect === 'redis');
+  if (servers.length > 0 && servers.length === all.length) return servers;
   throw new InvalidArgumentError(
     'clients',
-    'a list of ioredis connections, each to a different Redis server',
+    'a list of connections of ioredis or node-redis, each to a different Redis server',
     clients,
   );
 }

@@ -28,17 +28,17 @@ export type AttemptResult =
 export async function attempt(
   instances: Instances,
   clock: Clock,
-  lock: { readonly name: string; readonly keys: readonly string[]; readonly ttlMs: number },
+  lock: { readonly name: string; readonly ttlMs: number },
 ): Promise<AttemptResult> {
-  const { keys, ttlMs } = lock;
+  const { name, ttlMs } = lock;
   const value = randomBytes(20).toString('hex');
   const validity = new Validity(clock, ttlMs);
   const fail = async (result: AttemptResult): Promise<AttemptResult> => {
-    await releaseEverywhere(instances, keys, value);
+    await releaseEverywhere(instances, name, value);
     return result;
   };
 
-  const taken = await instances.ask({ script: TAKE, keys, args: [value, ttlMs], read: readCounter });
+  const taken = await instances.ask({ script: TAKE, name, args: [value, ttlMs], read: readCounter });
   if (!instances.agreed(taken.yes.length)) {
     if (taken.yes.length + taken.no >= instances.quorum) return fail({ kind: 'held' });
     return fail({ kind: 'unavailable', error: instances.unavailable(taken, 'definite') });
@@ -48,7 +48,7 @@ export async function attempt(
   for (const counter of taken.yes) if (counter >= token) token = counter + 1n;
   const confirmed = await instances.ask({
     script: CONFIRM,
-    keys,
+    name,
     args: [value, token.toString()],
     read: readDone,
   });
@@ -62,7 +62,7 @@ export async function attempt(
   if (validity.remainingMs > 0 && yes.length + no < instances.quorum) {
     return fail({ kind: 'unavailable', error: instances.unavailable(confirmed, 'definite') });
   }
-  return fail({ kind: 'late', error: tooLate(lock.name, ttlMs) });
+  return fail({ kind: 'late', error: tooLate(name, ttlMs) });
 }
 
 /** Reads a server's answer to the script {@link TAKE}. @returns `undefined` if another client has the lock. */

@@ -1,3 +1,4 @@
+import type { NodeRedis } from '../../adapters/node-redis.ts';
 import { type Clock, pause, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../errors.ts';
@@ -5,15 +6,16 @@ import type { EngineGuarantees } from '../engine.ts';
 import { REDLOCK_RETRY_DELAY_MS, redlockGuarantees } from '../guarantees.ts';
 import {
   checkAcquire,
-  checkClients,
   checkDuration,
   type RedlockAcquire,
   type RedlockAttempt,
+  serversOf,
 } from './arguments.ts';
 import { type AttemptResult, attempt } from './attempt.ts';
+import { forget } from './forget.ts';
 import { Instances, type RedlockClient } from './instances.ts';
+import { Keys } from './keys.ts';
 import type { RedlockLease } from './lease.ts';
-import { redlockKeys } from './scripts.ts';
 
 export { redlockGuarantees } from '../guarantees.ts';
 export type { RedlockAcquire, RedlockAttempt } from './arguments.ts';
@@ -24,11 +26,17 @@ const DEFAULT_INSTANCE_TIMEOUT_MS = 50;
 
 export interface RedlockOptions {
   /**
-   * Your connections, such as `new Redis(…)` of ioredis: one for each Redis server. Use an odd number of independent servers,
-   * without replicas. Set `maxRetriesPerRequest: 1`, so that calls to a stopped server fail at once. Pawl does not close these
+   * Your connections, of ioredis or node-redis: one for each Redis server. Use an odd number of independent servers,
+   * without replicas. In ioredis, set `maxRetriesPerRequest: 1`, so that calls to a stopped server fail at once. Pawl does not close these
    * connections.
    */
-  readonly clients: readonly RedlockClient[];
+  readonly clients: readonly (RedlockClient | NodeRedis)[];
+  /**
+   * Stores the locks under `PREFIX:{NAME}:lock`, where the package `redlock` does not see them.
+   *
+   * @deprecated Use the `keyPrefix` of your clients.
+   */
+  readonly prefix?: string;
   readonly clock?: Clock;
   /**
    * Longest pause between two attempts to get a lock, in ms. Default 200. Each pause is random, and at least half as long as
@@ -60,6 +68,16 @@ export interface Redlock {
    * @throws EngineUnavailableError, InvalidArgumentError, TtlTooShortError
    */
   tryAcquire(name: string, options: RedlockAttempt): Promise<RedlockLease | null>;
+
+  /**
+   * Deletes the token counters of all free locks, to save space. Each server keeps the highest deleted counter, so tokens still
+   * rise. This reads the names of all keys, in batches. Do not call it while processes of the release e9f8702 or an earlier one
+   * use these servers: they would start again with token 1.
+   *
+   * @returns the number of deleted counters, on the server that had the most.
+   * @throws EngineUnavailableError if a server failed. Call it again later.
+   */
+  forget(): Promise<number>;
 }
 
 /**
@@ -85,31 +103,34 @@ export interface Redlock {
  *
  * A server without persistence loses its counters when it restarts. Then a new token can be equal to an old one, or lower. The
  * resource then cannot tell the two holders apart, or it refuses the new one. To prevent this, use `appendfsync always` on each
- * server. Never start a server again with an empty disk. Do not let Redis evict the counters. A counter stays in Redis forever,
- * under the key `pawl:token:` and the lock's name.
+ * server. Never start a server again with an empty disk. Do not let Redis evict the counters. A counter stays in Redis under the
+ * key `pawl:token:` and the lock's name, until you call {@link Redlock.forget}.
  *
  * @throws InvalidArgumentError
  */
 export function redlock(options: RedlockOptions): Redlock {
-  checkOptions(options, { clients: 1, clock: 1, retryDelayMs: 1, instanceTimeoutMs: 1 });
+  checkOptions(options, { clients: 1, prefix: 1, clock: 1, retryDelayMs: 1, instanceTimeoutMs: 1 });
   const {
     clients,
     clock = systemClock,
     retryDelayMs = REDLOCK_RETRY_DELAY_MS,
     instanceTimeoutMs = DEFAULT_INSTANCE_TIMEOUT_MS,
   } = options;
-  checkClients(clients);
+  const servers = serversOf(clients);
+  const keys = new Keys(options.prefix);
   checkDuration('retryDelayMs', retryDelayMs, 1);
   checkDuration('instanceTimeoutMs', instanceTimeoutMs, 1);
-  return new RedlockOverInstances(new Instances([...clients], clock, instanceTimeoutMs), {
+  return new RedlockOverInstances(new Instances(servers, keys, clock, instanceTimeoutMs), {
     clock,
     retryDelayMs,
+    forget: () => forget(servers, keys.layout, clock),
   });
 }
 
 interface Settings {
   readonly clock: Clock;
   readonly retryDelayMs: number;
+  forget(): Promise<number>;
 }
 
 class RedlockOverInstances implements Redlock {
@@ -154,8 +175,11 @@ class RedlockOverInstances implements Redlock {
     throw result.error;
   }
 
+  forget(): Promise<number> {
+    return this.#settings.forget();
+  }
+
   #attempt(name: string, ttlMs: number): Promise<AttemptResult> {
-    const keys = redlockKeys(name);
-    return attempt(this.#instances, this.#settings.clock, { name, keys, ttlMs });
+    return attempt(this.#instances, this.#settings.clock, { name, ttlMs });
   }
 }

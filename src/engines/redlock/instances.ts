@@ -1,9 +1,11 @@
+import type { RedisHandle } from '../../adapters/redis.ts';
 import type { Clock } from '../../clock.ts';
 import { EngineUnavailableError, type ErrorOutcome } from '../../errors.ts';
+import type { Keys } from './keys.ts';
 
 /**
- * A connection to one Redis server, such as the class `Redis` of ioredis. The interface lists only what Pawl uses, so users do
- * not need the types of ioredis.
+ * A connection to one Redis server, such as the class `Redis` of ioredis. The interface lists only a part of it, so users do not
+ * need the types of ioredis.
  */
 export interface RedlockClient {
   call(command: string, ...args: (string | number)[]): Promise<unknown>;
@@ -19,10 +21,10 @@ export interface Votes<T> {
   readonly failures: readonly unknown[];
 }
 
-/** A script that all servers run, with its arguments and the keys of one lock. */
+/** A script that all servers run, for one lock. */
 export interface Question<T> {
   readonly script: string;
-  readonly keys: readonly string[];
+  readonly name: string;
   readonly args: readonly (string | number)[];
   /** Reads a server's answer. Returns `undefined` if the server refused. If this function throws, the server counts as failed. */
   readonly read: (answer: unknown) => T | undefined;
@@ -37,21 +39,23 @@ export class Instances {
   readonly count: number;
   /** More than half of the servers. So any two quorums have at least one server in common. */
   readonly quorum: number;
-  readonly #clients: readonly RedlockClient[];
+  readonly #clients: readonly RedisHandle[];
+  readonly #keys: Keys;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
 
   /** @param timeoutMs how long to wait for the answers of the servers, in ms. */
-  constructor(clients: readonly RedlockClient[], clock: Clock, timeoutMs: number) {
+  constructor(clients: readonly RedisHandle[], keys: Keys, clock: Clock, timeoutMs: number) {
     this.count = clients.length;
     this.quorum = Math.floor(clients.length / 2) + 1;
     this.#clients = clients;
+    this.#keys = keys;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
   }
 
   /** Runs a script on all servers, and counts their answers. Never rejects. Answers that come too late are ignored. */
-  ask<T>({ script, keys, args, read, all = false }: Question<T>): Promise<Votes<T>> {
+  ask<T>({ script, name, args, read, all = false }: Question<T>): Promise<Votes<T>> {
     return new Promise((resolve) => {
       const yes: T[] = [];
       const failures: unknown[] = [];
@@ -75,7 +79,7 @@ export class Instances {
         finish();
       });
       for (const client of this.#clients) {
-        this.#call(client, script, keys, args)
+        this.#call(client, script, name, args)
           .then(read)
           .then(
             (answer) =>
@@ -114,11 +118,14 @@ export class Instances {
   // second request can arrive too late. For example, a client could release a lock before its request to take the lock arrives.
   // The lock would then stay taken.
   async #call(
-    client: RedlockClient,
+    client: RedisHandle,
     script: string,
-    keys: readonly string[],
+    name: string,
     args: readonly (string | number)[],
   ): Promise<unknown> {
-    return client.call('EVAL', script, keys.length, ...keys, ...args);
+    const keys = this.#keys.of(client, name);
+    return client.send(['EVAL', script, 2, keys.lock, keys.counter, JSON.stringify(keys), ...args], {
+      key: keys.lock,
+    });
   }
 }

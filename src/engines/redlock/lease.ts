@@ -5,20 +5,19 @@ import type { Instances } from './instances.ts';
 import { EXTEND, RELEASE, readDone } from './scripts.ts';
 import { Validity } from './validity.ts';
 
-/** A lock that this client has got, and the Redis keys that store it. */
+/** A lock that this client has got. */
 export interface RedlockGrant {
   readonly name: string;
   readonly token: Token;
   readonly ttlMs: number;
-  readonly keys: readonly string[];
   /** The random value that the servers store for this grant. No other grant has the same value. */
   readonly value: string;
   readonly validity: Validity;
 }
 
 /** Releases the lock on each server that still stores `value` for it. The other servers count as `no`. */
-export function releaseEverywhere(instances: Instances, keys: readonly string[], value: string) {
-  return instances.ask({ script: RELEASE, keys, args: [value], read: readDone, all: true });
+export function releaseEverywhere(instances: Instances, name: string, value: string) {
+  return instances.ask({ script: RELEASE, name, args: [value], read: readDone, all: true });
 }
 
 /**
@@ -100,11 +99,11 @@ export class RedlockLease implements AsyncDisposable {
    */
   async extend(): Promise<number> {
     this.assertHeld();
-    const { keys, value, ttlMs } = this.#grant;
+    const { name, value, ttlMs } = this.#grant;
     const validity = new Validity(this.#clock, ttlMs);
     const votes = await this.#instances.ask({
       script: EXTEND,
-      keys,
+      name,
       args: [value, ttlMs],
       read: readDone,
     });
@@ -149,7 +148,7 @@ export class RedlockLease implements AsyncDisposable {
   }
 
   async #giveBack(): Promise<void> {
-    const votes = await releaseEverywhere(this.#instances, this.#grant.keys, this.#grant.value);
+    const votes = await releaseEverywhere(this.#instances, this.#grant.name, this.#grant.value);
     const { yes, no } = votes;
     if (this.#loss !== undefined) throw this.#loss;
     // If an earlier release failed, it may still have deleted the lock on some servers. So a missing lock is not a loss.

@@ -2,71 +2,137 @@
  * The Lua scripts that run on each Redis server. Redis runs a script as one atomic step. Tokens stay strings, because a Lua
  * number is exact only up to 2^53.
  *
- * Each script gets the same KEYS:
- *   1 lock    the random value of the attempt that has the lock on this server. The key expires with the lock's TTL.
- *   2 token   the highest token that was stored on this server. The key never expires.
- *
- * The npm package `redlock` (versions 4 and 5) stores a lock in the same way: the key is the lock's name, and the value is
- * random. The package never changes a lock with another value. So Pawl and the package respect each other's locks.
+ * The scripts of a lock get its KEYS, 1 lock and 2 counter, and as ARGV[1] its `LockKeys` (see keys.ts) as JSON. The other keys
+ * are not declared, and errors on legacy keys are ignored: an account or a cluster that hides them hid them from the releases too.
  */
 
-/** The prefix of the keys that store tokens. After the prefix comes the lock's name. */
-export const TOKEN_PREFIX = 'pawl:token:';
+const FORMAT = 1;
+const REVISION = 1;
 
-/** The two Redis keys of a lock. */
-export function redlockKeys(name: string): readonly [lock: string, token: string] {
-  return [name, TOKEN_PREFIX + name];
-}
+const STATE = `
+local function lower(a, b)
+  if #a ~= #b then return #a < #b end
+  return a < b
+end
+local function is_counter(value)
+  return type(value) == 'string' and string.match(value, '^[1-9]%d*$')
+end
+local function parse(key, state)
+  local format, revision, floor = string.match(state or '${FORMAT}.${REVISION} 0', '^(%d+)%.(%d+) (%d+)$')
+  if not format then error({ err = 'ERR the key "' .. key .. '" was not written by Pawl' }) end
+  if tonumber(format) > ${FORMAT} then
+    error({ err = 'ERR the locks have format ' .. format .. ', but this version reads only up to ${FORMAT}. Upgrade Pawl' })
+  end
+  return floor, format .. '.' .. revision
+end`;
+
+/** A legacy lock names the lock that it copies. So it blocks only the releases, and nobody else after that lock is gone. */
+const LOCK = `
+local keys, value = cjson.decode(ARGV[1]), ARGV[2]
+local copy = value .. ' ' .. KEYS[1]
+local function each_legacy_lock(act)
+  for _, legacy in ipairs(keys.legacy) do
+    if legacy.lock and redis.pcall('GET', legacy.lock) == copy then act(legacy.lock) end
+  end
+end`;
 
 /**
- * Takes the lock on one server.
+ * Takes the lock on one server, and raises its counter to the floor and to the legacy counters.
  *
- * ARGV: 1 the random value of this attempt; 2 the TTL in ms.
+ * ARGV: 2 the random value of this attempt; 3 the TTL in ms.
  *
- * Returns the highest token that the server has stored, or nil if another client has the lock. After a broken connection, the
- * driver may send the script twice. So the script also succeeds if the lock already has this value.
+ * Returns the counter, or nil if another client has the lock. After a broken connection, the driver may send the script twice. So
+ * the script also succeeds if the lock already has this value.
  */
-export const TAKE = `
-if not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and redis.call('GET', KEYS[1]) ~= ARGV[1] then
+export const TAKE = `${STATE}${LOCK}
+local state = redis.pcall('GET', keys.state)
+if type(state) == 'table' then
+  if not string.match(state.err, 'local key') and not string.match(state.err, 'slot') then return state end
+  state = nil
+end
+local least, numbers = parse(keys.state, state)
+if state == false then redis.call('SET', keys.state, numbers .. ' 0') end
+for _, legacy in ipairs(keys.legacy) do
+  local holder = legacy.lock and redis.pcall('GET', legacy.lock)
+  if type(holder) == 'string' and string.match(holder, '^%x+ (.*)$') ~= KEYS[1] then return false end
+  local counter, other = redis.pcall('GET', legacy.counter), legacy.state and redis.pcall('GET', legacy.state)
+  if is_counter(counter) and lower(least, counter) then least = counter end
+  local floor = type(other) == 'string' and string.match(other, ' (%d+)$')
+  if floor and lower(least, floor) then least = floor end
+end
+if not redis.call('SET', KEYS[1], value, 'NX', 'PX', ARGV[3]) and redis.call('GET', KEYS[1]) ~= value then
   return false
 end
-return redis.call('GET', KEYS[2]) or '0'
+for _, legacy in ipairs(keys.legacy) do
+  if legacy.lock then redis.pcall('SET', legacy.lock, copy, 'PX', ARGV[3]) end
+end
+local counter = redis.call('GET', KEYS[2]) or '0'
+if (counter ~= '0' and not is_counter(counter)) or not lower(counter, least) then return counter end
+redis.call('SET', KEYS[2], least)
+return least
 `;
 
 /**
  * Stores the new token on one server.
  *
- * ARGV: 1 the random value of this attempt; 2 the token.
+ * ARGV: 2 the random value of this attempt; 3 the token.
  *
  * Returns 1, or 0 if the lock does not have this value any more. Also returns 0 if the server already has this token or a higher
  * one. This can happen if the client did not wait for this server's answer when it chose the token.
  */
-export const CONFIRM = `
-if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
-local token, highest = ARGV[2], redis.call('GET', KEYS[2]) or '0'
-if #token < #highest or (#token == #highest and token <= highest) then return 0 end
+export const CONFIRM = `${STATE}${LOCK}
+local token = ARGV[3]
+if redis.call('GET', KEYS[1]) ~= value or not lower(redis.call('GET', KEYS[2]) or '0', token) then return 0 end
 redis.call('SET', KEYS[2], token)
+for _, legacy in ipairs(keys.legacy) do
+  if legacy.lock and (legacy.creates or is_counter(redis.pcall('GET', legacy.counter))) then
+    redis.pcall('SET', legacy.counter, token)
+  end
+end
 return 1
 `;
 
 /**
  * Gives the lock its whole TTL again on one server. Returns 1, or 0 if the lock does not have this value any more.
  *
- * ARGV: 1 the random value of the grant; 2 the TTL in ms.
+ * ARGV: 2 the random value of the grant; 3 the TTL in ms.
  */
-export const EXTEND = `
-if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
-return redis.call('PEXPIRE', KEYS[1], ARGV[2])
+export const EXTEND = `${LOCK}
+if redis.call('GET', KEYS[1]) ~= value then return 0 end
+each_legacy_lock(function(key) redis.call('PEXPIRE', key, ARGV[3]) end)
+return redis.call('PEXPIRE', KEYS[1], ARGV[3])
 `;
 
 /**
  * Releases the lock on one server. Returns 1, or 0 if the lock does not have this value any more.
  *
- * ARGV: 1 the random value of the grant.
+ * ARGV: 2 the random value of the grant.
  */
-export const RELEASE = `
-if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
+export const RELEASE = `${LOCK}
+each_legacy_lock(function(key) redis.call('DEL', key) end)
+if redis.call('GET', KEYS[1]) ~= value then return 0 end
 return redis.call('DEL', KEYS[1])
+`;
+
+/**
+ * Deletes the counters of free locks, and raises the floor to the highest of them. So the counter that {@link TAKE} reads never
+ * falls. Returns the number of deleted counters.
+ *
+ * KEYS: 1 the state; then pairs of a lock and its counter.
+ */
+export const FORGET = `${STATE}
+local floor, numbers = parse(KEYS[1], redis.call('GET', KEYS[1]))
+local free = {}
+for i = 2, #KEYS, 2 do
+  local counter = redis.pcall('GET', KEYS[i + 1])
+  if is_counter(counter) and redis.pcall('GET', KEYS[i]) == false then
+    if lower(floor, counter) then floor = counter end
+    free[#free + 1] = KEYS[i + 1]
+  end
+end
+redis.call('SET', KEYS[1], numbers .. ' ' .. floor)
+for _, key in ipairs(free) do redis.call('DEL', key) end
+return #free
 `;
 
 /** Reads a server's answer to {@link CONFIRM}, {@link EXTEND} or {@link RELEASE}. @returns `undefined` if the server refused. */

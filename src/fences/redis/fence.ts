@@ -1,10 +1,25 @@
+import { handleOf } from '../../adapters/list.ts';
+import {
+  type RedisArgument,
+  type RedisCommand,
+  refusalOf,
+  runScript,
+  scanKeys,
+} from '../../adapters/redis.ts';
 import { parseToken, type Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
-import { FencedCommandError, FenceUsageError, StaleTokenError, TokenJumpError } from '../errors.ts';
-import { type RedisArgument, type RedisClient, Script, sender } from './client.ts';
-
-/** A Redis command with its arguments: `['HSET', 'account:1', 'balance', 150]`. */
-export type RedisCommand = readonly [command: string, ...args: RedisArgument[]];
+import {
+  FenceBusyError,
+  FencedCommandError,
+  FenceUsageError,
+  StaleTokenError,
+  TokenJumpError,
+} from '../errors.ts';
+import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
+import { BatchKeys, checkBatch } from './batch.ts';
+import type { RedisClient } from './client.ts';
+import { keyOf, layoutKey, sourcesOf } from './keys.ts';
+import { FENCED, FORGET, OPEN, RAISE_FLOOR, READ } from './scripts.ts';
 
 export interface RedisFenceOptions extends BearerRules {
   /** The text at the start of all keys of the fence. It must not contain `{`, `}` or `|`. Default: `pawl-fence`. */
@@ -24,10 +39,13 @@ export interface RedisFence {
   /**
    * Checks the token and runs the commands in one atomic step.
    *
+   * Keys get the client's `keyPrefix`, unless they start with it.
+   *
    * If a command fails, the commands before it stay in effect, since Redis has no rollback. The commands after it do not run.
    *
    * @returns the answers, in the order of the commands
-   * @throws as {@link raise}; FencedCommandError if a command failed; FenceUsageError if the commands are invalid
+   * @throws as {@link raise}; FencedCommandError if a command failed; FenceUsageError if the commands are invalid; FenceBusyError
+   *   while a cluster moves their hash slot
    */
   commands(resource: string, bearer: Bearer, commands: readonly RedisCommand[]): Promise<unknown[]>;
   /**
@@ -39,7 +57,7 @@ export interface RedisFence {
    * @throws InvalidTokenError; FenceUsageError in a cluster, where no script can read a key that all resources share
    */
   forget(below: Token): Promise<number>;
-  /** The Redis key that stores the highest token of the resource. */
+  /** The Redis key that stores the highest token of the resource, without the client's `keyPrefix`. */
   keyOf(resource: string): string;
   /** The highest token accepted so far. */
   highest(resource: string): Promise<Token | undefined>;
@@ -54,19 +72,57 @@ export interface RedisFence {
  * The stored tokens are as durable as your data. Do not let Redis evict keys that have no expiry. If the fence's key is gone, the
  * fence accepts any token.
  *
- * @param client a connected client of `ioredis` (also a cluster) or `redis`
+ * @param client a `Redis` or `Cluster` of `ioredis`, or a connected client, cluster, Sentinel client or pool of `redis`
  * @throws FenceUsageError if an option is invalid
  */
 export function redisFence(client: RedisClient, options: RedisFenceOptions = {}): RedisFence {
-  const { prefix = 'pawl-fence', ...rules } = options;
   checkRules(options, { prefix: 1 });
-  const send = sender(client);
-  if (send === undefined) {
+  const { prefix = 'pawl-fence', ...rules } = options;
+  const redis = handleOf(client);
+  if (redis?.dialect !== 'redis') {
     throw new FenceUsageError('redis', 'A Redis fence needs a client of ioredis or of node-redis.');
   }
   if (typeof prefix !== 'string' || prefix === '' || /[{}|]/.test(prefix)) {
     throw new FenceUsageError('redis', 'The prefix of a fence must be a text without "{", "}" and "|".');
   }
+  const wholePrefix = redis.keyPrefix + prefix;
+  const batchKeys = new BatchKeys(redis);
+  let isOpen = false;
+
+  const open = async (resource: string): Promise<void> => {
+    const key = layoutKey(wholePrefix);
+    const found = await runScript(redis, OPEN, [key], [LAYOUT]).catch((error) => {
+      throw /NOPERM|WRONGTYPE|can't/.test(refusalOf(error))
+        ? unreadable(resource, key, refusalOf(error))
+        : error;
+    });
+    checkLayout(resource, found, `The key "${key}"`);
+    isOpen = true;
+  };
+
+  /** Runs a script that begins by finding the highest token of the resource. */
+  const run = async (
+    script: string,
+    resource: string,
+    keys: readonly RedisArgument[],
+    args: readonly RedisArgument[],
+  ): Promise<[outcome: string, rest: unknown[]]> => {
+    const sources = sourcesOf(redis, prefix, resource);
+    // While a slot moves, a cluster runs a script only if all keys that it declares are on one node.
+    const others = redis.isCluster ? [...(sources.renamed ? [sources.renamed] : []), ...keys] : [];
+    const answer = await runScript(
+      redis,
+      script,
+      [sources.key, ...others],
+      [JSON.stringify(sources), ...args],
+      {
+        forUser: true,
+      },
+    );
+    const [outcome, ...rest] = answer as unknown[];
+    if (String(outcome) === 'unreadable') throw unreadable(resource, String(rest[0]), rest[1]);
+    return [String(outcome), rest];
+  };
 
   const commands = async (
     resource: string,
@@ -75,16 +131,18 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
   ): Promise<unknown[]> => {
     checkResource(resource);
     const { token, floor } = claimOf(resource, bearer, rules);
-    const beyond = Buffer.byteLength(keyOf(resource)) - Buffer.byteLength(prefix);
-    const args: RedisArgument[] = [token.toString(), floor.toString(), beyond];
-    for (const command of checkBatch(resource, batch)) args.push(command.length, ...command);
-    const answer = await FENCED.run(send, keyOf(resource), args);
-    const [outcome, ...rest] = answer as [unknown, ...unknown[]];
-    switch (String(outcome)) {
+    checkBatch(resource, batch);
+    if (!isOpen) await open(resource);
+    const resolved = await batchKeys.resolve(resource, batch);
+    const args = [`${token}`, `${floor}`, ...resolved.commands.flatMap((parts) => [parts.length, ...parts])];
+    const [outcome, rest] = await run(FENCED, resource, resolved.keys, args).catch((error) => {
+      throw (redis.isCluster && clusterRefusal(resource, batch, error)) || error;
+    });
+    switch (outcome) {
       case 'done':
         return rest;
       case 'stale':
-        throw stale(resource, keyOf(resource), token, String(rest[0]));
+        throw new StaleTokenError(resource, token, storedToken(resource, rest[0]));
       case 'jump':
         throw new TokenJumpError(resource, token, parseToken(String(rest[0])));
       default: {
@@ -98,50 +156,55 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     await commands(resource, bearer, []);
   };
 
-  // Two different pairs of prefix and resource never get the same key. A prefix contains no `|` and no `{`, so the first of these
-  // characters in a key ends the prefix.
-  const keyOf = (resource: string): string =>
-    /\{[^}]+\}/.test(resource) ? `${prefix}|${resource}` : `${prefix}:{${resource}}`;
-
   const highest = async (resource: string): Promise<Token | undefined> => {
     checkResource(resource);
-    const answer = await send('GET', [keyOf(resource)]);
-    return answer === null || answer === undefined ? undefined : parseToken(String(answer));
+    const [, [found]] = await run(READ, resource, [], []);
+    return found === undefined ? undefined : storedToken(resource, found);
+  };
+
+  const storedToken = (resource: string, found: unknown): Token => {
+    const token = parseToken(String(found));
+    if (token === undefined) throw unreadable(resource, keyOf(wholePrefix, resource));
+    return token;
   };
 
   const forget = async (below: Token): Promise<number> => {
     checkToken(prefix, below);
-    if (/cluster_enabled:1/.test(String(await send('INFO', ['cluster'])))) throw inCluster(prefix);
-    await FORGET.run(send, prefix, [below.toString(), 'up to']);
-    const pattern = `${prefix.replace(/[*?[\]\\^]/g, '\\$&')}[:|]*`;
-    let [cursor, forgotten] = ['0', 0];
-    do {
-      const [next, keys] = (await send('SCAN', [cursor, 'MATCH', pattern, 'COUNT', 1000])) as [
-        unknown,
-        unknown[],
-      ];
-      const ofFence = keys
-        .map(String)
-        .filter((key) => key.startsWith(`${prefix}|`) || key.startsWith(`${prefix}:{`));
-      const removed = await Promise.all(
-        ofFence.map((key) => FORGET.run(send, key, [below.toString(), 'lower'])),
-      );
-      forgotten += removed.reduce<number>((sum, each) => sum + Number(each), 0);
-      cursor = String(next);
-    } while (cursor !== '0');
+    if (redis.isCluster || /cluster_enabled:1/.test(String(await redis.send(['INFO', 'cluster'])))) {
+      throw inCluster(prefix);
+    }
+    await open(prefix);
+    if (Number(await runScript(redis, RAISE_FLOOR, [wholePrefix], [`${below}`])) === 0) {
+      throw unreadable(prefix, wholePrefix);
+    }
+    let forgotten = 0;
+    for await (const keys of scanKeys(redis, wholePrefix)) {
+      const ofFence = keys.filter((key) => /^(\||:\{)/.test(key.slice(wholePrefix.length)));
+      const removed = await Promise.all(ofFence.map((key) => runScript(redis, FORGET, [key], [`${below}`])));
+      for (const count of removed) forgotten += Number(count);
+    }
     return forgotten;
   };
 
-  return { raise, commands, forget, keyOf, highest };
+  return { raise, commands, forget, keyOf: (resource) => keyOf(prefix, resource), highest };
 }
 
-function stale(resource: string, key: string, token: Token, found: string): Error {
-  const highest = parseToken(found);
-  if (highest !== undefined) return new StaleTokenError(resource, token, highest);
+function unreadable(resource: string, key: string, said?: unknown): FenceUsageError {
+  if (said === undefined || String(said).includes('WRONGTYPE'))
+    return unreadableState(resource, `The key "${key}"`);
   return new FenceUsageError(
     resource,
-    `The key "${key}" has no token, so another program wrote it. Correct or remove it, or use another prefix.`,
+    `The fence cannot use its key "${key}" (${said}), so nothing was written. Allow GET and SET on all keys that start with the fence's prefix.`,
   );
+}
+
+/** Pawl's error if a cluster has refused to run the script. */
+function clusterRefusal(resource: string, batch: readonly RedisCommand[], cause: unknown): Error | undefined {
+  const said = refusalOf(cause);
+  if (said.includes('CROSSSLOT')) return new FencedCommandError(resource, 0, String(batch[0]?.[0]), said);
+  if (!/\b(TRYAGAIN|MOVED|ASK)\b/.test(said)) return undefined;
+  const message = `The hash slot of "${resource}" is moving to another node, so nothing was written. Try again.`;
+  return new FenceBusyError(resource, message, { cause });
 }
 
 function inCluster(prefix: string): FenceUsageError {
@@ -150,80 +213,3 @@ function inCluster(prefix: string): FenceUsageError {
     'In a Redis cluster, a fence cannot remove old entries, since no script can read a key that all resources share. Nothing was removed.',
   );
 }
-
-function checkBatch(resource: string, batch: readonly RedisCommand[]): readonly RedisCommand[] {
-  const isArgument = (value: unknown) =>
-    typeof value === 'string' || typeof value === 'number' || value instanceof Uint8Array;
-  const fits = (command: unknown) =>
-    Array.isArray(command) &&
-    command.length > 0 &&
-    command.length <= MOST_PARTS &&
-    typeof command[0] === 'string' &&
-    command.every(isArgument);
-  if (Array.isArray(batch) && batch.every(fits)) return batch;
-  throw new FenceUsageError(
-    resource,
-    `Each Redis command must be a list: first its name, then its arguments. They are texts, numbers or bytes, at most ${MOST_PARTS} in all.`,
-  );
-}
-
-/**
- * Compares two tokens. Lua numbers are exact only up to 2^53, so the tokens are decimal strings. The longer string is the higher
- * token. Strings of the same length are compared as text.
- */
-const LOWER = `
-local function lower(a, b)
-  if #a ~= #b then return #a < #b end
-  return a < b
-end`;
-
-/**
- * Checks a token and runs the commands of a batch. KEYS[1] is the key of the resource. ARGV has:
- *
- * - 1: the token.
- * - 2: `floor`. The highest accepted token must not be lower than this. 0 means no condition.
- * - 3: the length of the key without the prefix, in bytes.
- * - From 4: for each command, the number of its parts, then the parts.
- *
- * The key that is only the prefix stores the lowest token that `forget` still allows. It counts for resources without a key of
- * their own. In a cluster, this key does not exist.
- *
- * Returns { "done", answer… }, { "stale", highest token }, { "jump", highest token or "0" }, or { "failed", index of the command
- * from 0, error of Redis }.
- */
-export const FENCED = new Script(`${LOWER}
-local token, floor = ARGV[1], ARGV[2]
-local own = redis.call('GET', KEYS[1])
-local highest = own or redis.pcall('GET', string.sub(KEYS[1], 1, -1 - ARGV[3]))
-if type(highest) == 'table' then highest = false end
-if highest and lower(token, highest) then return { 'stale', highest } end
-if lower(highest or '0', floor) then return { 'jump', highest or '0' } end
-if own ~= token then redis.call('SET', KEYS[1], token) end
-local answers = { 'done' }
-local at = 4
-while ARGV[at] do
-  local parts = tonumber(ARGV[at])
-  local answer = redis.pcall(unpack(ARGV, at + 1, at + parts))
-  if type(answer) == 'table' and answer.err then
-    return { 'failed', tostring(#answers - 1), answer.err }
-  end
-  answers[#answers + 1] = answer
-  at = at + 1 + parts
-end
-return answers
-`);
-
-/**
- * KEYS[1] is a key that stores a token. ARGV[1] is another token. ARGV[2] says what to do if the stored token is lower: "lower"
- * deletes the key, "up to" stores the other token instead. Returns the number of deleted keys.
- */
-const FORGET = new Script(`${LOWER}
-local own = redis.call('GET', KEYS[1])
-if own and not lower(own, ARGV[1]) then return 0 end
-if ARGV[2] == 'lower' then return own and redis.call('DEL', KEYS[1]) or 0 end
-redis.call('SET', KEYS[1], ARGV[1])
-return 0
-`);
-
-/** The maximum length of a command: its name and its arguments. The stack of Lua has no room for more. */
-export const MOST_PARTS = 7000;

@@ -1,2 +1,3 @@
-export type { IoRedisClient, NodeRedisClient, RedisArgument, RedisClient } from './client.ts';
-export { type RedisCommand, type RedisFence, type RedisFenceOptions, redisFence } from './fence.ts';
+export type { RedisArgument, RedisCommand } from '../../adapters/redis.ts';
+export type { IoRedisClient, NodeRedisClient, RedisClient } from './client.ts';
+export { type RedisFence, type RedisFenceOptions, redisFence } from './fence.ts';

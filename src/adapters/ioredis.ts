@@ -1,0 +1,118 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import { type RedisHandle, type Subscriber, toWire } from './redis.ts';
+
+/** A `Redis` (also through Sentinel) or a `Cluster` of ioredis. */
+interface IoRedis extends Duplicating {
+  readonly options: { readonly keyPrefix?: string | Buffer };
+  readonly isCluster?: boolean;
+  call(this: Caller, name: string, args: unknown[]): Promise<unknown>;
+  sendCommand(command: Command): unknown;
+}
+
+/** All that `call` uses of its client. */
+type Caller = Pick<IoRedis, 'options' | 'sendCommand'>;
+
+interface Emitter {
+  on(event: string, listener: () => void): unknown;
+}
+
+interface Command {
+  getKeys(): unknown[];
+}
+
+export interface Duplicating {
+  /**
+   * @param options replace those of this connection
+   * @param clusterOptions replace those of this connection if it is a client of a Redis cluster
+   */
+  duplicate(options?: object, clusterOptions?: object): RedisSubscriber;
+}
+
+/** A second connection of ioredis, which receives published messages. */
+export interface RedisSubscriber {
+  subscribe(channel: string): Promise<unknown>;
+  unsubscribe(channel: string): Promise<unknown>;
+  on(event: 'message', listener: (channel: string, message: string) => void): unknown;
+  on(event: 'error', listener: (error: Error) => void): unknown;
+  /** The socket. A client of a Redis cluster has no such property. */
+  readonly stream?: { unref?(): unknown };
+  disconnect(): void;
+}
+
+export const ioredis: Adapter<RedisHandle> = {
+  name: 'ioredis',
+  open(client) {
+    if (has(client, 'call', 'sendCommand', 'exec', 'fillResult'))
+      return unsupported('This is a pipeline of ioredis. Pass its client.');
+    if (!has<IoRedis>(client, 'call', 'sendCommand', 'duplicate') || client.options === undefined)
+      return undefined;
+    const keyPrefix = String(client.options.keyPrefix ?? '');
+    const isCluster = client.isCluster === true;
+    return {
+      dialect: 'redis',
+      isCluster,
+      keyPrefix,
+      droppedKeyPrefix: keyPrefix !== '' && !prefixesUpperCase(client),
+      send: async ([name, ...args], { key } = {}) => {
+        const wire = args.map(toWire);
+        if (keyPrefix === '' && !isCluster) return client.call(name, wire).catch(withoutPassword);
+        // `call` would add the prefix to the keys that its version knows of, and route by them. This caller prevents both.
+        const exact: Caller = {
+          options: {},
+          sendCommand: (command) => {
+            if (key !== undefined) command.getKeys = () => [toWire(key)];
+            return client.sendCommand(command);
+          },
+        };
+        return callOf(client).call(exact, name.toLowerCase(), wire).catch(withoutPassword);
+      },
+      openSubscriber: (hear) => subscriberOf(client, hear),
+    };
+  },
+};
+
+/** The method of the class. One that a user has put on the client itself may be bound to it. */
+function callOf(client: IoRedis): IoRedis['call'] {
+  return Object.getPrototypeOf(client).call;
+}
+
+/** Before 5.9, ioredis adds its prefix only if the command's name is in lower case. This finds out, and sends nothing. */
+function prefixesUpperCase(client: IoRedis): boolean {
+  let keys: unknown[] = [];
+  const sendCommand = (command: Command) => {
+    keys = command.getKeys();
+  };
+  callOf(client).call({ options: { keyPrefix: 'a' }, sendCommand }, 'GET', ['b']);
+  return keys[0] === 'ab';
+}
+
+/** If Redis refuses a login, the waiting commands fail with that error, which has the arguments of the login. */
+function withoutPassword(error: { command?: { name?: string } }): never {
+  if (/^(auth|hello)$/i.test(error?.command?.name ?? '')) delete error.command;
+  throw error;
+}
+
+export function subscriberOf(
+  client: Duplicating,
+  hear: (channel: string, message: string) => void,
+): Subscriber {
+  // A subscription must wait for the connection, whatever the user has set for commands.
+  const patient = {
+    enableOfflineQueue: true,
+    maxRetriesPerRequest: null,
+    autoResubscribe: true,
+    autoResendUnfulfilledCommands: true,
+  };
+  // A cluster takes its options as the second argument, and ignores the first one.
+  const subscriber = client.duplicate(patient, patient);
+  // Without a listener, the driver would log connection errors.
+  subscriber.on('error', () => {});
+  // The process may exit while this connection is open.
+  (subscriber as Emitter).on('connect', () => subscriber.stream?.unref?.());
+  subscriber.on('message', hear);
+  return {
+    subscribe: (channel) => subscriber.subscribe(channel).catch(withoutPassword),
+    unsubscribe: (channel) => subscriber.unsubscribe(channel),
+    close: () => subscriber.disconnect(),
+  };
+}

@@ -1,0 +1,77 @@
+import { createHash } from 'node:crypto';
+
+export type RedisArgument = string | number | Uint8Array;
+
+/** A Redis command with its arguments: `['HSET', 'account:1', 'balance', 150]`. */
+export type RedisCommand = readonly [command: string, ...args: RedisArgument[]];
+
+export interface SendOptions {
+  /** In a cluster, the command goes to the primary that has this key. */
+  readonly key?: RedisArgument | undefined;
+  /** The answer is for the user, so the client's type mapping applies. Otherwise text comes back as a string. */
+  readonly forUser?: boolean;
+}
+
+/** A user's Redis client, whatever its library. */
+export interface RedisHandle {
+  readonly dialect: 'redis';
+  readonly isCluster: boolean;
+  /** What the client puts before each key of the user's commands, or `''`. {@link send} does not add it. */
+  readonly keyPrefix: string;
+  /** Whether the releases up to e9f8702 stored their keys without {@link keyPrefix} through this client. */
+  readonly droppedKeyPrefix: boolean;
+  /** Sends a command exactly as it is, to a primary. */
+  send(command: RedisCommand, options?: SendOptions): Promise<unknown>;
+  /** Opens a second connection for published messages. Absent if the client cannot. */
+  readonly openSubscriber?: ((hear: (channel: string, message: string) => void) => Subscriber) | undefined;
+}
+
+/** A connection that receives published messages. After a lost connection, it subscribes again by itself. */
+export interface Subscriber {
+  subscribe(channel: string): Promise<unknown>;
+  unsubscribe(channel: string): Promise<unknown>;
+  close(): void;
+}
+
+/** An argument in a form that every library takes. */
+export function toWire(argument: RedisArgument): string | Uint8Array {
+  return typeof argument === 'object' ? Buffer.from(argument) : String(argument);
+}
+
+const digests = new Map<string, string>();
+
+/** Runs a Lua script. If Redis has the script in its cache, only the script's hash is sent. */
+export async function runScript(
+  redis: RedisHandle,
+  script: string,
+  keys: readonly RedisArgument[],
+  args: readonly RedisArgument[],
+  { forUser = false } = {},
+): Promise<unknown> {
+  const digest = digests.get(script) ?? createHash('sha1').update(script).digest('hex');
+  digests.set(script, digest);
+  const options = { key: keys[0], forUser };
+  try {
+    return await redis.send(['EVALSHA', digest, keys.length, ...keys, ...args], options);
+  } catch (error) {
+    if (!refusalOf(error).startsWith('NOSCRIPT')) throw error;
+  }
+  return redis.send(['EVAL', script, keys.length, ...keys, ...args], options);
+}
+
+/** What Redis said, such as `NOPERM this user has no permissions…`. All libraries use it as the error's message. */
+export function refusalOf(error: unknown): string {
+  return String((error as Error | undefined)?.message);
+}
+
+/** Lists all keys that start with a text, in batches. A key can come more than once. */
+export async function* scanKeys(redis: RedisHandle, start: string): AsyncGenerator<string[]> {
+  const pattern = `${start.replace(/[*?[\]\\^]/g, '\\$&')}*`;
+  let cursor = '0';
+  do {
+    const answer = await redis.send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', 1000]);
+    const [next, keys] = answer as [unknown, unknown[]];
+    yield keys.map(String);
+    cursor = String(next);
+  } while (cursor !== '0');
+}

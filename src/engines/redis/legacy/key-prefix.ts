@@ -1,0 +1,49 @@
+import { type RedisHandle, refusalOf, runScript } from '../../../adapters/redis.ts';
+import { StoreUnusableError } from '../../../errors.ts';
+
+/*
+ * Through some clients, the releases stored their keys without the client's `keyPrefix`. Their processes may still use such a
+ * store, so it stays where it is. The first process that opens a store writes its choice to the key `place`, below the
+ * `keyPrefix`. All later ones follow it, whatever their library.
+ */
+
+const HERE = 'here';
+const UNPREFIXED = 'unprefixed';
+
+/** KEYS: 1 format; 2 place. Returns the place, or else `unclaimed` for a store of a release, or `empty`. */
+const LOOK = `return redis.call('GET', KEYS[2]) or redis.call('GET', KEYS[1]) and 'unclaimed' or 'empty'`;
+
+/** KEYS as in LOOK. ARGV: 1 the place. Returns the place that was chosen first. */
+const CHOOSE = `
+redis.call('SETNX', KEYS[2], ARGV[1])
+return redis.call('GET', KEYS[2])`;
+
+/** The text before the keys of a store: the client's `keyPrefix`, or nothing. @throws StoreUnusableError; errors of the driver */
+export async function keyPrefixOf(redis: RedisHandle, tag: string): Promise<string> {
+  const { keyPrefix } = redis;
+  const run = (script: string, before: string, ...args: string[]) =>
+    runScript(redis, script, [`${before}${tag}:format`, `${before}${tag}:place`], args);
+
+  let place = await run(LOOK, keyPrefix);
+  if (place === 'unclaimed' || place === 'empty') {
+    const isMisplaced = redis.droppedKeyPrefix && (await run(LOOK, '').catch(unlessDenied)) === 'unclaimed';
+    if (isMisplaced && place === 'unclaimed') throw twoStores(keyPrefix, tag);
+    // An unprefixed store of a release stays unclaimed, because clients with a `keyPrefix` may share it.
+    if (keyPrefix === '' && place === 'unclaimed') return '';
+    place = await run(CHOOSE, keyPrefix, isMisplaced ? UNPREFIXED : HERE);
+  }
+  return place === UNPREFIXED ? '' : keyPrefix;
+}
+
+/** An account that may not read outside its prefix has stored nothing there. */
+function unlessDenied(error: unknown): void {
+  if (!refusalOf(error).startsWith('NOPERM')) throw error;
+}
+
+function twoStores(keyPrefix: string, tag: string): StoreUnusableError {
+  return new StoreUnusableError(
+    `The Redis client with keyPrefix "${keyPrefix}"`,
+    `there are locks both under "${keyPrefix}${tag}" and under "${tag}", where earlier releases of Pawl put them with this driver. ` +
+      `Stop the processes that use the wrong ones, then choose with SET ${keyPrefix}${tag}:place ${HERE} (or ${UNPREFIXED})`,
+  );
+}

@@ -1,0 +1,35 @@
+import { type RedisHandle, runScript, scanKeys } from '../../adapters/redis.ts';
+import type { Clock } from '../../clock.ts';
+import { inTime, messageOf, unavailable } from '../failures.ts';
+import type { Layout } from './keys.ts';
+import { FORGET } from './scripts.ts';
+
+/** Deletes the counters of free locks on all servers. @returns the most that one server deleted @throws EngineUnavailableError */
+export async function forget(servers: readonly RedisHandle[], layout: Layout, clock: Clock): Promise<number> {
+  const results = await Promise.allSettled(
+    servers.map((redis) => {
+      const timed: RedisHandle = { ...redis, send: (...args) => inTime(clock, redis.send(...args)) };
+      const starts = redis.droppedKeyPrefix ? [redis.keyPrefix, ''] : [redis.keyPrefix];
+      return Promise.all(starts.map((start) => forgetOn(timed, start, layout)));
+    }),
+  );
+  const counts = results.flatMap((result) => {
+    if (result.status === 'fulfilled') return result.value;
+    const advice = 'The other servers are clean. Call forget again.';
+    throw unavailable('A Redis server', messageOf(result.reason), 'indefinite', result.reason, advice);
+  });
+  return Math.max(...counts);
+}
+
+async function forgetOn(redis: RedisHandle, start: string, layout: Layout): Promise<number> {
+  let deleted = 0;
+  for await (const counters of scanKeys(redis, start + layout.counters)) {
+    const pairs = counters.flatMap((counter) => {
+      const lock = layout.lockOf(counter.slice(start.length));
+      return lock === undefined ? [] : [start + lock, counter];
+    });
+    if (pairs.length > 0)
+      deleted += Number(await runScript(redis, FORGET, [start + layout.state, ...pairs], []));
+  }
+  return deleted;
+}

@@ -1,0 +1,140 @@
+import {
+  type RedisArgument,
+  type RedisCommand,
+  type RedisHandle,
+  refusalOf,
+  toWire,
+} from '../../adapters/redis.ts';
+import { FenceUsageError } from '../errors.ts';
+
+/** The maximum length of a command: its name and its arguments. The stack of Lua has no room for more. */
+const MOST_PARTS = 7000;
+
+/** @throws FenceUsageError unless `batch` is a list of commands */
+export function checkBatch(resource: string, batch: readonly RedisCommand[]): void {
+  const isArgument = (value: unknown) =>
+    typeof value === 'string' || typeof value === 'number' || value instanceof Uint8Array;
+  const fits = (command: unknown) =>
+    Array.isArray(command) &&
+    command.length > 0 &&
+    command.length <= MOST_PARTS &&
+    typeof command[0] === 'string' &&
+    command.every(isArgument);
+  if (Array.isArray(batch) && batch.every(fits)) return;
+  throw new FenceUsageError(
+    resource,
+    `Each Redis command must be a list: first its name, then its arguments. They are texts, numbers or bytes, at most ${MOST_PARTS} in all.`,
+  );
+}
+
+/** Where a command has its keys. A negative `last` counts from the end. */
+interface KeyRange {
+  readonly first: number;
+  readonly last: number;
+  readonly step: number;
+}
+
+/** Finds the keys in the user's commands. It asks Redis, which also knows the commands of its modules. */
+export class BatchKeys {
+  readonly #redis: RedisHandle;
+  /** By the name of the command. `varies` if the arguments decide, as in `ZUNIONSTORE` or `XGROUP CREATE`. */
+  readonly #ranges = new Map<string, KeyRange | 'varies'>();
+
+  constructor(redis: RedisHandle) {
+    this.#redis = redis;
+  }
+
+  /**
+   * Puts the client's `keyPrefix` before each key. A key that starts with the prefix already is whole: the releases asked for
+   * whole keys.
+   *
+   * @returns the commands, and the keys that a cluster must know of
+   * @throws FenceUsageError; errors of the driver
+   */
+  async resolve(
+    resource: string,
+    batch: readonly RedisCommand[],
+  ): Promise<{ commands: readonly (readonly RedisArgument[])[]; keys: RedisArgument[] }> {
+    const { keyPrefix, isCluster } = this.#redis;
+    if (keyPrefix === '' && !isCluster) return { commands: batch, keys: [] };
+    const prefix = Buffer.from(keyPrefix);
+    const commands = [];
+    const keys = [];
+    const whole = new Map<string, Buffer>();
+    for (const command of batch) {
+      const parts = [...command];
+      for (const at of await this.#positions(resource, command)) {
+        const written = Buffer.from(toWire(command[at] ?? ''));
+        const isWhole = prefix.equals(written.subarray(0, prefix.length));
+        if (isWhole && keyPrefix !== '') whole.set(written.toString('latin1'), written);
+        parts[at] = isWhole ? written : Buffer.concat([prefix, written]);
+        keys.push(parts[at]);
+      }
+      commands.push(parts);
+    }
+    await Promise.all([...whole.values()].map((key) => this.#checkUnambiguous(resource, key)));
+    return { commands, keys };
+  }
+
+  async #checkUnambiguous(resource: string, written: Buffer): Promise<void> {
+    const { keyPrefix } = this.#redis;
+    const key = Buffer.concat([Buffer.from(keyPrefix), written]);
+    if (Number(await this.#redis.send(['EXISTS', key], { key })) === 0) return;
+    throw new FenceUsageError(
+      resource,
+      `"${written}" starts with the keyPrefix "${keyPrefix}", so the fence takes it as a whole key. But your client reads it as "${key}", which exists. Nothing was written. Write "${key}" in the command.`,
+    );
+  }
+
+  async #positions(resource: string, command: RedisCommand): Promise<number[]> {
+    try {
+      const name = command[0].toLowerCase();
+      const range = this.#ranges.get(name) ?? (await this.#learn(name));
+      if (range === 'varies') return await this.#ask(command);
+      const last = Math.min(range.last < 0 ? command.length + range.last : range.last, command.length - 1);
+      const positions = [];
+      for (let at = range.first; at <= last; at += range.step) positions.push(at);
+      return positions;
+    } catch (cause) {
+      if (!/^(NOPERM|ERR unknown command)/.test(refusalOf(cause))) throw cause;
+      throw new FenceUsageError(
+        resource,
+        `With a keyPrefix or a cluster, the fence asks Redis for the keys of ${command[0]}, but Redis said: ${refusalOf(cause)}. Nothing was written. Allow the command COMMAND.`,
+        { cause },
+      );
+    }
+  }
+
+  async #learn(name: string): Promise<KeyRange | 'varies'> {
+    const [info] = (await this.#redis.send(['COMMAND', 'INFO', name])) as (unknown[] | null)[];
+    // Redis does not know the command, and says so when the batch runs.
+    if (!info) return 'varies';
+    const [, , flags, first, last, step] = info;
+    const isFixed = Number(first) > 0 && ![...(flags as Iterable<unknown>)].includes('movablekeys');
+    const range = isFixed ? { first: Number(first), last: Number(last), step: Number(step) } : 'varies';
+    this.#ranges.set(name, range);
+    return range;
+  }
+
+  /** Redis names the keys, not their positions. An argument that equals a key is one if the keys change with it. */
+  async #ask(command: RedisCommand): Promise<number[]> {
+    const keys = await this.#keysOf(command);
+    const names = new Set(keys);
+    const alike = [...command.keys()].filter((at) => at > 0 && names.has(String(toWire(command[at] ?? ''))));
+    if (alike.length === keys.length) return alike;
+    const marked = await Promise.all(alike.map((at) => this.#keysOf(command.with(at, MARK))));
+    return alike.filter((_, i) => marked[i]?.includes(MARK));
+  }
+
+  async #keysOf(command: readonly RedisArgument[]): Promise<string[]> {
+    try {
+      return (await this.#redis.send(['COMMAND', 'GETKEYS', ...command])) as string[];
+    } catch (error) {
+      // The command has no keys, or is invalid and fails when the batch runs.
+      if (/^ERR (Invalid|The command has no key)/i.test(refusalOf(error))) return [];
+      throw error;
+    }
+  }
+}
+
+const MARK = '\0pawl';

@@ -1,0 +1,43 @@
+import type { RedisHandle } from '../../adapters/redis.ts';
+
+/** The keys that may hold the highest token of a resource. */
+export interface Sources {
+  readonly key: string;
+  /** Has the lowest token that `forget` still allows. It counts for resources without a key of their own. */
+  readonly floor: string;
+  /** The key of the release 4c317ed, if it differs. */
+  readonly renamed: string | undefined;
+  /**
+   * The same keys without the client's `keyPrefix`, where the releases put them through some drivers. They do not count if
+   * `layout` exists: then they belong to a client without a prefix. If they are `shared` with processes of a release that use this
+   * driver, the fence always checks them, and raises `key` if it exists. Otherwise they count until the resource has its own key.
+   */
+  readonly unprefixed?: Sources & { readonly layout: string; readonly shared: boolean };
+}
+
+/**
+ * Two different pairs of prefix and resource never get the same key. A prefix contains no `|` and no `{`, so the first of these
+ * characters in a key ends the prefix.
+ */
+export function keyOf(prefix: string, resource: string): string {
+  return hasHashTag(resource) ? `${prefix}|${resource}` : `${prefix}:{${resource}}`;
+}
+
+export function layoutKey(prefix: string): string {
+  return `${prefix}:layout`;
+}
+
+export function sourcesOf(redis: RedisHandle, prefix: string, resource: string): Sources {
+  const under = (start: string): Sources => ({
+    key: keyOf(start, resource),
+    floor: start,
+    renamed: hasHashTag(resource) ? `${start}-of:${resource}` : undefined,
+  });
+  if (redis.keyPrefix === '') return under(prefix);
+  const unprefixed = { ...under(prefix), layout: layoutKey(prefix), shared: redis.droppedKeyPrefix };
+  return { ...under(redis.keyPrefix + prefix), unprefixed };
+}
+
+function hasHashTag(resource: string): boolean {
+  return /\{[^}]+\}/.test(resource);
+}

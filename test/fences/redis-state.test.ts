@@ -1,0 +1,67 @@
+import { Redis } from 'ioredis';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { redisFence } from '../../src/fences/redis/index.ts';
+import { haveRedis } from '../engines/redis-server.ts';
+import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { withRedis } from './with-redis.ts';
+
+const failure = (code: string) => expect.objectContaining({ code: `PAWL_${code}` });
+
+describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
+  let redis: Redis;
+  const server = withRedis((client) => {
+    redis = client;
+  });
+  beforeEach(() => redis.flushall());
+  const released = async (release) => (await release.load('pawl/fences/redis')).redisFence(redis);
+  const write = (client = redis) => redisFence(client).commands('a', 500n, [['SET', 'data', 1]]);
+
+  it.each(RELEASES)('U2: has the tokens of the release %s', async (release) => {
+    for (const resource of ['cart', '{user:1}:cart']) {
+      await (await released(release)).raise(resource, 10n);
+      expect(await redisFence(redis).highest(resource)).toBe(10n);
+      await expect(redisFence(redis).raise(resource, 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+    }
+  });
+
+  it('U3: is shared with the previous release, which also may forget', async () => {
+    const [old, fence] = [await released(PREVIOUS), redisFence(redis)];
+    await fence.raise('{a}', 10n);
+    await expect(old.raise('{a}', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+    expect(await old.forget(20n)).toBe(1);
+    await expect(fence.raise('{a}', 19n)).rejects.toThrow(failure('STALE_TOKEN'));
+    expect(await redis.get('pawl-fence:layout')).toBe('1.1');
+  });
+
+  it('may have a higher revision, but no higher format', async () => {
+    await redis.set('pawl-fence:layout', '2.0');
+    await expect(write()).rejects.toThrow(failure('FENCE_VERSION'));
+    await redis.set('pawl-fence:layout', '1.7');
+    await write();
+    expect(await redis.get('pawl-fence:layout')).toBe('1.7');
+  });
+
+  describe.each(['pawl-fence:{a}', 'pawl-fence', 'pawl-fence:layout'])(
+    'S7: refuses the write if %s',
+    (key) => {
+      it.each([
+        ['SET', ''],
+        ['SET', 'x'],
+        ['SET', '-7'],
+        ['RPUSH', '7'],
+      ])('was written by %s "%s"', async (command, value) => {
+        await redis.call(command, key, value);
+        await expect(write()).rejects.toThrow(failure('FENCE_USAGE'));
+        expect(await redis.exists('data')).toBe(0);
+      });
+    },
+  );
+
+  it('S7: refuses the write if the account may not read the floor', async () => {
+    await redisFence(redis).forget(1000n);
+    await redis.acl('SETUSER', 'narrow', 'on', '>secret', '~pawl-fence:*', '~data', '+@all');
+    const narrow = new Redis(server.port, '127.0.0.1', { username: 'narrow', password: 'secret' });
+    await expect(write(narrow).finally(() => narrow.disconnect())).rejects.toThrow(failure('FENCE_USAGE'));
+    expect(await redis.exists('data')).toBe(0);
+  });
+});

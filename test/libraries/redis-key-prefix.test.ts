@@ -1,0 +1,206 @@
+import { Redis } from 'ioredis';
+import OldestRedis from 'ioredis-oldest';
+import { createClient, createClientPool, RESP_TYPES } from 'redis';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { redisEngine } from '../../src/engines/redis/index.ts';
+import { redlock } from '../../src/engines/redlock/index.ts';
+import { redisFence } from '../../src/fences/redis/index.ts';
+import { connect } from '../../src/index.ts';
+import { haveRedis } from '../engines/redis-server.ts';
+import { withRedis } from '../fences/with-redis.ts';
+import { PREVIOUS } from '../releases/release.ts';
+
+const failure = (code: string, text = '') =>
+  expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
+
+describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
+  let plain: Redis;
+  const server = withRedis((client) => {
+    plain = client;
+  });
+  const endings = [];
+  const ending = (value, end) => {
+    endings.push(() => end(value));
+    return value;
+  };
+  beforeEach(() => plain.flushall());
+  afterEach(async () => {
+    for (const end of endings.splice(0).reverse()) await end();
+  });
+
+  const ioredis =
+    (Class, more = {}) =>
+    async (keyPrefix: string) =>
+      ending(new Class({ host: '127.0.0.1', port: server.port, keyPrefix, ...more }), (each) =>
+        each.disconnect(),
+      );
+  const nodeRedis = (create) => async (keyPrefix: string) => {
+    const client = create({ url: `redis://127.0.0.1:${server.port}`, keyPrefix });
+    await client.connect();
+    return ending(client, (each) => each.destroy());
+  };
+  const drivers = {
+    ioredis: ioredis(Redis),
+    'ioredis with auto-pipelining': ioredis(Redis, { enableAutoPipelining: true }),
+    'the oldest ioredis': ioredis(OldestRedis),
+    'node-redis': nodeRedis(createClient),
+    'a pool of node-redis': nodeRedis(createClientPool),
+  };
+  const open = async (client, using = connect) => ending(await using(await client), (pawl) => pawl.close());
+  const locks = async (client, using = redlock) =>
+    using({ clients: [await client], instanceTimeoutMs: 5000 });
+  const ttl = { ttlMs: 60_000 };
+
+  describe.each(Object.keys(drivers))('of %s', (name) => {
+    const driver = drivers[name];
+
+    it('S2: shares its locks with other libraries, and not with other prefixes', async () => {
+      await (await open(driver(''))).acquire('job');
+      const held = await (await open(driver('prod:'))).acquire('job', { waitMs: 0 });
+      expect(await (await open(drivers.ioredis('prod:'))).tryAcquire('job')).toBeNull();
+      await (await open(driver('stage:'))).acquire('job', { waitMs: 0 });
+      const next = (await open(driver('prod:'))).acquire('job');
+      await held.release();
+      expect((await next).token).toBeGreaterThan(held.token);
+    });
+
+    it('S2: shares the locks of Redlock with other libraries', async () => {
+      await (await locks(driver('prod:'))).acquire('job', ttl);
+      expect(await (await locks(drivers.ioredis('prod:'))).tryAcquire('job', ttl)).toBeNull();
+      expect(await plain.exists('prod:job')).toBe(1);
+    });
+
+    it('S7: a transaction writes the keys that it reads, and nothing outside the prefix', async () => {
+      const client = await driver('prod:');
+      const pawl = await open(client);
+      await client.set('total', '100');
+      for (const _ of [1, 2]) {
+        await pawl.transaction('total', client, async (tx) => [
+          ['SET', 'total', Number(await tx.get('total')) + 50],
+        ]);
+      }
+      expect(await plain.get('prod:total')).toBe('200');
+      expect((await plain.keys('*')).filter((key) => !key.startsWith('prod:'))).toEqual([]);
+    });
+
+    it('S7: has the tokens of its prefix, and forgets only these', async () => {
+      await redisFence(plain).raise('a', 50n);
+      await redisFence(await driver('stage:')).raise('a', 5n);
+      const fence = redisFence(await driver('prod:'));
+      await fence.raise('a', 10n);
+      await expect(redisFence(await drivers.ioredis('prod:')).raise('a', 9n)).rejects.toThrow(
+        failure('STALE_TOKEN'),
+      );
+      expect(await fence.forget(20n)).toBe(1);
+      await expect(fence.raise('a', 19n)).rejects.toThrow(failure('STALE_TOKEN'));
+      expect(await plain.mget('pawl-fence:{a}', 'stage:pawl-fence:{a}')).toEqual(['50', '5']);
+    });
+  });
+
+  it('the prefix goes before each key of a command, and before nothing else', async () => {
+    const fence = redisFence(await drivers.ioredis('p:'));
+    await fence.commands('a', 1n, [
+      ['MSET', 'a', 'b', 'b', 'a'],
+      ['ZADD', '1', 5, '1'],
+      ['ZUNIONSTORE', 'sum', 1, '1', 'WEIGHTS', 1],
+      ['XGROUP', 'CREATE', 'stream', 'stream', '$', 'MKSTREAM'],
+      ['PUBLISH', 'channel', 'a'],
+      ['SET', Buffer.from('bytes'), 1],
+      ['SET', 'p:whole', 1],
+    ]);
+    const keys = (await plain.keys('*')).filter((key) => !key.includes('pawl-fence')).sort();
+    expect(keys).toEqual(['p:1', 'p:a', 'p:b', 'p:bytes', 'p:stream', 'p:sum', 'p:whole']);
+    expect(await plain.mget('p:a', 'p:b')).toEqual(['b', 'a']);
+    expect(await plain.zscore('p:sum', '1')).toBe('5');
+    expect(String(await plain.xinfo('GROUPS', 'p:stream'))).toMatch(/^name,stream,/);
+    await expect(fence.commands('a', 1n, [['NOTHING', 'a']])).rejects.toThrow(failure('FENCED_COMMAND'));
+  });
+
+  it('a key that starts with the prefix is refused if the client would read another one', async () => {
+    const client = await drivers.ioredis('user:');
+    await client.set('user:1', 'kept');
+    const write = redisFence(client).commands('a', 1n, [['SET', 'user:1', 'lost']]);
+    await expect(write).rejects.toThrow(failure('FENCE_USAGE', '"user:user:1"'));
+    expect(await plain.exists('user:1')).toBe(0);
+  });
+
+  it('an account that may use only its prefix is enough, and a missing right is named', async () => {
+    await plain.acl('SETUSER', 'app', 'on', '>secret', '~app:*', '&*', '+@all');
+    const client = await ioredis(OldestRedis, { username: 'app', password: 'secret' })('app:');
+    await (await open(client)).transaction('a', client, () => [['SET', 'a', 1]]);
+    await (await locks(client)).acquire('b', ttl);
+    await plain.acl('SETUSER', 'app', '-command');
+    const write = redisFence(client).commands('c', 1n, [['SET', 'c', 1]]);
+    await expect(write).rejects.toThrow(failure('FENCE_USAGE', 'Allow the command COMMAND'));
+  });
+
+  it('the type mapping of node-redis applies to the answers of commands, and not to locks', async () => {
+    const client = (await drivers['node-redis']('p:')).withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer });
+    const answers = await (await open(client)).transaction('a', client, () => [
+      ['SET', 'a', 'b'],
+      ['GET', 'a'],
+    ]);
+    expect(answers[1]).toEqual(Buffer.from('b'));
+  });
+
+  describe.each(['the oldest ioredis', 'node-redis'])(
+    'that the previous release dropped, with %s',
+    (name) => {
+      const driver = drivers[name];
+
+      it('U3: the locks stay where they are, also after a change of the driver', async () => {
+        const old = await open(driver('app:'), (await PREVIOUS.load('pawl')).connect);
+        await old.acquire('old');
+        const pawl = await open(driver('app:'));
+        expect(await pawl.tryAcquire('old')).toBeNull();
+        await pawl.acquire('new');
+        expect(await old.tryAcquire('new')).toBeNull();
+        expect(await (await open(drivers.ioredis('app:'))).tryAcquire('old')).toBeNull();
+        const findings = await redisEngine({ client: await driver('app:') }).check();
+        expect(findings).toContainEqual({
+          setting: 'keyPrefix app:',
+          warning: expect.stringContaining('without'),
+        });
+      });
+
+      it('U3: two stores under one prefix are refused by name', async () => {
+        const release = await PREVIOUS.load('pawl');
+        for (const each of [driver, drivers.ioredis])
+          await (await open(each('app:'), release.connect)).acquire('job');
+        const attempt = open(driver('app:')).then((pawl) => pawl.acquire('job'));
+        await expect(attempt).rejects.toThrow(failure('STORE_UNUSABLE', 'SET app:{pawl}:place'));
+      });
+
+      it('U3: the fence keeps its tokens, and shares them with the release', async () => {
+        const old = (await PREVIOUS.load('pawl/fences/redis')).redisFence(await driver('app:'));
+        const fence = redisFence(await driver('app:'));
+        await old.raise('a', 10n);
+        for (const each of [fence, redisFence(await drivers.ioredis('app:'))]) {
+          await expect(each.raise('a', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+        }
+        await fence.raise('a', 11n);
+        await expect(old.raise('a', 10n)).rejects.toThrow(failure('STALE_TOKEN'));
+        await old.raise('a', 12n);
+        await expect(fence.raise('a', 11n)).rejects.toThrow(failure('STALE_TOKEN'));
+      });
+    },
+  );
+
+  it('U3: Redlock shares locks and tokens with the previous release on the oldest ioredis', async () => {
+    const driver = drivers['the oldest ioredis'];
+    const old = await locks(driver('app:'), (await PREVIOUS.load('pawl/engines/redlock')).redlock);
+    const today = await locks(driver('app:'));
+    const tokens = [];
+    for (const [one, other] of [
+      [today, old],
+      [old, today],
+      [today, old],
+    ]) {
+      const lease = await one.acquire('job', ttl);
+      expect(await other.tryAcquire('job', ttl)).toBeNull();
+      tokens.push(lease.token);
+      await lease.release();
+    }
+    expect(tokens).toEqual([1n, 2n, 3n]);
+  });
+});
