@@ -14,6 +14,8 @@ RUN npm pack
 RUN npm install --prefix /app --ignore-scripts --omit=dev ./pawl-*.tgz @grpc/grpc-js@1 ioredis@6 pg@8
 
 FROM node:24-slim
+# Node cannot reap the orphans that a command of pawl run leaves, so process 1 is an init.
+RUN apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 COPY --from=build /app/node_modules /app/node_modules
 RUN install -d -o node -g node /data
 USER node
@@ -21,5 +23,5 @@ VOLUME /data
 # Other machines can reach the address 0.0.0.0. So the server starts only with PAWL_AUTH or with the option --insecure.
 ENV NODE_ENV=production PAWL_HOST=0.0.0.0 XDG_STATE_HOME=/data
 EXPOSE 7295
-ENTRYPOINT ["node", "/app/node_modules/pawl/bin/pawl.js"]
+ENTRYPOINT ["tini", "--", "node", "/app/node_modules/pawl/bin/pawl.js"]
 CMD ["serve"]

@@ -40,7 +40,7 @@ export const EXIT = {
 } as const;
 
 export const EXIT_MEANINGS: Readonly<Record<keyof typeof EXIT, string>> = {
-  ok: 'done, also if the tick of --tick was already done',
+  ok: 'done, also if the tick of --tick or a later one was already done',
   failed: 'nobody holds the lock with that token, a fence refused the token, or the demo went wrong',
   usage: 'the command line is wrong',
   unavailable: 'the store or server cannot be used or did not answer, or Node is too old',

@@ -1,3 +1,4 @@
+import { tickText } from '../core/ticks.ts';
 import { timeText } from '../errors/holder-text.ts';
 import type { LockState } from '../protocol/service.ts';
 import { EXIT } from './exit-codes.ts';
@@ -23,7 +24,7 @@ function describe(state: LockState, width: number | undefined): string {
   for (const { mode, owner } of waiters)
     lines.push(`waiting: ${ownerText(owner)}${mode === 'shared' ? ' (shared)' : ''}`);
   if (waiting > waiters.length) lines.push(`and ${waiting - waiters.length} more waiting`);
-  if (doneTickMs !== undefined) lines.push(`last tick done: ${new Date(doneTickMs).toISOString()}`);
+  if (doneTickMs !== undefined) lines.push(`last tick done: ${tickText(doneTickMs)}`);
   if (lastBreak !== null) {
     const { token, by, reason, atMs } = lastBreak;
     lines.push(`last broken: token ${token} by ${printable(by)} at ${timeText(atMs)}: ${printable(reason)}`);

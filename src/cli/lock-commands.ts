@@ -6,13 +6,16 @@ export const LOCK_COMMANDS = {
     meaning: 'run a command while holding a lock',
     details:
       'The command finds the name of its lock in PAWL_LOCK, and its token in PAWL_TOKEN. The command runs without a shell, and gets the signals that pawl gets.\n\n' +
-      'If pawl cannot renew the lease, it sends SIGTERM to the command, and SIGKILL before the lease ends. When the command exits, pawl ends the processes that the command left behind, and releases the lock.\n\n' +
+      'If pawl cannot renew the lease, it sends SIGTERM to the command, and SIGKILL before the lease ends. When the command exits, pawl ends the rest of its process group, and releases the lock. A process that has left the group, such as a daemon or a child of setsid, keeps running without the lock.\n\n' +
+      'pawl does not reap orphans. As process 1 of a container, start it under an init, such as tini or docker run --init. The Docker image of Pawl does that.\n\n' +
+      'Other clients see the command as owner.command, up to its first option or special character, because the rest may contain a password.\n\n' +
       'If pawl itself is killed or paused, the command continues without the lock, and only a fence can refuse its writes.\n\n' +
       'The command cannot open /dev/tty, and Ctrl-Z does not pause it. Inside the command, another pawl run for this LOCK fails.\n\n' +
       'Without --db, --server, PAWL_DB or PAWL_SERVER, the lock works only between programs on one machine.\n\n' +
       'With --tick, cron can start a job on several machines, but only one machine runs the job. ' +
       'Pass the scheduled time to --tick, such as 2026-03-01 or 2026-03-01T03:00Z: date -I for a daily job, date -Ihours or date -Iminutes for a more frequent job. ' +
       'For --tick, all machines need the same time zone.\n\n' +
+      'If this tick or a later one is done, pawl says which, and exits with 0.\n\n' +
       'With --tick and --wait, another machine repeats the job if the first machine dies or the command fails. ' +
       'With --tick but without --wait, nobody repeats a failed job.',
     positionals: ['LOCK'],
@@ -98,6 +101,20 @@ export const LOCK_COMMANDS = {
       },
       by: { type: 'text', value: 'WHO', meaning: 'who decided this', otherwise: 'your user name' },
       slot: { type: 'count', value: 'N', meaning: 'which of several holders with this token' },
+      json,
+      db,
+      server,
+    },
+  },
+  'reset-job': {
+    meaning: 'forget the last done tick of a job',
+    details:
+      'Use it if a wrong tick makes pawl skip or refuse the right ones. Without --done-tick, a tick that is done can run again. A server requires the right break.',
+    positionals: ['LOCK'],
+    examples: ['pawl reset-job nightly --done-tick $(date -I)'],
+    exits: ['unavailable', 'forbidden'],
+    options: {
+      'done-tick': { type: 'time', value: 'DATE', meaning: 'count this tick and all earlier ones as done' },
       json,
       db,
       server,

@@ -14,6 +14,7 @@ const RUN: { readonly [C in CommandName]: (parsed: Parsed<C>) => Promise<number>
   ls: async (parsed) => (await import('./ls.ts')).ls(parsed),
   inspect: async (parsed) => (await import('./inspect.ts')).inspect(parsed),
   break: async (parsed) => (await import('./break.ts')).breakLock(parsed),
+  'reset-job': async (parsed) => (await import('./reset-job.ts')).resetJob(parsed),
   'fence-write': async (parsed) => (await import('./fence-write.ts')).fenceWrite(parsed),
   fence: async (parsed) => (await import('./fence/fence.ts')).fence(parsed),
   engines: async (parsed) => (await import('./engines.ts')).engines(parsed),

@@ -3,11 +3,11 @@ import type { EXIT } from './exit-codes.ts';
 
 /** The types that an option can have, and the type of value that the command then gets. */
 export interface OptionTypes {
-  /** A time with its unit, such as `500ms`, `10s`, `2m` or `1h`, or `0`. The command gets a number of ms. */
+  /** A time with its unit, such as `500ms`, `10s`, `5min` or `1h30m`, or `0`. The command gets a number of ms. */
   duration: number;
   /**
    * A date or a time, written as `date -I` prints it: `2026-01-31`, `2026-01-31T03+01:00` or `2026-01-31T03:00Z`. The command
-   * gets ms since 1970.
+   * gets ms since 1970. A whole number is passed on as it is.
    */
   time: number;
   text: string;

@@ -1,8 +1,10 @@
 import { parseArgs } from 'node:util';
 import { messageOf } from '../engines/failures.ts';
+import { showable } from '../errors/passwords.ts';
 import { parseToken } from '../token.ts';
 import { isHarmlesslyEmpty, withUnits } from './legacy/arguments.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec, type Parsed } from './options.ts';
+import { parseDuration, parseTick } from './times.ts';
 import { UsageError, usage, withValue } from './usage.ts';
 
 /** Reads the arguments of one command. @throws UsageError if an argument is wrong or missing. */
@@ -25,7 +27,7 @@ export function parseCommand<C extends CommandName>(name: C, args: readonly stri
   const extra = positionals[spec.positionals.length];
   if (extra !== undefined) {
     const hint = spec.takesCommand === true ? ' The command to run comes after "--".' : '';
-    throw new UsageError(`"${extra}" is one argument too many.${hint} Write: ${usage(name)}`);
+    throw new UsageError(`"${showable(extra)}" is one argument too many.${hint} Write: ${usage(name)}`);
   }
   const overruled = overruledBy(spec, values);
   const options: Record<string, unknown> = {};
@@ -66,7 +68,7 @@ function split(
     const [said] = messageOf(cause).split(/\. |\n/);
     const known = Object.keys(spec.options).map((option) => `--${option}`);
     const advice = known.length === 0 ? 'has no options' : `has ${known.join(', ')}`;
-    throw new UsageError(`${said}. pawl ${name} ${advice}.`, { cause });
+    throw new UsageError(`${showable(said ?? '')}. pawl ${name} ${advice}.`, { cause });
   }
 }
 
@@ -93,7 +95,7 @@ function valueFor(
   spec: OptionSpec,
   given: Given,
 ): string | number | boolean | bigint | undefined {
-  const variable = spec.env === undefined ? undefined : process.env[spec.env];
+  const variable = variableOf(spec);
   const inherited = spec.type === 'text' ? variable : variable || undefined;
   if (spec.type === 'flag') return given === true || isSet(spec.env, inherited);
   const text = typeof given === 'string' ? given : (inherited ?? spec.default);
@@ -102,34 +104,50 @@ function valueFor(
       throw new UsageError(`--${option} is missing (${spec.meaning}). Write: ${usage(command)}`);
     return undefined;
   }
-  switch (spec.type) {
-    case 'text':
-      // An empty variable is probably a mistake, so refuse it. If it counted as unset, each machine could use a default store of
-      // its own.
-      if (text === '' && given === undefined)
-        throw new UsageError(`The variable ${spec.env} is empty. Set it to ${spec.meaning}, or unset it.`);
-      if (text === '') throw new UsageError(`--${option} is empty. Write: ${withValue(option, spec)}`);
-      return text;
-    case 'duration':
-      return parseDuration(option, text);
-    case 'time':
-      return parseTime(option, text);
-    case 'count':
-      if (!/^\d{1,15}$/.test(text))
-        throw new UsageError(`--${option} must be a whole number, but was "${text}".`);
-      return Number(text);
-    case 'share':
-      if (!/^(0(\.\d+)?|1(\.0+)?)$/.test(text)) {
-        throw new UsageError(`--${option} must be a number from 0 to 1, but was "${text}".`);
-      }
-      return Number(text);
-    case 'token': {
-      const token = parseToken(text);
-      if (token === undefined)
-        throw new UsageError(`--${option} must be a token, which is a number such as 42, but was "${text}".`);
-      return token;
-    }
+  if (spec.type !== 'text') {
+    const { parse, expected } = VALUES[spec.type];
+    const value = parse(text.trim());
+    if (value !== undefined) return value;
+    throw new UsageError(`--${option} must be ${expected}, but was "${showable(text)}".`);
   }
+  // An empty variable is probably a mistake, so refuse it. If it counted as unset, each machine could use a default store of its
+  // own.
+  if (text === '' && given === undefined)
+    throw new UsageError(`The variable ${spec.env} is empty. Set it to ${spec.meaning}, or unset it.`);
+  if (text === '') throw new UsageError(`--${option} is empty. Write: ${withValue(option, spec)}`);
+  return text;
+}
+
+const VALUES = {
+  duration: {
+    parse: parseDuration,
+    expected: 'a time with its unit, such as 500ms, 10s, 5min, 1h30m or 1d, in whole ms',
+  },
+  time: {
+    parse: parseTick,
+    expected:
+      'a date that exists such as 2026-01-31, a time with its zone such as 2026-01-31T03:00Z, or a whole number',
+  },
+  count: {
+    parse: (text: string) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined),
+    expected: 'a whole number',
+  },
+  share: {
+    parse: (text: string) => (/^(0(\.\d+)?|1(\.0+)?)$/.test(text) ? Number(text) : undefined),
+    expected: 'a number from 0 to 1',
+  },
+  token: {
+    // JSON has a token in quotes, and `console.log` adds an n.
+    parse: (text: string) => parseToken(text.replace(/^"(\d+)"$|^(\d+)n$/, '$1$2')),
+    expected: 'a token, which is a number such as 42',
+  },
+};
+
+/** The value of an option's variable, without the CR that a file with CRLF leaves in it. */
+function variableOf({ env }: OptionSpec): string | undefined {
+  if (env === undefined) return undefined;
+  // The reader of addresses trims by itself, unless a file has exactly this name.
+  return env === 'PAWL_DB' ? process.env[env] : process.env[env]?.trim();
 }
 
 /**
@@ -141,27 +159,4 @@ function valueFor(
 function isSet(variable: string | undefined, inherited: string | undefined): boolean {
   if (inherited === undefined || inherited === '1' || inherited === 'true') return inherited !== undefined;
   throw new UsageError(`$${variable} must be 1, or not be set, but was "${inherited}".`);
-}
-
-const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
-function parseDuration(option: string, text: string): number {
-  if (text === '0') return 0;
-  const [, digits, unit = ''] = text.match(/^(\d{1,12}(?:\.\d{1,3})?)(ms|s|m|h)$/) ?? [];
-  // In JavaScript, 1.001 * 1000 is a little less than 1001. So round to whole thousandths of the unit first.
-  const thousandths = Math.round(Number(digits) * 1000) * (UNITS_MS[unit] ?? Number.NaN);
-  if (Number.isSafeInteger(thousandths) && thousandths % 1000 === 0) return thousandths / 1000;
-  throw new UsageError(
-    `--${option} must be a time with its unit, such as 500ms, 10s, 2m or 1h, in whole ms, but was "${text}".`,
-  );
-}
-
-function parseTime(option: string, text: string): number {
-  const isTime = /^\d{4}-\d\d-\d\d(T\d\d(:\d\d){0,2}(Z|[+-]\d\d:?\d\d))?$/.test(text);
-  // `date -Ihours` prints no minutes, but `Date.parse` needs them.
-  const timeMs = isTime ? Date.parse(text.replace(/(T\d\d)(?!\d|:)/, '$1:00')) : Number.NaN;
-  if (timeMs >= 0) return timeMs;
-  throw new UsageError(
-    `--${option} must be a date such as 2026-01-31, or a time with its zone such as 2026-01-31T03:00Z, but was "${text}".`,
-  );
 }

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { withResolvers } from '../builtins.ts';
 import { sleep, systemClock } from '../clock.ts';
+import { showable } from '../errors/passwords.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { paintError, print } from './terminal.ts';
 import { printable } from './text.ts';
@@ -14,7 +15,8 @@ const LOOK_EVERY_MS = 10;
 const CLEARING_MS = 250;
 
 /**
- * A command that runs without a shell, in its own process group. The processes that the command starts belong to the group too.
+ * A command that runs without a shell, in its own process group. The processes that the command starts belong to the group too,
+ * unless they leave it, as with `setsid`.
  */
 export class ProcessGroup {
   /** The exit code of the command. It is 128 + n if signal n ended the command, and 126 or 127 if the command could not start. */
@@ -107,7 +109,7 @@ function startFailed(file: string, error: unknown): number {
   const what = notFound
     ? 'was not found. Check its name, or give its full path'
     : `cannot be executed (${code ?? error}). Check its permissions`;
-  print(`${paintError('pawl:')} The command "${printable(file)}" ${what}.\n`, process.stderr);
+  print(`${paintError('pawl:')} The command "${printable(showable(file))}" ${what}.\n`, process.stderr);
   return notFound ? EXIT.notFound : EXIT.notExecutable;
 }
 

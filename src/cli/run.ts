@@ -1,4 +1,6 @@
 import type { Lease } from '../client/lease.ts';
+import type { TickResult } from '../client/once-per.ts';
+import { tickText } from '../core/ticks.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { environmentOfNested } from './nested-run.ts';
 import { watchNpmShell } from './npm-shell.ts';
@@ -66,7 +68,7 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
   try {
     return await withinWait(options, { signal: signals.whileWaiting, waitMs }, (pawl, wait) =>
       waitAloud(pawl, lock, wait, async (signal) => {
-        const owner = { command: printable(command.join(' ')).slice(0, SHOWN_COMMAND).toWellFormed() };
+        const owner = { command: shownCommand(command) };
         const settings = { ttlMs, waitMs: wait.waitMs, owner, signal };
         if (tick === undefined) {
           await pawl.withLock(lock, { ...settings, mode: shared ? 'shared' : 'exclusive' }, runWith);
@@ -77,9 +79,7 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
         const takeOver = waitMs !== undefined && waitMs > 0;
         const result = await pawl.oncePer(lock, tick, runWith, { ...settings, takeOver });
         if (result.ran) return EXIT.ok;
-        const done = `or a later one is done${takeOver ? '' : ', or another machine runs it'}`;
-        const why = result.because === 'done' ? done : 'was not run here, since the lock is held';
-        print(`pawl: This tick of "${printable(lock)}" ${why}.\n`, process.stderr);
+        print(`pawl: This tick of "${printable(lock)}" ${whyNotRun(result, takeOver)}.\n`, process.stderr);
         return result.because === 'done' ? EXIT.ok : EXIT.notAcquired;
       }),
     );
@@ -92,6 +92,22 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     stopWatching();
     signals.close();
   }
+}
+
+/** The command up to its first option or special character. Every reader of the lock sees it, and the rest may have a password. */
+function shownCommand(command: readonly string[]): string {
+  const end = command.findIndex((word) => !/^(?!-)[\p{L}\p{N}_./-]+$/u.test(word));
+  const shown = end < 0 ? command : [...command.slice(0, end), '…'];
+  return shown.join(' ').slice(0, SHOWN_COMMAND).toWellFormed();
+}
+
+function whyNotRun(
+  { because, laterTickMs }: TickResult<unknown> & { ran: false },
+  takeOver: boolean,
+): string {
+  if (because === 'busy') return 'was not run here, since the lock is held';
+  if (laterTickMs === undefined) return takeOver ? 'is done' : 'is done, or another machine runs it';
+  return `is skipped, because the later tick ${tickText(laterTickMs)} is done. If that tick is wrong, use pawl reset-job`;
 }
 
 /** Thrown if the command did not exit with 0. Because of this error, a scheduled job does not count as done. */

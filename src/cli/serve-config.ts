@@ -1,11 +1,15 @@
-import { createPrivateKey, createSecretKey } from 'node:crypto';
 import { isObject } from '../core/record-shapes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
+import { InvalidArgumentError, isPawlError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
-import { checkFlag, readFileOf } from '../protocol/arguments.ts';
+import { fileOf, readFileOf, refusingFile } from '../input/file.ts';
+import { readJson } from '../input/json.ts';
+import { readCertificates, readKeyOf, readSigningKey } from '../input/keys.ts';
+import { checkFlag, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import type { KnownClient, Limits, ServerTls } from '../server/index.ts';
+import { checkClients } from '../server/known-clients.ts';
+import { checkLimits } from '../server/limits.ts';
 import type { Parsed } from './options.ts';
 
 /** The settings of `pawl serve`. They come from its options, from environment variables and from the file of `--config`. */
@@ -23,124 +27,108 @@ export interface ServeConfig {
 }
 
 /** The settings that the file of `--config` can have. Paths in this file are relative to the working directory. */
-const KEYS = {
-  db: 1,
-  host: 1,
-  port: 1,
-  tlsCert: 1,
-  tlsKey: 1,
-  clientCa: 1,
-  auth: 1,
-  insecure: 1,
-  limits: 1,
-  sequencerKey: 1,
-  trace: 1,
+interface ConfigFile {
+  readonly db?: string;
+  readonly host?: string;
+  readonly port?: number;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly clientCa?: string;
+  readonly auth?: readonly KnownClient[];
+  readonly insecure?: boolean;
+  readonly limits?: Partial<Limits>;
+  readonly sequencerKey?: string;
+  readonly trace?: boolean;
+}
+
+const CHECKS: Readonly<Record<keyof ConfigFile, (key: string, value: unknown) => void>> = {
+  db: checkText,
+  host: checkText,
+  port: (key, value) => checkWhole(key, value, 0, 65_535),
+  tlsCert: checkText,
+  tlsKey: checkText,
+  clientCa: checkText,
+  auth: (_, value) => checkClients(value),
+  insecure: checkFlag,
+  limits: (key, value) => within(key, () => checkLimits(value as Partial<Limits>)),
+  sequencerKey: checkText,
+  trace: checkFlag,
 };
 
 /**
  * Reads the settings of `pawl serve`. An option or an environment variable overrides the file of `--config`.
  *
- * @throws InvalidArgumentError if a setting is wrong; StoreUnusableError if a file cannot be read.
+ * @throws InvalidArgumentError or UnknownOptionError if a setting is wrong; StoreUnusableError if a file cannot be read.
  */
 export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
-  const file = options.config === undefined ? {} : readObject('--config', options.config);
-  checkOptions(file, KEYS);
-  const text = (option: string | undefined, key: string): string | undefined => {
-    const value = option ?? file[key];
-    if (value === undefined || (typeof value === 'string' && value !== '')) return value;
-    throw new InvalidArgumentError(`${options.config}: ${key}`, 'a text', value);
-  };
-  const cert = text(options['tls-cert'], 'tlsCert');
-  const key = text(options['tls-key'], 'tlsKey');
-  const clientCa = text(options['client-ca'], 'clientCa');
-  if ((cert === undefined) !== (key === undefined)) {
-    throw new InvalidArgumentError('tls-cert', 'given together with tls-key', cert);
-  }
-  if (clientCa !== undefined && cert === undefined) {
-    throw new InvalidArgumentError('client-ca', 'given together with tls-cert and tls-key', clientCa);
-  }
-  const tls =
-    cert === undefined || key === undefined
-      ? undefined
-      : {
-          cert: readFileOf('tls-cert', cert),
-          key: readFileOf('tls-key', key),
-          ...(clientCa === undefined ? {} : { clientCa: readFileOf('client-ca', clientCa) }),
-        };
-  const { port = file.port } = options;
-  const flag = (key: 'insecure' | 'trace'): boolean => {
-    const { [key]: value = false } = file;
-    checkFlag(`${options.config}: ${key}`, value);
-    return options[key] || value;
-  };
+  const file = options.config === undefined ? {} : readConfig(options.config);
+  const { db = file.db, host = file.host, port = file.port, auth } = options;
+  const { 'tls-cert': cert = file.tlsCert, 'tls-key': key = file.tlsKey } = options;
+  const { 'client-ca': clientCa = file.clientCa, 'sequencer-key': sequencerKey = file.sequencerKey } =
+    options;
   return {
-    db: text(options.db, 'db'),
-    host: text(options.host, 'host'),
-    // The server checks the type and the range of the port.
-    port: port as number | undefined,
-    tls,
-    auth:
-      options.auth === undefined
-        ? (file.auth as readonly KnownClient[] | undefined)
-        : parseClients(options.auth, readFileOf('--auth', options.auth)),
-    insecure: flag('insecure'),
-    limits: file.limits as Partial<Limits> | undefined,
-    sign: signer(text(options['sequencer-key'], 'sequencerKey')),
-    trace: flag('trace'),
+    db,
+    host,
+    port,
+    tls: readTls(cert, key, clientCa),
+    auth: auth === undefined ? file.auth : parseClients(auth, readFileOf('--auth', auth)),
+    insecure: options.insecure || file.insecure === true,
+    limits: file.limits,
+    sign: sequencerKey === undefined ? undefined : signer(sequencerKey),
+    trace: options.trace || file.trace === true,
   };
 }
 
 /**
- * Reads the key that signs tokens.
+ * Reads the content of the `--auth` file: a JSON list of clients and their rights. `pawl token` prints such entries.
  *
- * @throws InvalidArgumentError if the key is wrong; StoreUnusableError if the file cannot be read.
+ * @throws InvalidArgumentError if an entry is wrong; StoreUnusableError if the content is not JSON.
  */
-function signer(path: string | undefined): SignGrant | undefined {
-  if (path === undefined) return undefined;
-  const text = readFileOf('--sequencer-key', path);
+export function parseClients(path: string, bytes: Uint8Array): readonly KnownClient[] {
+  const clients = readJson(bytes, refusingFile('--auth', path));
+  within(path, () => checkClients(clients));
+  return clients as readonly KnownClient[];
+}
+
+function readConfig(path: string): ConfigFile {
+  const file = readJson(readFileOf('--config', path), refusingFile('--config', path));
+  if (!isObject(file)) throw new InvalidArgumentError(path, 'a JSON object', file);
+  within(path, () => {
+    checkOptions(file, CHECKS);
+    for (const [key, check] of Object.entries(CHECKS)) if (key in file) check(key, file[key]);
+  });
+  return file;
+}
+
+function checkText(key: string, value: unknown): void {
+  if (typeof value !== 'string' || value === '') throw new InvalidArgumentError(key, 'a text', value);
+}
+
+/** Puts the name of a file or a field before the message of a failed check. */
+function within(place: string, check: () => void): void {
   try {
-    const key = text.includes('-----BEGIN')
-      ? createPrivateKey(text)
-      : createSecretKey(Buffer.from(text.trim()));
-    const sign: SignGrant = (grant) => signSequencer(key, grant);
-    // Sign something now. So a wrong key is found at the start, and not at the first grant.
-    sign({ lock: 'a', mode: 'exclusive', slot: 0, token: 1n });
-    return sign;
-  } catch {
-    const expected = 'the file of an Ed25519 private key, PEM, or of a secret of 32 bytes or more';
-    throw new InvalidArgumentError('sequencer-key', expected, path);
+    check();
+  } catch (error) {
+    if (isPawlError(error) && !error.message.startsWith(place)) error.message = `${place}: ${error.message}`;
+    throw error;
   }
 }
 
-/**
- * Reads the text of the `--auth` file: a JSON list of clients and their rights. `pawl token` prints such entries.
- *
- * @param path the path of the file, for error messages.
- * @throws InvalidArgumentError if the text is not a list; StoreUnusableError if the text is not JSON.
- */
-export function parseClients(path: string, text: string): readonly KnownClient[] {
-  const clients = parseJson('--auth', path, text);
-  if (!Array.isArray(clients))
-    throw new InvalidArgumentError(path, 'a JSON list of tokens as pawl token prints them', clients);
-  return clients;
+function readTls(cert?: string, key?: string, clientCa?: string): ServerTls | undefined {
+  if (clientCa !== undefined && cert === undefined)
+    throw new InvalidArgumentError('client-ca', 'given together with tls-cert and tls-key', clientCa);
+  if (cert === undefined && key === undefined) return undefined;
+  if (cert === undefined || key === undefined)
+    throw new InvalidArgumentError('tls-cert', 'given together with tls-key', cert);
+  const chain = readCertificates(...fileOf('--tls-cert', cert));
+  return {
+    cert: chain,
+    key: readKeyOf(...fileOf('--tls-key', key), chain),
+    clientCa: clientCa === undefined ? undefined : readCertificates(...fileOf('--client-ca', clientCa)),
+  };
 }
 
-function readObject(option: string, path: string): Record<string, unknown> {
-  const value = parseJson(option, path, readFileOf(option, path));
-  if (isObject(value)) return value;
-  throw new InvalidArgumentError(path, 'a JSON object', value);
-}
-
-function parseJson(option: string, path: string, text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (cause) {
-    throw new StoreUnusableError(
-      `The file of ${option}, ${path},`,
-      `it is not JSON: ${(cause as SyntaxError).message}`,
-      {
-        cause,
-      },
-    );
-  }
+function signer(path: string): SignGrant {
+  const key = readSigningKey(...fileOf('--sequencer-key', path));
+  return (grant) => signSequencer(key, grant);
 }

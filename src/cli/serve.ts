@@ -105,9 +105,10 @@ export function followAuthFile(
   const look = async () => {
     let text = '';
     try {
-      text = await readFile(path, 'utf8');
+      const bytes = await readFile(path);
+      text = bytes.toString('latin1');
       if (text === last || stopped) return;
-      server.changeAuth(parseClients(path, text));
+      server.changeAuth(parseClients(path, bytes));
       // The server has probably started with the text that is read first. So this text is no change.
       if (last !== undefined) note('info', 'authChanged', {});
       last = text;

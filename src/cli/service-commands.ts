@@ -42,26 +42,26 @@ export const SERVICE_COMMANDS = {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_TLS_CERT',
-        meaning: 'the certificate, PEM',
+        meaning: 'the certificate',
       },
       'tls-key': {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_TLS_KEY',
-        meaning: 'the key of the certificate, PEM',
+        meaning: 'the key of the certificate',
       },
       'client-ca': {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_CLIENT_CA',
         meaning:
-          'accept only clients with a certificate of this authority, PEM; --auth gives these clients their rights',
+          'accept only clients with a certificate of this authority; --auth gives these clients their rights',
       },
       'sequencer-key': {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_SEQUENCER_KEY',
-        meaning: 'sign tokens with this Ed25519 key, PEM, or secret of 32 bytes or more',
+        meaning: 'sign tokens with this Ed25519 key, or secret of 32 bytes or more',
       },
       trace: {
         type: 'flag',
@@ -83,7 +83,7 @@ export const SERVICE_COMMANDS = {
     details:
       'pawl prints the access token to standard output, and its entry for the --auth file to standard error.',
     positionals: ['NAME'],
-    examples: ['pawl token ci --rights acquire,read --prefix deploy: --expires-in 720h'],
+    examples: ['pawl token ci --rights acquire,read --prefix deploy: --expires-in 30d'],
     options: {
       rights: {
         type: 'text',

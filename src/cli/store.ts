@@ -7,9 +7,9 @@ import type { Pawl } from '../client/pawl.ts';
 import type { Engine } from '../engines/engine.ts';
 import { messageOf } from '../engines/failures.ts';
 import { openStore } from '../engines/store-address.ts';
+import { withoutPassword } from '../errors/passwords.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { isServer, readAddress, urlsIn } from '../input/address.ts';
-import { withoutPassword } from '../input/passwords.ts';
 import { UsageError } from './usage.ts';
 
 /** Says where a command finds the locks: in a store (`db`), or at a server (`server`). */

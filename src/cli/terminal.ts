@@ -120,7 +120,9 @@ export function tableLines(
 ): string[] {
   const head = columns.map((column): Cell => ({ text: column.head, style: 'bold' }));
   const all = [head, ...rows];
-  const natural = columns.map((_, i) => Math.max(...all.map((row) => columnsIn(textOf(row[i])))));
+  const natural = columns.map((_, i) =>
+    all.reduce((most, row) => Math.max(most, columnsIn(textOf(row[i]))), 0),
+  );
   const widths =
     width === undefined ? natural : fitWidths(columns, natural, width - GAP.length * (columns.length - 1));
   return all.map((row) =>

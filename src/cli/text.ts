@@ -2,11 +2,13 @@ import type { Owner } from '../core/records.ts';
 import { ownerText as plainOwnerText, timeText } from '../errors/holder-text.ts';
 import type { HolderState } from '../protocol/service.ts';
 
+const UNPRINTABLE = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
+
 /**
  * Makes text from other people safe to print. Characters that could move the cursor or change the terminal are written as codes.
  */
 export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu, (each) => {
+  return text.replace(UNPRINTABLE, (each) => {
     return `\\u{${each.codePointAt(0)?.toString(16)}}`;
   });
 }
@@ -41,5 +43,8 @@ export function shortDuration(ms: number): string {
 /** Writes a value as JSON. Tokens become decimal strings, since they can be too large for the numbers of JSON. */
 export function toJson(value: unknown): string {
   const plain = (_key: string, each: unknown) => (typeof each === 'bigint' ? each.toString() : each);
-  return `${JSON.stringify(value, plain, 2)}\n`;
+  // JSON.stringify escapes only the control characters of ASCII.
+  const escaped = (each: string) =>
+    each === '\n' ? each : `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `${JSON.stringify(value, plain, 2).replace(UNPRINTABLE, escaped)}\n`;
 }

@@ -1,7 +1,11 @@
-/** Describes a value for an error message. Long texts are cut, and an object is only called "an object". */
+import { showable } from './passwords.ts';
+
+/** Describes a value for an error message. Passwords are hidden, long texts are cut, and an object is only called "an object". */
 export function describe(value: unknown): string {
-  if (typeof value === 'string')
-    return `${JSON.stringify(value.length > 60 ? `${value.slice(0, 60)}…` : value)}`;
+  if (typeof value === 'string') {
+    const text = showable(value);
+    return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
+  }
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'number' || typeof value === 'boolean' || value === null || value === undefined) {
     return String(value);

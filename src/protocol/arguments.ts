@@ -1,11 +1,9 @@
-import { readFileSync } from 'node:fs';
 import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
 import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
-import { messageOf } from '../engines/failures.ts';
-import { InvalidArgumentError, StoreUnusableError, TtlTooShortError } from '../errors.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../errors.ts';
 
 /** Checks of arguments. Client and server both use them. */
 
@@ -100,14 +98,4 @@ function isSurelySmall(owner: Owner): boolean {
   let bytes = 2;
   for (const key of Object.keys(owner)) bytes += 6 + (key.length + (owner[key]?.length ?? 0)) * 6;
   return bytes <= OWNER_BYTES;
-}
-
-/** Reads the file that an option names. @throws StoreUnusableError if the file cannot be read. */
-export function readFileOf(option: string, path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (cause) {
-    const detail = `it cannot be read: ${messageOf(cause)}`;
-    throw new StoreUnusableError(`The file of ${option}, ${path},`, detail, { cause });
-  }
 }

@@ -3,9 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../clock.ts';
-import { nameProblem } from '../core/names.ts';
-import { InvalidArgumentError, UnauthenticatedError } from '../errors.ts';
-import { type Permission, Principal, RIGHTS, type Rights } from './principal.ts';
+import { UnauthenticatedError } from '../errors.ts';
+import { checkClients } from './known-clients.ts';
+import { Principal, type Rights } from './principal.ts';
 
 /** A client with an access token. The server knows only the hash of the token. */
 export interface KnownToken extends Rights {
@@ -47,9 +47,7 @@ export class Authenticator {
    * @throws InvalidArgumentError if the new list is wrong. The old list then stays.
    */
   change(clients: readonly KnownClient[]): void {
-    if (!Array.isArray(clients) || clients.length === 0)
-      throw new InvalidArgumentError('auth', 'a list of at least one token or certificate', clients);
-    for (const client of clients) checkClient(client);
+    checkClients(clients);
     const tokens = clients.flatMap((each) =>
       'sha256' in each ? [[each.sha256.toLowerCase(), each] as const] : [],
     );
@@ -107,53 +105,6 @@ function replaced(
   }
   for (const [key, principal] of before) if (!known.has(key)) principal.forget();
   return known;
-}
-
-/** The check for each field of an entry in `auth`. */
-const FIELDS: Readonly<Record<string, readonly [expected: string, fits: (value: unknown) => boolean]>> = {
-  name: ['a string', (value) => typeof value === 'string'],
-  sha256: [
-    'the SHA-256 of the token, 64 hexadecimal digits',
-    (value) => typeof value === 'string' && /^[0-9a-f]{64}$/i.test(value),
-  ],
-  certificate: ['a name in the certificate', (value) => typeof value === 'string' && value !== ''],
-  permissions: [
-    `a list of prefixes, each with some of the rights ${RIGHTS.join(', ')}`,
-    (value) => Array.isArray(value) && value.every(isPermission),
-  ],
-  expiresAtMs: ['ms since the epoch', (value) => value === undefined || Number.isFinite(value)],
-};
-
-function checkClient(client: Readonly<Record<string, unknown>> & KnownClient): void {
-  if (typeof client !== 'object' || client === null)
-    throw new InvalidArgumentError(
-      'auth',
-      'a list of entries in the format that "pawl token" prints',
-      client,
-    );
-  // Refuse unknown fields. With a misspelt `expiresAtMs`, for example, a token would never expire.
-  for (const field of Object.keys(client))
-    if (!Object.hasOwn(FIELDS, field))
-      throw new InvalidArgumentError(
-        'auth',
-        `a list of entries with the fields ${Object.keys(FIELDS).join(', ')}`,
-        field,
-      );
-  const key = 'certificate' in client ? 'certificate' : 'sha256';
-  if (key === 'certificate' && 'sha256' in client)
-    throw new InvalidArgumentError('auth.certificate', 'in its own entry, without sha256', client[key]);
-  for (const field of ['name', key, 'permissions', 'expiresAtMs']) {
-    const [expected, fits] = FIELDS[field] ?? ['', () => false];
-    // Do not show the value of `sha256`: by mistake, it may be the token itself.
-    const shown = field === 'sha256' ? 'another' : client[field];
-    if (!fits(client[field])) throw new InvalidArgumentError(`auth.${field}`, expected, shown);
-  }
-}
-
-function isPermission(value: unknown): boolean {
-  const { prefix, rights } = (value ?? {}) as Partial<Permission>;
-  const hasPrefix = prefix === '' || nameProblem(prefix) === undefined;
-  return hasPrefix && Array.isArray(rights) && rights.every((right) => RIGHTS.includes(right));
 }
 
 /**

@@ -1,9 +1,11 @@
 import { createSecureContext } from 'node:tls';
 import { type Clock, systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
+import { messageOf } from '../engines/failures.ts';
 import { forEitherNames } from '../engines/legacy/writes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
+import { readCertificates, readKeyOf } from '../input/keys.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import { checkTracer, type PawlTracer } from '../protocol/tracer.ts';
@@ -14,7 +16,7 @@ import { Log, type LogEntry } from './log.ts';
 
 export const DEFAULT_PORT = 7295;
 
-/** The TLS certificate of the server, and its key, in PEM format. */
+/** The TLS certificate of the server, and its key, in PEM or DER. */
 export interface ServerTls {
   readonly cert: string | Buffer;
   readonly key: string | Buffer;
@@ -101,12 +103,11 @@ export function checkServeOptions(options: ServeOptions) {
     }
   }
   checkTracer(tracer);
-  if (tls !== undefined) checkTls(tls);
   return {
     engine: forEitherNames(engine),
     host,
     port,
-    tls,
+    tls: tls === undefined ? undefined : readTls(tls),
     authenticator: auth === undefined ? undefined : new Authenticator(clock, auth),
     limits: checkLimits(options.limits),
     sign: options.sign,
@@ -117,15 +118,20 @@ export function checkServeOptions(options: ServeOptions) {
   };
 }
 
-function checkTls(tls: ServerTls): void {
+function readTls(tls: ServerTls): ServerTls {
   checkOptions(tls, { cert: 1, key: 1, clientCa: 1 });
-  const { cert, key, clientCa } = tls;
+  const bytesOf = (field: keyof ServerTls): [subject: string, bytes: Buffer] => {
+    const given = tls[field];
+    if (typeof given === 'string' || ArrayBuffer.isView(given)) return [`tls.${field}`, Buffer.from(given)];
+    throw new InvalidArgumentError(`tls.${field}`, 'PEM or DER, in a string or a Buffer', given);
+  };
+  const cert = readCertificates(...bytesOf('cert'));
+  const key = readKeyOf(...bytesOf('key'), cert);
+  const clientCa = tls.clientCa === undefined ? undefined : readCertificates(...bytesOf('clientCa'));
   try {
-    if (cert.length === 0 || key.length === 0) throw new RangeError('one of them is empty');
-    createSecureContext({ cert, key, ...(clientCa === undefined ? {} : { ca: clientCa }) });
+    createSecureContext({ cert, key });
   } catch (error) {
-    // The error message must not contain the certificate's secret key. So it does not show the received values.
-    const said = error instanceof Error ? error.message : 'they cannot be read';
-    throw new InvalidArgumentError('tls', 'a certificate and its key in PEM', said);
+    throw new InvalidArgumentError('tls', 'a certificate and a key that TLS accepts', messageOf(error));
   }
+  return { cert, key, clientCa };
 }

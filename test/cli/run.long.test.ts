@@ -134,9 +134,7 @@ describe('pawl run', () => {
     const ended = await Promise.all(others.map((each) => each.ended));
     expect(ended.map(({ stdout }) => stdout).join('')).toBe('ran\n');
     expect(ended.map(({ code }) => code)).toEqual([0, 0]);
-    expect(ended.map(({ stderr }) => stderr).join('')).toMatch(
-      /^pawl: This tick of "job" or a later one is done\.$/m,
-    );
+    expect(ended.map(({ stderr }) => stderr).join('')).toMatch(/^pawl: This tick of "job" is done\.$/m);
   });
 
   it.skipIf(process.platform !== 'linux')('ends its command where npx is told to end', async () => {

@@ -55,9 +55,7 @@ describe('pawl run', () => {
     const both = await Promise.all([start('2026-01-31', 'echo ran'), start('2026-01-31', 'echo ran')]);
     expect(both.map(({ stdout }) => stdout).join('')).toBe('ran\n');
     expect(both.map(({ code }) => code)).toEqual([0, 0]);
-    expect(both.map(({ stderr }) => stderr).join('')).toMatch(
-      /^pawl: This tick of "job" or a later one is done, [^\n]*\n$/,
-    );
+    expect(both.map(({ stderr }) => stderr).join('')).toMatch(/^pawl: This tick of "job" is done, [^\n]*\n$/);
     expect((await start('2026-01-31T03+01:00', 'exit 3')).code).toBe(3);
     expect((await start('2026-01-31T02:00Z', 'exit 3')).code).toBe(0);
     await bench.start(['run', 'job', '--', 'sh', '-c', 'echo ready; sleep 30']).prints('ready');

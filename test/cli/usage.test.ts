@@ -55,7 +55,7 @@ describe('the arguments', () => {
     expect(parseCommand('run', ['x', '--wait', text, '--', 'a']).options.wait).toBe(ms);
   });
 
-  it.each(['', '-1', '1.5', '0.0001s', '1d', 'NaN', '1e3', '99999999999999h', ' 1s'])(
+  it.each(['', '-1', '1.5', '0.0001s', 'NaN', '1e3', '99999999999999h', '1w'])(
     'refuse %j as a duration',
     (text) => {
       expect(() => parseCommand('run', ['x', `--wait=${text}`, '--', 'a'])).toThrow(

@@ -69,9 +69,13 @@ const config = fc.record(
     auth: fc.array(token, { minLength: 1, maxLength: 2 }),
     insecure: fc.boolean(),
     trace: fc.boolean(),
-    limits: fc.dictionary(fc.constantFrom(...Object.keys(DEFAULT_LIMITS)), fc.integer({ min: 1 }), {
-      maxKeys: 3,
-    }),
+    limits: fc.dictionary(
+      fc.constantFrom(...Object.keys(DEFAULT_LIMITS)),
+      fc.integer({ min: 1, max: 86_400_000 }),
+      {
+        maxKeys: 3,
+      },
+    ),
   },
   { requiredKeys: [] },
 );

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { type Clock, repeat, systemClock } from '../../clock.ts';
 import type { Engine, EngineGuarantees } from '../../engines/engine.ts';
 import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
+import { readFileOf } from '../../input/file.ts';
+import { decodeText, linesOf } from '../../input/text.ts';
 import { EXIT } from '../exit-codes.ts';
 import type { Parsed } from '../options.ts';
 import { withStore } from '../store.ts';
@@ -126,27 +127,21 @@ function usableTtls(ttlsMs: readonly number[], { engine }: AdviseOptions): reado
 }
 
 function readPauses(path: string): number[] {
-  const lines = readLines(path)
-    .split('\n')
-    .filter((line) => line.trim() !== '');
-  const pauses = lines.map(Number);
-  const wrong = pauses.findIndex((pause) => !(pause >= 0 && Number.isFinite(pause)));
-  if (wrong >= 0)
+  const refuse = (problem: string) =>
+    new InvalidArgumentError('pauses', `a file of numbers (${problem})`, path);
+  const lines = linesOf(decodeText(readFileOf('--pauses', path, refuse), refuse));
+  const pauses = lines.flatMap((line, i) => {
+    if (line.trim() === '') return [];
+    const pause = Number(line);
+    if (pause >= 0 && Number.isFinite(pause)) return [pause];
     throw new InvalidArgumentError(
-      `line ${wrong + 1} of the pauses`,
-      'a number of ms, at least 0',
-      lines[wrong],
+      `line ${i + 1} of ${path}`,
+      'a number of ms, at least 0, such as 12.5',
+      line,
     );
+  });
   if (pauses.length === 0) throw new InvalidArgumentError('pauses', 'a file with at least one number', path);
   return pauses;
-}
-
-function readLines(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    throw new InvalidArgumentError('pauses', 'a file that can be read', path);
-  }
 }
 
 const REFRESH_MS = 1000;

@@ -1,5 +1,4 @@
 import type { Socket } from 'node:net';
-import { createSecureContext } from 'node:tls';
 import type { ClientOptions } from 'ws';
 import { withResolvers } from '../../builtins.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
@@ -9,13 +8,14 @@ import {
   InvalidArgumentError,
   UnauthenticatedError,
 } from '../../errors.ts';
-import { readFileOf } from '../../protocol/arguments.ts';
+import { fileOf } from '../../input/file.ts';
+import { readCertificates, readKeyOf } from '../../input/keys.ts';
 import { loadWs } from '../../protocol/load-ws.ts';
 import { SocketTransport } from '../../protocol/socket-transport.ts';
 import { SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
 import type { Dialer } from './remote-service.ts';
 
-/** TLS settings. Each value is text in PEM format, or the path of a PEM file. */
+/** TLS settings. Each value is text in PEM format, or the path of a PEM or DER file. */
 export interface TlsSettings {
   /** The certificate authority that signed the server's certificate. Needed if it is not a public one. */
   readonly ca?: string;
@@ -42,15 +42,7 @@ export class SocketDialer implements Dialer {
   constructor(token: string | undefined, tls: TlsSettings = {}) {
     checkOptions(tls, { ca: 1, cert: 1, key: 1 });
     this.#token = token;
-    const given = Object.entries(tls).filter(([, text]) => text !== undefined);
-    this.#tls = Object.fromEntries(given.map(([what, text]) => [what, readPem(what, text)]));
-    try {
-      createSecureContext(this.#tls);
-    } catch (error) {
-      // Report only the text of the error, because the settings contain the private key.
-      const said = error instanceof Error ? error.message : 'they cannot be read';
-      throw new InvalidArgumentError('tls', 'certificates and a key in PEM', said);
-    }
+    this.#tls = readTls(tls);
   }
 
   async dial(url: string): Promise<Transport> {
@@ -95,6 +87,15 @@ function refusal(status: number): Error {
   return new EngineUnavailableError(`The server answered the handshake with status ${status}.`, 'definite');
 }
 
-function readPem(what: string, text: string): string {
-  return text.includes('-----BEGIN') ? text : readFileOf(`tls.${what}`, text);
+function readTls({ ca, cert, key }: TlsSettings): TlsSettings {
+  const trusted = ca === undefined ? {} : { ca: readCertificates(...contentOf('tls.ca', ca)) };
+  if (cert === undefined && key === undefined) return trusted;
+  if (cert === undefined || key === undefined)
+    throw new InvalidArgumentError('tls', 'settings with both cert and key, or neither', 'only one');
+  const chain = readCertificates(...contentOf('tls.cert', cert));
+  return { ...trusted, cert: chain, key: readKeyOf(...contentOf('tls.key', key), chain) };
+}
+
+function contentOf(setting: string, given: string): [subject: string, bytes: Buffer] {
+  return given.includes('-----BEGIN') ? [setting, Buffer.from(given)] : fileOf(setting, given);
 }

@@ -19,5 +19,5 @@ export function withoutPassword(address: string): string {
 
 /** Text that was given in place of something else, for messages. If it may be an address, its password is hidden. */
 export function showable(text: string): string {
-  return /[@=]|:\/\//.test(text) ? withoutPassword(text) : text;
+  return /:\/\/|^[\w.+-]*:.*@|(?:pass|pwd)\w{0,20}=/is.test(text) ? withoutPassword(text) : text;
 }

@@ -1,0 +1,19 @@
+import { tickText } from '../core/ticks.ts';
+import { EXIT } from './exit-codes.ts';
+import type { Parsed } from './options.ts';
+import { withPawl } from './store.ts';
+import { print } from './terminal.ts';
+import { printable, toJson } from './text.ts';
+
+/** Runs `pawl reset-job`: forgets or replaces the last done tick of a job. @returns the exit code. */
+export async function resetJob({ options, positionals }: Parsed<'reset-job'>): Promise<number> {
+  const [name = ''] = positionals;
+  const { 'done-tick': doneTickMs, json } = options;
+  const { previousTickMs } = await withPawl(options, (pawl) => pawl.resetJob(name, { doneTick: doneTickMs }));
+  const [was, is] = [previousTickMs, doneTickMs].map((tick) =>
+    tick === undefined ? 'none' : tickText(tick),
+  );
+  if (json) process.stdout.write(toJson({ name, previousTickMs, doneTickMs }));
+  else print(`The last done tick of "${printable(name)}" was ${was}, and is ${is}.\n`);
+  return EXIT.ok;
+}

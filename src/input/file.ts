@@ -1,0 +1,32 @@
+import { readFileSync } from 'node:fs';
+import { showable } from '../errors/passwords.ts';
+import { StoreUnusableError } from '../errors.ts';
+import type { Refuse } from './text.ts';
+
+const CAUSES: Readonly<Record<string, string>> = {
+  ENOENT: 'there is no such file',
+  EISDIR: 'it is a directory',
+  EACCES: 'this user may not read it',
+};
+
+/** Makes the errors about the file that an option names. */
+export function refusingFile(option: string, path: string): Refuse {
+  const shown = path.includes('-----BEGIN') ? 'which is PEM and no path' : showable(path);
+  return (problem) => new StoreUnusableError(`The file of ${option}, ${shown},`, problem);
+}
+
+/** Reads the file that an option names. @throws StoreUnusableError, or what `refuse` returns */
+export function readFileOf(option: string, path: string, refuse = refusingFile(option, path)): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    // Node's error is left out: it quotes the path, which may be a secret that was passed in place of its file.
+    const { code = '' } = error as NodeJS.ErrnoException;
+    throw refuse(`it cannot be read: ${CAUSES[code] ?? 'the system refuses'} (${code})`);
+  }
+}
+
+/** Reads the file of a key or a certificate, and names it for errors about its content. @throws StoreUnusableError */
+export function fileOf(option: string, path: string): [subject: string, bytes: Buffer] {
+  return [`${option} ${path}`, readFileOf(option, path)];
+}

@@ -1,0 +1,76 @@
+import { nameProblem } from '../core/names.ts';
+import { isObject } from '../core/record-shapes.ts';
+import { InvalidArgumentError } from '../errors.ts';
+import { RIGHTS } from './principal.ts';
+
+type Checks = Readonly<Record<string, readonly [expected: string, fits: (value: unknown) => boolean]>>;
+
+const CLIENT: Checks = {
+  name: ['a string', (value) => typeof value === 'string'],
+  permissions: ['a list of prefixes with their rights', Array.isArray],
+  expiresAtMs: ['ms since the epoch', (value) => value === undefined || Number.isFinite(value)],
+};
+const WITH_TOKEN: Checks = {
+  ...CLIENT,
+  sha256: [
+    'the SHA-256 of the token, 64 hexadecimal digits',
+    (value) => typeof value === 'string' && /^[0-9a-f]{64}$/i.test(value),
+  ],
+};
+const WITH_CERTIFICATE: Checks = {
+  ...CLIENT,
+  certificate: ['a name in the certificate', (value) => typeof value === 'string' && value !== ''],
+};
+const PERMISSION: Checks = {
+  prefix: ['the beginning of a name, or ""', (value) => value === '' || nameProblem(value) === undefined],
+  rights: [
+    `a list of some of the rights ${RIGHTS.join(', ')}`,
+    (value) => Array.isArray(value) && value.every((right) => RIGHTS.includes(right)),
+  ],
+};
+
+/** Checks the option `auth`. @throws InvalidArgumentError that names the place, such as `auth[2].permissions[0].rights`. */
+export function checkClients(clients: unknown): void {
+  if (!Array.isArray(clients) || clients.length === 0)
+    throw new InvalidArgumentError(
+      'auth',
+      'a list of at least one entry as pawl token prints it',
+      hidden(clients),
+    );
+  for (const [i, client] of clients.entries()) {
+    const hasCertificate = isObject(client) && 'certificate' in client;
+    if (hasCertificate && 'sha256' in client)
+      throw new InvalidArgumentError(
+        'auth.certificate',
+        `in its own entry, without sha256 (at auth[${i}])`,
+        client.certificate,
+      );
+    checkFields(client, hasCertificate ? WITH_CERTIFICATE : WITH_TOKEN, `auth[${i}]`);
+    for (const [j, permission] of client.permissions.entries())
+      checkFields(permission, PERMISSION, `auth[${i}].permissions[${j}]`, 'auth.permissions');
+  }
+}
+
+function checkFields(entry: unknown, checks: Checks, place: string, parameter?: string): void {
+  const expected = `a list of entries with the fields ${Object.keys(checks).join(', ')}`;
+  if (!isObject(entry))
+    throw new InvalidArgumentError(parameter ?? 'auth', `${expected} (at ${place})`, hidden(entry));
+  // With a misspelt `expiresAtMs`, for example, a token would never expire.
+  const unknown = Object.keys(entry).find((field) => !Object.hasOwn(checks, field));
+  if (unknown !== undefined)
+    throw new InvalidArgumentError(
+      parameter ?? 'auth',
+      `${expected} (at ${place}.${unknown})`,
+      'an unknown field',
+    );
+  for (const [field, [wanted, fits]] of Object.entries(checks)) {
+    if (fits(entry[field])) continue;
+    const shown = field === 'sha256' ? hidden(entry[field]) : entry[field];
+    throw new InvalidArgumentError(parameter ?? `auth.${field}`, `${wanted} (at ${place}.${field})`, shown);
+  }
+}
+
+/** By mistake, a string may be an access token. */
+function hidden(value: unknown): unknown {
+  return typeof value === 'string' ? 'another string' : value;
+}

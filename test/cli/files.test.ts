@@ -1,0 +1,187 @@
+import { createPrivateKey, createSecretKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { inspect } from 'node:util';
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import { parseCommand } from '../../src/cli/parse.ts';
+import { serveConfig } from '../../src/cli/serve-config.ts';
+import { verifySequencer } from '../../src/fences/sequencer.ts';
+import { connect } from '../../src/index.ts';
+import { hashToken } from '../../src/server/index.ts';
+import { SAVED } from '../input/encodings.ts';
+import { client, running } from '../server/setup.ts';
+import { Bench } from './cli.ts';
+
+const bench = new Bench();
+const pem = (name: string) => readFileSync(new URL(`../server/tls/${name}.pem`, import.meta.url), 'utf8');
+const TLS = { 'tls-cert': pem('server'), 'tls-key': pem('server-key') };
+const ENTRY = { name: 'größe', sha256: hashToken('t'), permissions: [{ prefix: '', rights: ['admin'] }] };
+const ed25519 = generateKeyPairSync('ed25519');
+
+function file(name: string, content: string | Uint8Array): string {
+  writeFileSync(bench.path(name), content);
+  return bench.path(name);
+}
+
+/** The settings of `pawl serve`, with a file for each of these options. */
+function settings(files: Record<string, string | Uint8Array>) {
+  const args = Object.entries(files).flatMap(([option, content]) => [`--${option}`, file(option, content)]);
+  return serveConfig(parseCommand('serve', args).options);
+}
+
+function expectSignsFor(key: Parameters<typeof verifySequencer>[0], content: string | Uint8Array) {
+  const grant = { lock: 'a', mode: 'exclusive', slot: 0, token: 1n } as const;
+  expect(verifySequencer(key, settings({ 'sequencer-key': content }).sign(grant))).toMatchObject(grant);
+}
+
+describe.each(Object.entries(SAVED))('saved as %s', (_, save) => {
+  it('config, auth and keys for signing mean the same', () => {
+    const config = { port: 1, auth: [ENTRY] };
+    expect(settings({ config: save(JSON.stringify(config, null, 2)) })).toMatchObject(config);
+    expect(settings({ auth: save(JSON.stringify([ENTRY], null, 2)) }).auth).toEqual([ENTRY]);
+    const secret = 'a secret with ä, and 32 bytes or more';
+    expectSignsFor(createSecretKey(Buffer.from(secret)), save(secret));
+    expectSignsFor(ed25519.publicKey, save(ed25519.privateKey.export({ type: 'pkcs8', format: 'pem' })));
+  });
+
+  it('certificates work in the server and in the client', async () => {
+    const { tls } = settings({
+      'tls-cert': save(pem('server')),
+      'tls-key': save(pem('server-key')),
+      'client-ca': save(pem('ca')),
+    });
+    const { server } = await running({ tls, auth: [ENTRY] });
+    const [ca, cert, key] = ['ca', 'client', 'client-key'].map((name) => file(name, save(pem(name))));
+    const pawl = await client(server.url, { tls: { ca, cert, key }, token: '\ufefft\r\n' });
+    expect((await pawl.acquire('x')).held).toBe(true);
+  });
+
+  it('a wrong pause is reported with its line', async () => {
+    const { stderr } = await bench.run('advise', '--pauses', file('p', save('1\n\n\n1,5')));
+    expect(stderr).toMatch(/line 4 of \S+ must be a number/);
+  });
+});
+
+describe('keys and certificates', () => {
+  it('can be DER', () => {
+    const der = { type: 'pkcs8', format: 'der' } as const;
+    expectSignsFor(ed25519.publicKey, ed25519.privateKey.export(der));
+    const [cert, ca] = ['server', 'ca'].map((name) => new X509Certificate(pem(name)).raw);
+    const { tls } = settings({
+      'tls-cert': cert,
+      'tls-key': createPrivateKey(pem('server-key')).export(der),
+      'client-ca': ca,
+    });
+    expect(tls).toEqual(settings({ ...TLS, 'client-ca': pem('ca') }).tls);
+  });
+
+  it('can be joined in one file, with comments', () => {
+    const both = Buffer.from(`# Grüße\n${pem('server-key').trim()}${pem('server')}${pem('ca')}`, 'latin1');
+    expect(settings({ 'tls-cert': both, 'tls-key': both }).tls.cert).toBe(pem('server') + pem('ca'));
+  });
+
+  it('a binary secret is used byte for byte', () => {
+    const edge = fc.constantFrom([], [0x0a], [0x20, 0], [0xff, 0xfe]);
+    fc.assert(
+      fc.property(edge, fc.uint8Array({ minLength: 30, maxLength: 40 }), edge, (start, middle, end) => {
+        const bytes = Buffer.from([...start, ...middle, 0x9f, 0xff, ...end]);
+        expectSignsFor(createSecretKey(bytes), bytes);
+      }),
+    );
+  });
+
+  const encrypted = { type: 'pkcs8', cipher: 'aes-128-cbc', passphrase: 'p' } as const;
+  it.each([
+    ['client-ca', '', 'empty'],
+    ['client-ca', 'see the wiki', 'neither PEM nor DER'],
+    ['client-ca', pem('client-key'), 'PRIVATE KEY'],
+    ['client-ca', pem('ca') + pem('ca').slice(0, 100), 'damaged in certificate 2'],
+    ['tls-key', pem('client-key'), 'another key'],
+    ['tls-key', pem('server'), 'CERTIFICATE'],
+    ['sequencer-key', Buffer.alloc(11, 0x81), '11 bytes'],
+    ['sequencer-key', ed25519.privateKey.export({ ...encrypted, format: 'pem' }), 'a key with a passphrase'],
+    ['sequencer-key', ed25519.privateKey.export({ ...encrypted, format: 'der' }), 'a key with a passphrase'],
+    ['sequencer-key', ed25519.publicKey.export({ type: 'spki', format: 'der' }), 'a public key'],
+    ['sequencer-key', ed25519.publicKey.export({ type: 'spki', format: 'pem' }), 'PUBLIC KEY'],
+    [
+      'sequencer-key',
+      generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'der' }),
+      'x25519',
+    ],
+  ])('a wrong file of --%s stops the start, with its name and the cause (%#)', (option, content, cause) => {
+    expect(() => settings({ ...TLS, [option]: content })).toThrow(
+      new RegExp(`${bench.path(option)} .*but was .*${cause}`),
+    );
+  });
+
+  it('an empty authority never means the public authorities, also in the library', async () => {
+    const tls = { cert: pem('server'), key: pem('server-key'), clientCa: '' };
+    await expect(running({ tls, auth: [ENTRY] })).rejects.toThrow(/^tls.clientCa .*empty/);
+    await expect(connect('https://127.0.0.1:1', { tls: { ca: file('ca', '') } })).rejects.toThrow(
+      /^tls.ca .*empty/,
+    );
+  });
+
+  it('a key that is passed in place of its file is not shown', async () => {
+    const { stderr } = await bench.run('serve', `--sequencer-key=${pem('server-key')}`);
+    expect(stderr).toContain('PEM and no path');
+    expect(stderr).not.toContain(pem('server-key').split('\n')[1].slice(0, 20));
+  });
+});
+
+describe('config and auth files', () => {
+  const entry = JSON.stringify(ENTRY);
+  it.each([
+    ['config', '{"limits":{"sessions":1,"sessions":2}}', 'limits.sessions is given twice'],
+    ['config', '{"limits":{"sesions":1}}', 'limits: There is no option "sesions"'],
+    ['config', '{"port":"7295"}', 'port must be a whole number'],
+    [
+      'config',
+      `{"auth":[${entry},${entry.replace('"rights"', '"ttl":1,"rights"')}]}`,
+      'auth[1].permissions[0].ttl',
+    ],
+    ['auth', `[${entry.replace('"name"', '"expires":1,"name"')}]`, 'auth[0].expires'],
+    ['auth', `[${entry.replace('admin', 'write')}]`, 'auth[0].permissions[0].rights'],
+    [
+      'auth',
+      `[${entry.replace('"rights"', '"prefix":"a","rights"')}]`,
+      '[0].permissions[0].prefix is given twice',
+    ],
+  ])('an error in --%s names the file and the place (%#)', (option, text, place) => {
+    for (const part of [bench.path(option), place]) expect(() => settings({ [option]: text })).toThrow(part);
+  });
+
+  it('damaged anywhere, they are read as they are, or refused without a password or a token', () => {
+    const texts = fc.constantFrom(
+      ['config', JSON.stringify({ db: 'postgres://app:S3cret@db/app', port: 1 })],
+      ['config', JSON.stringify({ port: 'postgres://app:S3cret@db/app' })],
+      ['auth', JSON.stringify([{ ...ENTRY, sha256: 'S3cret' }])],
+      ['auth', '["S3cret"]'],
+    );
+    const damage = fc.constantFrom('', ...'{}[]",:\\\n');
+    fc.assert(
+      fc.property(texts, fc.nat(), fc.nat(1), damage, ([option, text], position, cut, put) => {
+        const at = position % text.length;
+        fc.pre(option === 'auth' || text.includes('"db"') || !/[\w:/@]/.test(text[at]));
+        const damaged = text.slice(0, at) + put + text.slice(at + cut);
+        let read: unknown;
+        try {
+          read = settings({ [option]: damaged });
+        } catch (error) {
+          expect(error.code).toMatch(/^PAWL_/);
+          expect(inspect(error)).not.toContain('S3cret');
+          return;
+        }
+        expect(read).toMatchObject(JSON.parse(damaged));
+      }),
+      { numRuns: 500 },
+    );
+  });
+});
+
+it('variables from a file with CRLF mean the same', ({ onTestFinished }) => {
+  onTestFinished(() => vi.unstubAllEnvs());
+  vi.stubEnv('PAWL_PORT', '7000\r');
+  vi.stubEnv('PAWL_AUTH', `${file('a.json', JSON.stringify([ENTRY]))}\r`);
+  expect(settings({})).toMatchObject({ port: 7000, auth: [ENTRY] });
+});

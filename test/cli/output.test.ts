@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest';
+import { tableLines } from '../../src/cli/terminal.ts';
+import { toJson } from '../../src/cli/text.ts';
+import { Bench } from './cli.ts';
+
+const bench = new Bench();
+const URL = 'postgres://app:S3cret@127.0.0.1:1/app';
+
+it('the owner of a lock shows a command only up to its first option or special character', async () => {
+  const script = `echo '$PAWL inspect x --json' >${bench.path('job')}; cd ${bench.folder}
+    for secret in ${URL} -pS3cret PGPASSWORD=S3cret; do $PAWL run x -- sh job $secret S3cret; done`;
+  const { stdout } = await bench.shell(script).ended;
+  expect(stdout.match(/"command": "sh job …"/g)).toHaveLength(3);
+  expect(stdout).not.toContain('S3cret');
+});
+
+it.each([
+  [['ls', 'x', URL]],
+  [['ls', '--server', URL]],
+  [['ls', `--db ${URL}`]],
+  [['top', '--every', URL]],
+  [['serve', '--config', URL]],
+  [['run', 'x', '--', `pg_dump ${URL}`]],
+  [['fence', 'report', '--db', `"${URL}"`]],
+])('an address in the wrong place is shown without its password: %j', async (args) => {
+  const { code, stderr } = await bench.run(...args);
+  expect(code).toBeGreaterThanOrEqual(64);
+  expect(stderr).not.toContain('S3cret');
+});
+
+it('JSON has no characters that control a terminal, and keeps its value', () => {
+  const value = { job: '\u009b2J\u007f\u202e\n' };
+  expect(toJson(value)).toMatch(/^[ -~\n]*$/);
+  expect(JSON.parse(toJson(value))).toEqual(value);
+});
+
+it('a table can have more rows than a call can have arguments', () => {
+  const rows = Array.from({ length: 200_000 }, () => ['x']);
+  expect(tableLines([{ head: 'NAME' }], rows, undefined)).toHaveLength(200_001);
+});

@@ -1,0 +1,126 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { parseCommand } from '../../src/cli/parse.ts';
+import { shortDuration } from '../../src/cli/text.ts';
+import { parseDuration, parseTick } from '../../src/cli/times.ts';
+import { tickText } from '../../src/core/ticks.ts';
+import { timeText } from '../../src/errors/holder-text.ts';
+
+const [SECOND, MINUTE, HOUR, DAY] = [1000, 60_000, 3_600_000, 86_400_000];
+
+describe('a duration', () => {
+  it('is the sum of its parts', () => {
+    const part = (units: string[], ms: number) =>
+      fc.option(
+        fc
+          .tuple(fc.nat(9999), fc.constantFrom('', ' '), fc.constantFrom(...units))
+          .map(([n, space, unit]) => ({ text: n + space + unit, ms: n * ms })),
+      );
+    const all = fc.tuple(
+      part(['d', 'days'], DAY),
+      part(['h', 'hour'], HOUR),
+      part(['m', 'min'], MINUTE),
+      part(['s', 'sec'], SECOND),
+      part(['ms'], 1),
+    );
+    fc.assert(
+      fc.property(all, fc.constantFrom('', ' '), (drawn, space) => {
+        const parts = drawn.filter((each) => each !== null);
+        fc.pre(parts.length > 0);
+        expect(parseDuration(parts.map(({ text }) => text).join(space))).toBe(
+          parts.reduce((sum, { ms }) => sum + ms, 0),
+        );
+      }),
+    );
+  });
+
+  it('is accepted as pawl prints it', () => {
+    fc.assert(
+      fc.property(fc.nat(2_000_000_000), (ms) => {
+        const stepMs = ms < HOUR ? SECOND : ms < DAY ? MINUTE : HOUR;
+        expect(parseDuration(shortDuration(ms))).toBe(ms - (ms % stepMs));
+        expect(parseDuration(`${ms / 1000} s`)).toBe(ms);
+      }),
+    );
+  });
+
+  it.each(['1h30', '1m1h', '1s1s', '1M', '1mo', '1,5s', '0.5ms', '1 30s', 's', '-1s', '999999999999d'])(
+    'is not %j',
+    (text) => {
+      expect(parseDuration(text)).toBeUndefined();
+    },
+  );
+});
+
+describe('a tick', () => {
+  const time = fc.integer({ min: 0, max: 4_000_000_000_000 });
+
+  it('is accepted as pawl prints it', () => {
+    fc.assert(
+      fc.property(
+        fc.oneof(
+          time,
+          fc.maxSafeNat().map((n) => n % 8.64e15),
+        ),
+        time,
+        (tick, atMs) => {
+          for (const text of [tickText(tick), JSON.stringify(tick)]) expect(parseTick(text)).toBe(tick);
+          expect(parseTick(timeText(atMs))).toBe(atMs - (atMs % SECOND));
+        },
+      ),
+    );
+  });
+
+  it('is a date only if the calendar has it', () => {
+    const two = (value: number) => String(value).padStart(2, '0');
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1970, max: 2104 }),
+        fc.nat(13),
+        fc.integer({ min: 27, max: 32 }),
+        (year, month, day) => {
+          const exists = month >= 1 && month <= 12 && day <= new Date(Date.UTC(year, month, 0)).getUTCDate();
+          for (const rest of ['', 'T00:00Z'])
+            expect(parseTick(`${year}-${two(month)}-${day}${rest}`)).toBe(
+              exists ? Date.UTC(year, month - 1, day) : undefined,
+            );
+        },
+      ),
+      { numRuns: 500 },
+    );
+  });
+
+  it('is no time of day without a zone', () => {
+    fc.assert(
+      fc.property(time, fc.constantFrom(13, 16, 19, 23), (atMs, length) => {
+        expect(parseTick(new Date(atMs).toISOString().slice(0, length))).toBeUndefined();
+      }),
+    );
+  });
+
+  it.each([
+    '2026-03-01T04+01:00',
+    '2026-03-01 04:00:00+01',
+    '2026-02-28T21:30-0530',
+    '2026-03-01T03:00:00,000000000+00:00',
+  ])('can be written as %s', (text) => expect(parseTick(text)).toBe(Date.UTC(2026, 2, 1, 3)));
+});
+
+it('any text is a whole number of ms, or is refused', () => {
+  const unit = fc.constantFrom(...'0129-:.,+TZ dhms', '2026-02-', '1969-12-31', 'T03:00');
+  fc.assert(
+    fc.property(
+      fc.constantFrom(parseDuration, parseTick),
+      fc.string({ unit, maxLength: 6 }),
+      (parse, text) => {
+        const value = parse(text);
+        expect(value === undefined || (Number.isSafeInteger(value) && value >= 0)).toBe(true);
+      },
+    ),
+    { numRuns: 2000 },
+  );
+});
+
+it.each(['42', '42n', '"42"', '42\r\n'])('a token can be written as %j', (text) => {
+  expect(parseCommand('token-floor', ['--at-least', text]).options['at-least']).toBe(42n);
+});
