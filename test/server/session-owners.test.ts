@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { PREVIOUS, RELEASES } from '../releases/release.ts';
 import { ask, client, greeted, running, until } from './setup.ts';
 
 const known = (name: string, rights: string[], token = name) => ({
@@ -71,7 +71,10 @@ describe('a session belongs to who opened it', () => {
 
   it.each([
     ['this release', client],
-    ['e9f8702', async (url, options) => (await PREVIOUS.load('pawl')).connect(url, options)],
+    ...RELEASES.map((release) => [
+      release.name,
+      async (url, options) => (await release.load('pawl')).connect(url, options),
+    ]),
   ])('another client resumes a lease that a client of %s has exported, once', async (_, connect) => {
     const { engine, one, two } = await servers();
     const [a, b] = [await connect(one, { token: 'a' }), await connect(two, { token: 'b' })];
