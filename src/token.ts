@@ -25,3 +25,8 @@ export function parseToken(text: unknown): Token | undefined {
   const token = BigInt(text);
   return isToken(token) ? token : undefined;
 }
+
+/** Whether a name is that of a permit's resource, such as `permit 1 of pool`. Its tokens come from the semaphore, not from a lock. */
+export function isPermitResource(name: string): boolean {
+  return /^permit (0|[1-9]\d*) of ./s.test(name);
+}

@@ -1,4 +1,4 @@
-import { isToken, MAX_TOKEN, type Token } from '../token.ts';
+import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../token.ts';
 import {
   FenceUsageError,
   InvalidSequencerError,
@@ -214,5 +214,5 @@ function signedToken(resource: string, text: string, rules: SequencerRules): Tok
  * so they cannot share this resource. Shared holders have the same token, so they can.
  */
 function isOfLock({ lock, mode, slot }: Sequencer, resource: string): boolean {
-  return resource === lock && (slot === 0 || mode === 'shared');
+  return resource === lock && !isPermitResource(lock) && (slot === 0 || mode === 'shared');
 }

@@ -15,6 +15,7 @@ import { decodeNotification } from '../core/notifications.ts';
 import type { Version } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
 import { ClosedError, SessionEndedError } from '../errors.ts';
+import { checkNotPermit } from '../protocol/arguments.ts';
 import type { AnswerOf, CallOf, LockCall, LockMethod, StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, SignGrant } from '../protocol/service.ts';
@@ -121,6 +122,7 @@ export class LockNode implements LockService {
   begin(call: NodeCall, asker: Asker): void {
     try {
       this.#checkTicks(call);
+      if (call.method === 'acquire') for (const { name } of call.locks) checkNotPermit(name);
     } catch (error) {
       asker.failed(error);
       return;

@@ -4,6 +4,7 @@ import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
 import { InvalidArgumentError, TtlTooShortError } from '../errors.ts';
+import { isPermitResource } from '../token.ts';
 
 /** Checks of arguments. Client and server both use them. */
 
@@ -21,6 +22,16 @@ export function checkName(name: unknown, parameter = 'name'): asserts name is st
   const problem = nameProblem(name);
   if (problem === undefined) return;
   throw new InvalidArgumentError(parameter, `a string of 1 to 512 bytes of UTF-8 (it ${problem})`, name);
+}
+
+/** A lock with the name of a permit's resource would share its fence. @throws InvalidArgumentError */
+export function checkNotPermit(name: string): void {
+  if (!isPermitResource(name)) return;
+  throw new InvalidArgumentError(
+    'name',
+    'not like "permit 1 of pool", which names a permit of a semaphore',
+    name,
+  );
 }
 
 /** Whether `value` is a whole number from `least` to `most`. */

@@ -26,6 +26,14 @@ describe('bad arguments are refused before anything happens', () => {
     await engine.close();
   });
 
+  it('S7: a lock with the name of a permit', async () => {
+    const pawl = await connect(memoryEngine());
+    await expect(pawl.acquire('permit 1 of pool')).rejects.toMatchObject(invalid('name'));
+    await expect(pawl.acquireAll(['a', 'permit 0 of a'])).rejects.toMatchObject(invalid('name'));
+    await pawl.acquireAll(['a', 'permit of pool', 'a permit 1 of pool'], { waitMs: 0 });
+    await pawl.close();
+  });
+
   it('connect: no URL at all, and a token that no header can carry, which is not repeated in the error', async () => {
     await expect(connect([])).rejects.toMatchObject(invalid('where'));
     for (const token of ['', 'two words', 'a\nb', 'ü', 'x'.repeat(4097)]) {

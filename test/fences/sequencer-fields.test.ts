@@ -85,6 +85,7 @@ describe('a sequencer', () => {
     expect(honours('x', { slot: 2, mode: 'shared' })).toBe(true);
     expect(honours('x', { slot: 2 })).toBe(false);
     expect(honours('y', {})).toBe(false);
+    expect(honours('permit 1 of pool', { lock: 'permit 1 of pool' })).toBe(false);
     const name = fc.constantFrom('x', 'x#0', 'x#1', 'x#1#1', '#1', 'x:1', 'x/1', '1');
     const holder = fc.record({
       lock: name,
