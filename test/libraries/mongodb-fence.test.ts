@@ -5,6 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { documentFence, mongodbFence } from '../../src/fences/mongodb/index.ts';
 import { connect } from '../../src/index.ts';
+import { documentedPrograms, runProgram } from '../engines/server-tools.ts';
 import { fencedValue } from '../fences/fenced-value.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
 
@@ -80,6 +81,13 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     await expect(fence.transaction(client, 'invoice', first.token, add(1000))).rejects.toThrow(stale);
     expect(await total()).toBe(121);
     await pawl.close();
+  });
+
+  it('the program of the document does what it says', () => {
+    const program = documentedPrograms('fences').find((text) => text.includes('documentFence(orders)'));
+    const driver = `'${import.meta.resolve('mongodb')}'`;
+    const text = program.replace("'mongodb'", driver);
+    expect(runProgram(text, { MONGO_URL: set.address })).toBe('total 150\n');
   });
 
   it('S7: tells tokens apart beyond 2^53', async () => {
