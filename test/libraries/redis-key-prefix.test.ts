@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { Redis } from 'ioredis';
 import OldestRedis from 'ioredis-oldest';
 import { createClient, createClientPool, RESP_TYPES } from 'redis';
@@ -134,6 +135,16 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     await expect(write).rejects.toThrow(failure('FENCE_USAGE', 'Allow the command COMMAND'));
   });
 
+  it('the error of a refused login has no password', async () => {
+    const client = await ioredis(Redis, { username: 'nobody', password: 'hunter2' })('');
+    client.on('error', () => {});
+    const error = await redisFence(client)
+      .raise('a', 1n)
+      .catch((thrown) => thrown);
+    expect(inspect(error, { depth: 9 })).toMatch(/WRONGPASS/);
+    expect(inspect(error, { depth: 9 })).not.toContain('hunter2');
+  });
+
   it('the type mapping of node-redis applies to the answers of commands, and not to locks', async () => {
     const client = (await drivers['node-redis']('p:')).withTypeMapping({ [RESP_TYPES.BLOB_STRING]: Buffer });
     const answers = await (await open(client)).transaction('a', client, () => [
@@ -180,6 +191,8 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
         }
         await fence.raise('a', 11n);
         await expect(old.raise('a', 10n)).rejects.toThrow(failure('STALE_TOKEN'));
+        await fence.raise('unused', 11n);
+        await expect(old.raise('unused', 10n)).rejects.toThrow(failure('STALE_TOKEN'));
         await old.raise('a', 12n);
         await expect(fence.raise('a', 11n)).rejects.toThrow(failure('STALE_TOKEN'));
       });

@@ -18,7 +18,8 @@ import {
 import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
 import { BatchKeys, checkBatch } from './batch.ts';
 import type { RedisClient } from './client.ts';
-import { keyOf, layoutKey, sourcesOf } from './keys.ts';
+import { isTokenKey, keyOf, layoutKey, sourcesOf } from './keys.ts';
+import { hasUnprefixedTokens } from './legacy/key-prefix.ts';
 import { FENCED, FORGET, OPEN, RAISE_FLOOR, READ } from './scripts.ts';
 
 export interface RedisFenceOptions extends BearerRules {
@@ -88,6 +89,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
   const wholePrefix = redis.keyPrefix + prefix;
   const batchKeys = new BatchKeys(redis);
   let isOpen = false;
+  let createsUnprefixed = false;
 
   const open = async (resource: string): Promise<void> => {
     const key = layoutKey(wholePrefix);
@@ -97,6 +99,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
         : error;
     });
     checkLayout(resource, found, `The key "${key}"`);
+    createsUnprefixed = await hasUnprefixedTokens(redis, prefix);
     isOpen = true;
   };
 
@@ -107,7 +110,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     keys: readonly RedisArgument[],
     args: readonly RedisArgument[],
   ): Promise<[outcome: string, rest: unknown[]]> => {
-    const sources = sourcesOf(redis, prefix, resource);
+    const sources = sourcesOf(redis, prefix, resource, createsUnprefixed);
     // While a slot moves, a cluster runs a script only if all keys that it declares are on one node.
     const others = redis.isCluster ? [...(sources.renamed ? [sources.renamed] : []), ...keys] : [];
     const answer = await runScript(
@@ -179,7 +182,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     }
     let forgotten = 0;
     for await (const keys of scanKeys(redis, wholePrefix)) {
-      const ofFence = keys.filter((key) => /^(\||:\{)/.test(key.slice(wholePrefix.length)));
+      const ofFence = keys.filter((key) => isTokenKey(wholePrefix, key));
       const removed = await Promise.all(ofFence.map((key) => runScript(redis, FORGET, [key], [`${below}`])));
       for (const count of removed) forgotten += Number(count);
     }

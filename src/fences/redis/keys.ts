@@ -10,9 +10,14 @@ export interface Sources {
   /**
    * The same keys without the client's `keyPrefix`, where the releases put them through some drivers. They do not count if
    * `layout` exists: then they belong to a client without a prefix. If they are `shared` with processes of a release that use this
-   * driver, the fence always checks them, and raises `key` if it exists. Otherwise they count until the resource has its own key.
+   * driver, the fence always checks them, and raises `key` if it exists or `creates` is set. Otherwise they
+   * count until the resource has its own key.
    */
-  readonly unprefixed?: Sources & { readonly layout: string; readonly shared: boolean };
+  readonly unprefixed?: Sources & {
+    readonly layout: string;
+    readonly shared: boolean;
+    readonly creates: boolean;
+  };
 }
 
 /**
@@ -23,18 +28,22 @@ export function keyOf(prefix: string, resource: string): string {
   return hasHashTag(resource) ? `${prefix}|${resource}` : `${prefix}:{${resource}}`;
 }
 
+export function isTokenKey(prefix: string, key: string): boolean {
+  return key.startsWith(`${prefix}|`) || key.startsWith(`${prefix}:{`);
+}
+
 export function layoutKey(prefix: string): string {
   return `${prefix}:layout`;
 }
 
-export function sourcesOf(redis: RedisHandle, prefix: string, resource: string): Sources {
+export function sourcesOf(redis: RedisHandle, prefix: string, resource: string, creates: boolean): Sources {
   const under = (start: string): Sources => ({
     key: keyOf(start, resource),
     floor: start,
     renamed: hasHashTag(resource) ? `${start}-of:${resource}` : undefined,
   });
   if (redis.keyPrefix === '') return under(prefix);
-  const unprefixed = { ...under(prefix), layout: layoutKey(prefix), shared: redis.droppedKeyPrefix };
+  const unprefixed = { ...under(prefix), layout: layoutKey(prefix), shared: redis.droppedKeyPrefix, creates };
   return { ...under(redis.keyPrefix + prefix), unprefixed };
 }
 

@@ -1,0 +1,24 @@
+import { type RedisHandle, refusalOf, scanKeys } from '../../../adapters/redis.ts';
+import { isTokenKey } from '../keys.ts';
+
+/** About 20,000 keys. The first call of a fence waits for this search. */
+const MOST_BATCHES = 20;
+
+/**
+ * Whether a release has used the fence through a driver that dropped the client's `keyPrefix`. Its processes may still run, so
+ * they must also find the tokens of resources that they have not used yet.
+ */
+export async function hasUnprefixedTokens(redis: RedisHandle, prefix: string): Promise<boolean> {
+  if (!redis.droppedKeyPrefix || redis.isCluster) return false;
+  let batches = 0;
+  try {
+    for await (const keys of scanKeys(redis, prefix)) {
+      if (keys.some((key) => isTokenKey(prefix, key))) return true;
+      batches += 1;
+      if (batches === MOST_BATCHES) break;
+    }
+  } catch (error) {
+    if (!/^(NOPERM|ERR unknown command)/.test(refusalOf(error))) throw error;
+  }
+  return false;
+}
