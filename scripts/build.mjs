@@ -3,7 +3,7 @@
  * the Node of the user. See docs/decisions/0002-typescript-run-as-it-is.md.
  */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 
@@ -12,11 +12,8 @@ execFileSync('tsc', ['-p', 'tsconfig.build.json'], { stdio: 'inherit', shell: pr
 
 // Only the command loads `cli`, and always as ES modules.
 rmSync('dist-cjs/cli', { recursive: true });
-const modules = readdirSync('dist', { recursive: true, encoding: 'utf8' }).filter(
-  (path) => path.endsWith('.js') && !/^cli[\\/]/.test(path),
-);
 await build({
-  entryPoints: modules.map((path) => join('dist', path)),
+  entryPoints: filesIn('dist', '.js').filter((path) => !path.startsWith(join('dist', 'cli'))),
   outbase: 'dist',
   outdir: 'dist-cjs',
   format: 'cjs',
@@ -28,3 +25,18 @@ await build({
   logLevel: 'warning',
 });
 writeFileSync('dist-cjs/package.json', '{ "type": "commonjs" }\n');
+
+// The declarations name what they need, so that a user's `lib` and `types` settings need not.
+for (const path of filesIn('dist-cjs', '.d.ts')) {
+  const text = readFileSync(path, 'utf8');
+  const code = text.replace(/\/\*[\s\S]*?\*\//g, '');
+  const needs = ['lib="es2022"', 'lib="esnext.disposable"'];
+  if (/\bBuffer\b|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
+  writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
+}
+
+/** @type {(folder: string, ending: string) => string[]} */
+function filesIn(folder, ending) {
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  return paths.filter((path) => path.endsWith(ending)).map((path) => join(folder, path));
+}

@@ -81,19 +81,24 @@ describe('the package pawl', () => {
     expect(run(process.execPath, ['use.js'])).toBe('function function function function 21\nfalse 1n\n');
   });
 
-  it('has types that need neither the types of Node nor those of a driver', () => {
+  it.each([
+    ['the main entry point needs no types of Node', ['.'], []],
+    ['all entry points find the types of Node themselves', undefined, [join(root, 'node_modules/@types')]],
+  ])('with an empty list of types, %s', (_, chosen, typeRoots) => {
     const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-    const entries = Object.keys(exports).filter((path) => path !== './package.json');
-    writeFileSync(join(folder, 'all.ts'), entries.map((path) => `import 'pawl${path.slice(1)}';\n`).join(''));
+    const imports = (chosen ?? Object.keys(exports)).map((path) => `import 'pawl${path.slice(1)}';\n`);
+    writeFileSync(join(folder, 'all.ts'), imports.join(''));
     const compilerOptions = {
       module: 'nodenext',
       types: [],
+      typeRoots,
       lib: ['es2022', 'dom'],
       strict: true,
-      noEmit: true,
     };
     writeFileSync(join(folder, 'bare.json'), JSON.stringify({ compilerOptions, files: ['all.ts'] }));
-    expect(spawnSync(tsc, ['-p', 'bare.json'], { cwd: folder, encoding: 'utf8' }).stdout).toBe('');
+    expect(spawnSync(tsc, ['-p', 'bare.json', '--noEmit'], { cwd: folder, encoding: 'utf8' }).stdout).toBe(
+      '',
+    );
   });
 
   it.each([
@@ -116,8 +121,8 @@ import('pawl').then(async (imported) => {
       said.push(error instanceof require('pawl/fences').StaleTokenError);
     }
   });
-  const error = await pawl.acquire('').catch((error) => error);
-  said.push(error instanceof imported.InvalidNameError, error instanceof imported.PawlError, !(error instanceof imported.HeldError));
+  const error = await pawl.acquire('x', { ttlMs: -1 }).catch((error) => error);
+  said.push(error instanceof imported.InvalidArgumentError, error instanceof imported.PawlError, !(error instanceof imported.HeldError));
   await pawl.close();
   console.log(JSON.stringify(said));
 });`,
@@ -233,6 +238,35 @@ describe('the README, followed in an empty project', () => {
     expect(links).toContain('docs/recipes.md');
     expect(links.filter((target) => !existsSync(join(installed, target)))).toEqual([]);
   });
+});
+
+describe('on Node 20, with better-sqlite3', () => {
+  const conformance = `import { mkdtempSync } from 'node:fs';
+import { describe, it } from 'node:test';
+import { setTimeout as passTime } from 'node:timers/promises';
+import { sqliteEngine } from 'pawl/engines/sqlite';
+import { engineConformance } from 'pawl/testing';
+
+async function start() {
+  const path = mkdtempSync('store-') + '/locks.db';
+  return { openEngine: () => sqliteEngine({ path }), passTime, stop: async () => {} };
+}
+const atOnce = (name, body) => describe(name, { concurrency: 8 }, body);
+engineConformance({ engine: 'sqlite', describe: atOnce, it, start, ttlMs: 2000 });
+`;
+
+  it('the SQLite engine conforms, and the fences of the demo and of a file refuse a late write', async () => {
+    const newcomer = new Newcomer(emptyProject(), nodeOf(20));
+    await newcomer.install(tarball());
+    await newcomer.installBetterSqlite(join(folder, 'better_sqlite3.node'));
+    writeFileSync(join(newcomer.project, 'conformance.mjs'), conformance);
+    expect(await newcomer.run('node --test-reporter=tap conformance.mjs')).toMatch(/^# pass \d\d$/m);
+    expect(await newcomer.run('npx pawl demo')).toContain('refused');
+    await newcomer.run('echo new | npx pawl fence-write out --token 42');
+    await expect(newcomer.run('echo late | npx pawl fence-write out --token 41')).rejects.toThrow(
+      'refused token 41',
+    );
+  }, 900_000);
 });
 
 describe('a CommonJS project with TypeScript 5 and jest', () => {
