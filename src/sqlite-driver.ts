@@ -8,9 +8,12 @@ import { StoreUnusableError } from './errors.ts';
 /** Version 13 crashes on Node 20. */
 const INSTALL = 'npm install better-sqlite3@12';
 
-/** `better-sqlite3` has the methods of `node:sqlite` that Pawl uses, but another name for `setReadBigInts`. */
+/** `better-sqlite3` has the methods of `node:sqlite` that Pawl uses, with two differences that `openSqlite` removes. */
 type BetterSqlite = new (path: string, options: { timeout: number }) => DatabaseSync;
-type BetterStatement = StatementSync & { safeIntegers: StatementSync['setReadBigInts'] };
+type BetterStatement = StatementSync & {
+  readonly reader: boolean;
+  safeIntegers: StatementSync['setReadBigInts'];
+};
 
 /**
  * Opens a database file, and creates it if it is missing. A statement does not wait for a database that is locked.
@@ -25,6 +28,8 @@ export function openSqlite(path: string): DatabaseSync {
   db.prepare = (sql: string) => {
     const statement = prepare(sql) as BetterStatement;
     statement.setReadBigInts = statement.safeIntegers;
+    // Its `get` refuses a statement that returns no rows.
+    if (!statement.reader) statement.get = (...values: never[]) => void statement.run(...values);
     return statement;
   };
   return db;

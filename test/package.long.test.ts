@@ -242,7 +242,7 @@ describe('the README, followed in an empty project', () => {
 
 describe('on Node 20, with better-sqlite3', () => {
   const conformance = `import { mkdtempSync } from 'node:fs';
-import { describe, it } from 'node:test';
+import { after, describe, it } from 'node:test';
 import { setTimeout as passTime } from 'node:timers/promises';
 import { sqliteEngine } from 'pawl/engines/sqlite';
 import { engineConformance } from 'pawl/testing';
@@ -251,8 +251,10 @@ async function start() {
   const path = mkdtempSync('store-') + '/locks.db';
   return { openEngine: () => sqliteEngine({ path }), passTime, stop: async () => {} };
 }
+// After a failure, a check may leave work running.
+after(() => setTimeout(() => process.exit(), 5000).unref());
 const atOnce = (name, body) => describe(name, { concurrency: 8 }, body);
-engineConformance({ engine: 'sqlite', describe: atOnce, it, start, ttlMs: 2000 });
+engineConformance({ engine: 'sqlite', describe: atOnce, it: (name, body) => it(name, { timeout: 60_000 }, body), start, ttlMs: 2000 });
 `;
 
   it('the SQLite engine conforms, and the fences of the demo and of a file refuse a late write', async () => {
