@@ -134,7 +134,7 @@ describe('bad arguments are refused before anything happens', () => {
     ['no request', { ...sound, request: '' }],
     ['a token that is none', { ...sound, token: '-5' }],
     ['no token', { ...sound, token: undefined }],
-    ['no word on whether it is a permit', { ...sound, permit: undefined }],
+    ['a permit that is no flag', { ...sound, permit: 'yes' }],
     ['a TTL of nothing', { ...sound, ttlMs: 0 }],
     ['a broken TTL', { ...sound, ttlMs: 1.5 }],
     ['a TTL as text', { ...sound, ttlMs: '1000' }],
