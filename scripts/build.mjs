@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import { build } from 'esbuild';
 
 for (const folder of ['dist', 'dist-cjs']) rmSync(folder, { recursive: true, force: true });
@@ -13,7 +13,7 @@ execFileSync('tsc', ['-p', 'tsconfig.build.json'], { stdio: 'inherit', shell: pr
 // Only the command loads `cli`, and always as ES modules.
 rmSync('dist-cjs/cli', { recursive: true });
 await build({
-  entryPoints: filesIn('dist', '.js').filter((path) => !path.startsWith(join('dist', 'cli'))),
+  entryPoints: filesIn('dist', '.js').filter((path) => !path.startsWith(join('dist', 'cli', sep))),
   outbase: 'dist',
   outdir: 'dist-cjs',
   format: 'cjs',
