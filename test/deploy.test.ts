@@ -66,6 +66,10 @@ describe('the files in deploy/', () => {
     for (const [, name = ''] of text.matchAll(/npm run (\S+)/g)) expect(scripts).toHaveProperty(name);
   });
 
+  it('Dockerfile starts pawl under an init that it installs, so that orphans are reaped', () => {
+    expect(read('deploy/Dockerfile')).toMatch(/apt-get install .* tini [\s\S]*^ENTRYPOINT \["tini", "--", /m);
+  });
+
   it.skipIf(!haveYaml())('kubernetes.yaml asks for pages that the server has', async () => {
     const documents = readYaml('deploy/kubernetes.yaml') as Manifest[];
     expect(documents.map(({ kind }) => kind)).toEqual(['Deployment', 'Service', 'PodDisruptionBudget']);

@@ -72,7 +72,7 @@ async function openEtcd({ url }: UrlAddress): Promise<OpenedStore> {
 async function openZookeeper({ url }: UrlAddress): Promise<OpenedStore> {
   const { user, password, hosts, path, minTtlMs } = addressParts(url);
   const { zookeeperEngine } = await import('./zookeeper/index.ts');
-  const connect = `${hosts.join(',')}${path === '' ? '' : `/${path.replace(/\/+$/, '')}`}`;
+  const connect = `${hosts.join(',')}${path === '' ? '' : `/${path}`}`;
   const auth =
     user === undefined ? {} : { auth: { scheme: 'digest', credentials: `${user}:${password ?? ''}` } };
   return alone(zookeeperEngine({ connect, ...auth, ...(minTtlMs === undefined ? {} : { minTtlMs }) }));
@@ -116,7 +116,7 @@ export function addressParts(address: string): AddressParts {
     user: decoded(user),
     password: decoded(password),
     hosts,
-    path: /^\/*$/.test(path) ? '' : path,
+    path: path.replace(/\/+$/, ''),
     minTtlMs: minTtlMs === undefined ? undefined : Number(minTtlMs),
   };
 }

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { parseCommand } from '../../src/cli/parse.ts';
 import { serveConfig } from '../../src/cli/serve-config.ts';
+import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { verifySequencer } from '../../src/fences/sequencer.ts';
 import { connect } from '../../src/index.ts';
 import { hashToken } from '../../src/server/index.ts';
@@ -117,6 +118,7 @@ describe('keys and certificates', () => {
   it('an empty authority never means the public authorities, also in the library', async () => {
     const tls = { cert: pem('server'), key: pem('server-key'), clientCa: '' };
     await expect(running({ tls, auth: [ENTRY] })).rejects.toThrow(/^tls.clientCa .*empty/);
+    expect(() => zookeeperEngine({ connect: '127.0.0.1:1', tls: { ca: '' } })).toThrow(/^tls.ca .*empty/);
     await expect(connect('https://127.0.0.1:1', { tls: { ca: file('ca', '') } })).rejects.toThrow(
       /^tls.ca .*empty/,
     );

@@ -177,6 +177,13 @@ describe('pawl run', () => {
     expect(code).toBe(0);
     await gone(Number(/left (\d+)/.exec(stdout)?.[1]));
   });
+
+  it.runIf(process.platform === 'linux')('does not end a process that has left its group', async () => {
+    const file = bench.path('pid');
+    const script = `setsid sh -c 'echo $$ >${file}; exec sleep 60' >/dev/null 2>&1 & until [ -s ${file} ]; do sleep 0.01; done`;
+    expect((await bench.run('run', 'x', '--', 'sh', '-c', script)).code).toBe(0);
+    expect(bench.processes()).toContain(Number(readFileSync(file, 'utf8')));
+  });
 });
 
 /** Waits until a process has ended. */

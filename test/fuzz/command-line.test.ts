@@ -133,8 +133,9 @@ describe('the command line', () => {
         fc.oneof(address, mutatedBytes(address.map((each) => Buffer.from(each))).map(String)),
         (each) => {
           try {
-            const { hosts, scheme } = addressParts(each);
+            const { hosts, scheme, path } = addressParts(each);
             expect([scheme, ...hosts]).not.toContain('');
+            expect(path.endsWith('/')).toBe(false);
           } catch (error) {
             expect(error).toBeInstanceOf(InvalidArgumentError);
             if (/^[^:]*:\/\/[^:@]*:hunter2@/.test(each) && each.split('hunter2').length === 2)

@@ -88,14 +88,14 @@ function refusal(status: number): Error {
 }
 
 function readTls({ ca, cert, key }: TlsSettings): TlsSettings {
-  const trusted = ca === undefined ? {} : { ca: readCertificates(...contentOf('tls.ca', ca)) };
+  const trusted = ca === undefined ? {} : { ca: readCertificates(...pemOrFile('tls.ca', ca)) };
   if (cert === undefined && key === undefined) return trusted;
   if (cert === undefined || key === undefined)
     throw new InvalidArgumentError('tls', 'settings with both cert and key, or neither', 'only one');
-  const chain = readCertificates(...contentOf('tls.cert', cert));
-  return { ...trusted, cert: chain, key: readKeyOf(...contentOf('tls.key', key), chain) };
+  const chain = readCertificates(...pemOrFile('tls.cert', cert));
+  return { ...trusted, cert: chain, key: readKeyOf(...pemOrFile('tls.key', key), chain) };
 }
 
-function contentOf(setting: string, given: string): [subject: string, bytes: Buffer] {
+function pemOrFile(setting: string, given: string): [subject: string, bytes: Buffer] {
   return given.includes('-----BEGIN') ? [setting, Buffer.from(given)] : fileOf(setting, given);
 }

@@ -2,6 +2,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions as checkNames } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
+import { readCertificates } from '../../input/keys.ts';
 import { ZOOKEEPER_MIN_TTL_MS } from '../guarantees.ts';
 import type { Acl } from './protocol.ts';
 import { type Access, parseConnect, Servers } from './servers.ts';
@@ -61,6 +62,7 @@ export function checkOptions(options: ZooKeeperEngineOptions): CheckedOptions {
   if (tls !== undefined && (typeof tls !== 'object' || tls === null)) {
     throw new InvalidArgumentError('tls', 'an object of options', tls);
   }
+  for (const ca of [tls?.ca ?? []].flat()) readCertificates('tls.ca', Buffer.from(ca));
   checkCount('minTtlMs', minTtlMs);
   checkCount('maxSessions', maxSessions);
   const own = auth === undefined ? { scheme: 'world', id: 'anyone' } : { scheme: 'auth', id: '' };
