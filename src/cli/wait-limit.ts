@@ -46,8 +46,14 @@ export async function withinWait<T>(
   };
   signal.addEventListener('abort', onAbort);
   if (waitMs) endIn(waitMs);
+  // Before the client is connected, there is nothing to cancel.
+  const connecting = waitMs
+    ? systemClock.setTimer(Math.max(waitMs + LEAST_WAIT_MS, OVERTIME_MS), giveUp)
+    : undefined;
+  if (connecting !== undefined) timers.push(connecting);
 
   const whole = withPawl(place, (pawl) => {
+    connecting?.cancel();
     pawl.on('acquired', lift);
     const spentMs = Math.floor(systemClock.monotonicMs() - fromMs);
     const leftMs = waitMs && Math.max(waitMs - spentMs, Math.min(waitMs, LEAST_WAIT_MS));
@@ -56,6 +62,8 @@ export async function withinWait<T>(
       waitMs: leftMs,
     })
       .catch((error: unknown) => {
+        // The store has nothing of this request, and would not answer the closing either.
+        if (error instanceof EngineUnavailableError && error.outcome === 'definite') reject(error);
         // The user knows the wait that they gave, not what was left of it.
         if (!(waitMs && error instanceof AcquireTimeoutError)) throw error;
         throw new AcquireTimeoutError(error.lock, waitMs, error.holders);
