@@ -10,6 +10,7 @@ import type { SignGrant } from '../protocol/service.ts';
 import type { KnownClient, Limits, ServerTls } from '../server/index.ts';
 import { checkClients } from '../server/known-clients.ts';
 import { checkLimits } from '../server/limits.ts';
+import { LONGEST_GRACE_MS } from '../server/options.ts';
 import type { Parsed } from './options.ts';
 
 /** The settings of `pawl serve`. They come from its options, from environment variables and from the file of `--config`. */
@@ -21,6 +22,7 @@ export interface ServeConfig {
   readonly auth: readonly KnownClient[] | undefined;
   readonly insecure: boolean;
   readonly limits: Partial<Limits> | undefined;
+  readonly graceMs: number | undefined;
   readonly sign: SignGrant | undefined;
   /** Whether the server records OpenTelemetry traces. */
   readonly trace: boolean;
@@ -37,6 +39,7 @@ interface ConfigFile {
   readonly auth?: readonly KnownClient[];
   readonly insecure?: boolean;
   readonly limits?: Partial<Limits>;
+  readonly graceMs?: number;
   readonly sequencerKey?: string;
   readonly trace?: boolean;
 }
@@ -52,6 +55,7 @@ const CHECKS: Readonly<Record<keyof ConfigFile, (key: string, value: unknown) =>
   insecure: checkFlag,
   limits: (key, value) => within(key, () => checkLimits(value as Partial<Limits>)),
   sequencerKey: checkText,
+  graceMs: (key, value) => checkWhole(key, value, 0, LONGEST_GRACE_MS),
   trace: checkFlag,
 };
 
@@ -74,6 +78,7 @@ export function serveConfig(options: Parsed<'serve'>['options']): ServeConfig {
     auth: auth === undefined ? file.auth : parseClients(auth, readFileOf('--auth', auth)),
     insecure: options.insecure || file.insecure === true,
     limits: file.limits,
+    graceMs: file.graceMs,
     sign: sequencerKey === undefined ? undefined : signer(sequencerKey),
     trace: options.trace || file.trace === true,
   };

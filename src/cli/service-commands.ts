@@ -6,7 +6,7 @@ export const SERVICE_COMMANDS = {
     meaning: 'serve the locks of a store to clients in any language',
     details:
       'docs/service.md explains how clients use a server.\n\n' +
-      'The server writes its log to standard error, one JSON object a line. The file of --config has the keys db, host, port, tlsCert, tlsKey, clientCa, auth (a list), insecure, sequencerKey, trace and limits. Options and environment variables override the file of --config.',
+      'The server writes its log to standard error, one JSON object a line. The file of --config has the keys db, host, port, tlsCert, tlsKey, clientCa, auth (a list), insecure, sequencerKey, trace, graceMs and limits. Options and environment variables override the file of --config.',
     positionals: [],
     exits: ['unavailable'],
     options: {

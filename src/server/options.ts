@@ -15,6 +15,7 @@ import { checkLimits, type Limits } from './limits.ts';
 import { Log, type LogEntry } from './log.ts';
 
 export const DEFAULT_PORT = 7295;
+export const LONGEST_GRACE_MS = 3_600_000;
 
 /** The TLS certificate of the server, and its key, in PEM or DER. */
 export interface ServerTls {
@@ -88,7 +89,7 @@ export function checkServeOptions(options: ServeOptions) {
   checkEngine(engine);
   if (typeof host !== 'string' || host === '') throw new InvalidArgumentError('host', 'an address', host);
   checkWhole('port', port, 0, 65_535);
-  checkWhole('graceMs', graceMs, 0, 3_600_000);
+  checkWhole('graceMs', graceMs, 0, LONGEST_GRACE_MS);
   if (auth === undefined && insecure !== true) {
     const otherwise = 'or set insecure: true to allow everybody everything';
     if (!isLoopback(host))

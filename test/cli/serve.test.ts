@@ -127,6 +127,7 @@ describe('pawl serve', () => {
     ['--config', '{"prot": 1}', 'prot'],
     ['--config', '[]', 'a JSON object'],
     ['--config', '{"port": "x"}', 'port'],
+    ['--config', '{"graceMs": -1}', 'graceMs must be a whole number'],
     ['--config', '{', 'not JSON'],
     ['--auth', '{}', 'list'],
     ['--auth', '[{"name": "x"}]', 'auth'],
