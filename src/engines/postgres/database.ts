@@ -5,7 +5,8 @@ import type { Connections } from './connections.ts';
 import { codeOf, DOUBT, READ_ONLY, toPawlError } from './failures.ts';
 import { functionName } from './functions.ts';
 import type { KeptConnection } from './kept-connection.ts';
-import { FORMAT, knownFormatOf } from './schema.ts';
+import { precondition } from './precondition.ts';
+import { FORMAT, knownFormatOf, prepareSchema } from './schema.ts';
 
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
 const RETRIES = 5;
@@ -27,7 +28,8 @@ export class Database {
   readonly #storeClock: StoreClock;
   readonly #onPool: Query;
   readonly #onKept: Query;
-  readonly #precondition: string;
+  readonly #connections: Connections;
+  #revision = 0;
 
   constructor(connections: Connections, kept: KeptConnection, clock: Clock, schema: string) {
     this.#clock = clock;
@@ -35,7 +37,17 @@ export class Database {
     this.#storeClock = new StoreClock(clock);
     this.#onPool = (text, values) => connections.query(text, values);
     this.#onKept = (text, values) => kept.query(text, values);
-    this.#precondition = precondition(schema);
+    this.#connections = connections;
+  }
+
+  /** The revision of the schema when the engine started. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Creates or upgrades the schema. Call this first. */
+  async prepare(): Promise<void> {
+    this.#revision = await prepareSchema(this.#connections, this.#schema);
   }
 
   /** Calls an SQL function on any free connection. If the function returns a single value, it is in the column `answer`. */
@@ -118,9 +130,11 @@ export class Database {
   #run<Row>(query: Query, name: string, values: readonly unknown[], beside = ''): Promise<Row[]> {
     const places = values.map((_, i) => `$${i + 1}`).join(', ');
     const call = `${functionName(this.#schema, FORMAT, name)}(${places})`;
-    return this.#send(query, `SELECT * FROM ${call} AS answer${beside} WHERE ${this.#precondition}`, [
-      ...values,
-    ]);
+    return this.#send(
+      query,
+      `SELECT * FROM ${call} AS answer${beside} WHERE ${precondition(this.#schema, FORMAT, this.#revision)}`,
+      [...values],
+    );
   }
 
   async #send<Row>(query: Query, text: string, values: unknown[]): Promise<Row[]> {
@@ -137,18 +151,6 @@ export class Database {
       }
     }
   }
-}
-
-/**
- * SQL that Postgres evaluates once before the function of a call. It is true or fails, and has two effects:
- *
- * - On a read-only server, `nextval` fails. So reads too notice a former primary, whose data may be outdated.
- * - The commit waits for the disk even with `synchronous_commit = off`. If one backend crashes, Postgres loses what it has not
- *   flushed, but keeps its start time. So the function `raise` would not notice, and tokens would repeat.
- */
-function precondition(schema: string): string {
-  return `(SELECT CASE WHEN current_setting('transaction_read_only') = 'on' THEN nextval('${schema}.version') > 0
-    WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'local', true) <> '' ELSE true END)`;
 }
 
 function timeOf([time]: readonly Time[]): { storeMs: number; correction: number } {

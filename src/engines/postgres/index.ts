@@ -25,7 +25,6 @@ import { type EntryRow, entriesByPart } from './entries.ts';
 import { postgresFindings, revisionFinding, rightsFinding } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { KeptConnection } from './kept-connection.ts';
-import { prepareSchema } from './schema.ts';
 import { shortCommit } from './short-commit.ts';
 
 export { postgresGuarantees } from '../guarantees.ts';
@@ -93,7 +92,6 @@ class PostgresEngine implements Engine {
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
   readonly #endings: EndingsFeed;
-  #revision = 0;
   #closing: Promise<void> | undefined;
 
   constructor(connections: Connections, schema: string, clock: Clock) {
@@ -117,7 +115,7 @@ class PostgresEngine implements Engine {
    * notices later jumps of that clock.
    */
   async start(): Promise<void> {
-    this.#revision = await prepareSchema(this.#connections, this.#schema);
+    await this.#database.prepare();
     await this.#database.finish([]);
   }
 
@@ -157,7 +155,7 @@ class PostgresEngine implements Engine {
   }
 
   async #tryShortCommit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[] | undefined> {
-    const short = this.#revision >= 1 ? shortCommit(writes) : undefined;
+    const short = this.#database.revision >= 1 ? shortCommit(writes) : undefined;
     if (short === undefined) return undefined;
     await this.#ready();
     const answer = await this.#database.shortCommit(short.values);
@@ -262,7 +260,7 @@ class PostgresEngine implements Engine {
       ...postgresFindings(await this.#database.settings()),
       await clockFinding('Postgres', this.#clock, () => this.#database.wallMs()),
       await rightsFinding(this.#database, this.#schema),
-      revisionFinding(this.#revision),
+      revisionFinding(this.#database.revision),
     ];
   }
 

@@ -1,5 +1,6 @@
 import type { Query } from './connection.ts';
 import { functionName } from './functions.ts';
+import { preconditionFunction } from './precondition.ts';
 import { shortCommitFunction } from './short-commit.ts';
 
 /**
@@ -9,7 +10,9 @@ import { shortCommitFunction } from './short-commit.ts';
  * A step only creates functions. It locks no table, so processes that use the store do not notice it. It needs no new grants. The
  * engine also works without any step, because its account may lack the right to create functions.
  */
-const STEPS: readonly ((schema: string, format: number) => string)[] = [shortCommitFunction];
+const STEPS: readonly ((schema: string, format: number) => string)[] = [
+  (schema, format) => preconditionFunction(schema, format) + shortCommitFunction(schema, format),
+];
 
 /** The revision that this version of Pawl makes. */
 export const REVISION = STEPS.length;
