@@ -1,9 +1,12 @@
 import { type Adapter, has, unsupported } from './adapter.ts';
-import { type RedisHandle, type Subscriber, toWire } from './redis.ts';
+import { type OwnConnection, type RedisHandle, type Subscriber, toWire } from './redis.ts';
 
 /** A `Redis` (also through Sentinel) or a `Cluster` of ioredis. */
 interface IoRedis extends Duplicating {
-  readonly options: { readonly keyPrefix?: string | Buffer };
+  readonly options: { readonly keyPrefix?: string | Buffer; readonly db?: number };
+  /** `select` is the database that the connection uses. */
+  readonly condition?: { readonly select?: number } | null;
+  duplicate(options?: object, clusterOptions?: object): IoRedis & RedisSubscriber;
   readonly isCluster?: boolean;
   call(this: Caller, name: string, args: unknown[]): Promise<unknown>;
   sendCommand(command: Command): unknown;
@@ -53,23 +56,43 @@ export const ioredis: Adapter<RedisHandle> = {
       isCluster,
       keyPrefix,
       droppedKeyPrefix: keyPrefix !== '' && !prefixesUpperCase(client),
-      send: async ([name, ...args], { key } = {}) => {
-        const wire = args.map(toWire);
-        if (keyPrefix === '' && !isCluster) return client.call(name, wire).catch(withoutPassword);
-        // `call` would add the prefix to the keys that its version knows of, and route by them. This caller prevents both.
-        const exact: Caller = {
-          options: {},
-          sendCommand: (command) => {
-            if (key !== undefined) command.getKeys = () => [toWire(key)];
-            return client.sendCommand(command);
-          },
-        };
-        return callOf(client).call(exact, name.toLowerCase(), wire).catch(withoutPassword);
-      },
+      send: senderOf(client),
+      openConnection: isCluster ? undefined : (database) => connectionOf(client, database),
       openSubscriber: (hear) => subscriberOf(client, hear),
     };
   },
 };
+
+function senderOf(client: IoRedis): RedisHandle['send'] {
+  const isPlain = !client.options.keyPrefix && client.isCluster !== true;
+  return async ([name, ...args], { key } = {}) => {
+    const wire = args.map(toWire);
+    if (isPlain) return client.call(name, wire).catch(withoutPassword);
+    // `call` would add the prefix to the keys that its version knows of, and route by them. This caller prevents both.
+    const exact: Caller = {
+      options: {},
+      sendCommand: (command) => {
+        if (key !== undefined) command.getKeys = () => [toWire(key)];
+        return client.sendCommand(command);
+      },
+    };
+    return callOf(client).call(exact, name.toLowerCase(), wire).catch(withoutPassword);
+  };
+}
+
+function connectionOf(client: IoRedis, database: number | undefined): OwnConnection {
+  const db = database ?? client.condition?.select ?? client.options.db;
+  const own = inBackground(client.duplicate({ db, enableOfflineQueue: true, maxRetriesPerRequest: 1 }));
+  return { send: senderOf(own), close: () => own.disconnect() };
+}
+
+function inBackground<C extends RedisSubscriber>(connection: C): C {
+  // Without a listener, the driver would log connection errors.
+  connection.on('error', () => {});
+  // The process may exit while this connection is open.
+  (connection as Emitter).on('connect', () => connection.stream?.unref?.());
+  return connection;
+}
 
 /** The method of the class. One that a user has put on the client itself may be bound to it. */
 function callOf(client: IoRedis): IoRedis['call'] {
@@ -104,11 +127,7 @@ export function subscriberOf(
     autoResendUnfulfilledCommands: true,
   };
   // A cluster takes its options as the second argument, and ignores the first one.
-  const subscriber = client.duplicate(patient, patient);
-  // Without a listener, the driver would log connection errors.
-  subscriber.on('error', () => {});
-  // The process may exit while this connection is open.
-  (subscriber as Emitter).on('connect', () => subscriber.stream?.unref?.());
+  const subscriber = inBackground(client.duplicate(patient, patient));
   subscriber.on('message', hear);
   return {
     subscribe: (channel) => subscriber.subscribe(channel).catch(withoutPassword),

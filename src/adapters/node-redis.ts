@@ -1,5 +1,5 @@
 import { type Adapter, has } from './adapter.ts';
-import { type RedisHandle, type Subscriber, toWire } from './redis.ts';
+import { type OwnConnection, type RedisHandle, type Subscriber, toWire } from './redis.ts';
 
 /** A connected `createClient`, `createCluster`, `createSentinel` or `createClientPool` of the package `redis` (node-redis). */
 export interface NodeRedis {
@@ -8,12 +8,14 @@ export interface NodeRedis {
 
 interface Client {
   sendCommand(...args: unknown[]): Promise<unknown>;
-  duplicate(): NodeRedisSubscriber;
+  duplicate(): Duplicate;
   /** Only a pool has this. */
   execute<T>(use: (client: Client) => Promise<T>): Promise<T>;
   /** The option `keyPrefix` of version 6. A pool, a cluster and a Sentinel client have it in no public place. */
   readonly _keyPrefix?: string | Buffer;
 }
+
+type Duplicate = NodeRedisSubscriber & Client & { select(database: number): Promise<unknown> };
 
 export interface NodeRedisSubscriber {
   connect(): Promise<unknown>;
@@ -49,34 +51,57 @@ export const nodeRedis: Adapter<RedisHandle> = {
         return isSentinel ? client.sendCommand(false, ...rest) : client.sendCommand(...rest);
       },
       openSubscriber: duplicate && ((hear) => subscriberOf(duplicate(), hear)),
+      openConnection:
+        isCluster || isSentinel
+          ? undefined
+          : duplicate && ((database) => connectionOf(duplicate(), database)),
     };
   },
 };
 
-function duplicatorOf(client: Client): (() => Promise<NodeRedisSubscriber>) | undefined {
+function duplicatorOf(client: Client): (() => Promise<Duplicate>) | undefined {
   const duplicate = async (from: Client) => from.duplicate();
   if (typeof client.duplicate === 'function') return () => duplicate(client);
   return typeof client.execute === 'function' ? () => client.execute(duplicate) : undefined;
 }
 
 function subscriberOf(
-  made: Promise<NodeRedisSubscriber>,
+  made: Promise<Duplicate>,
   hear: (channel: string, message: string) => void,
 ): Subscriber {
+  const { connected, close } = inBackground(made);
+  return {
+    subscribe: async (channel) => (await connected).subscribe(channel, (message) => hear(channel, message)),
+    unsubscribe: async (channel) => (await connected).unsubscribe(channel),
+    close,
+  };
+}
+
+function connectionOf(made: Promise<Duplicate>, database: number | undefined): OwnConnection {
+  const { connected, close } = inBackground(made, database);
+  return {
+    send: async (command) => (await connected).sendCommand(command.map(toWire), { typeMapping: {} }),
+    close,
+  };
+}
+
+function inBackground(
+  made: Promise<Duplicate>,
+  database?: number,
+): { connected: Promise<Duplicate>; close(): void } {
   const connected = made.then(async (client) => {
     // Without a listener, an error event would end the process.
     client.on('error', () => {});
     client.unref?.();
     await client.connect();
+    // A database in the client's URL would win over an option of `duplicate`.
+    if (database !== undefined) await client.select(database);
     return client;
   });
   connected.catch(() => {});
-  return {
-    subscribe: async (channel) => (await connected).subscribe(channel, (message) => hear(channel, message)),
-    unsubscribe: async (channel) => (await connected).unsubscribe(channel),
-    close: () => {
-      // From version 5, `destroy` throws if the connection has already ended.
-      made.then((client) => (client.destroy ? client.destroy() : client.disconnect?.())).catch(() => {});
-    },
+  const close = () => {
+    // From version 5, `destroy` throws if the connection has already ended.
+    made.then((client) => (client.destroy ? client.destroy() : client.disconnect?.())).catch(() => {});
   };
+  return { connected, close };
 }

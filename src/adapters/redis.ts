@@ -24,6 +24,18 @@ export interface RedisHandle {
   send(command: RedisCommand, options?: SendOptions): Promise<unknown>;
   /** Opens a second connection for published messages. Absent if the client cannot. */
   readonly openSubscriber?: ((hear: (channel: string, message: string) => void) => Subscriber) | undefined;
+  /**
+   * Opens another connection for commands, to the client's address. Absent if the client cannot, or finds a new primary by itself.
+   *
+   * @param database `undefined` for the client's own setting.
+   */
+  readonly openConnection?: ((database: number | undefined) => OwnConnection) | undefined;
+}
+
+/** A connection that Pawl has opened. It does not keep the process running. */
+export interface OwnConnection {
+  readonly send: RedisHandle['send'];
+  close(): void;
 }
 
 /** A connection that receives published messages. After a lost connection, it subscribes again by itself. */

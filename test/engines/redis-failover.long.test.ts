@@ -1,11 +1,14 @@
 import { Redis } from 'ioredis';
+import { createClient } from 'redis';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { sufferFailovers } from '../faults/failovers.ts';
+import { followsThePrimary } from './new-primary.ts';
 import { RedisPair, SERVE_REPLICAS_AT_ONCE } from './redis-pair.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';
 
@@ -117,6 +120,43 @@ describe.skipIf(!haveRedis())('Redis after a failover', () => {
       expect(await warnings()).toContain('replication id unknown');
       expect(await commit(engine, put('x', 'any'))).toMatchObject({ kind: 'committed' });
     });
+  });
+
+  describe.each(['ioredis', 'node-redis'])('with %s', (driver) => {
+    const connectNodeRedis = async (port: number) => {
+      const client = createClient({ url: `redis://127.0.0.1:${port}/1` }).on('error', () => {});
+      onTestFinished(() => client.destroy());
+      return client.connect();
+    };
+    const openEngine = async (port: number) => {
+      const client = driver === 'ioredis' ? connect(port) : await connectNodeRedis(port);
+      await client.select(3);
+      const engine = redisEngine({ client });
+      onTestFinished(() => engine.close());
+      return engine;
+    };
+
+    it.each(['read', 'commit', 'keepAlive'])(
+      'after a switchover that cuts no connection, a %s moves all of them',
+      async (first) => {
+        const pair = await startPair();
+        const name = new TcpProxy(pair.port);
+        onTestFinished(() => name.close());
+        const engine = await openEngine(await name.listen());
+        await followsThePrimary(engine, first, async () => {
+          await pair.replicate();
+          await pair.switchOver();
+          for (let i = 0; i < 3; i += 1)
+            await expect(engine.keepAlive(['s'])).rejects.toMatchObject({ outcome: 'definite' });
+          name.pointTo(pair.port);
+          return openEngine(pair.port);
+        });
+        await engine.close();
+        // Only the user's connection is left.
+        await expect.poll(() => name.connections).toBe(1);
+      },
+      60_000,
+    );
   });
 
   it('S1: failovers under load repeat no token, and keep no lock closed that was given back', async () => {

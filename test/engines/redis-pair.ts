@@ -45,6 +45,13 @@ export class RedisPair implements ReplicatedStore {
     this.#replicating = false;
   }
 
+  /** Promotes the replica. The old primary keeps its connections, and becomes a replica of itself, so it gets no data. */
+  async switchOver(): Promise<void> {
+    await ask(this.#other.port, (client) => client.replicaof('NO', 'ONE'));
+    await ask(this.port, (client) => client.replicaof('127.0.0.1', this.port));
+    [this.#primary, this.#other] = [this.#other, this.#primary];
+  }
+
   async stop(): Promise<void> {
     await this.#primary.stop();
     await this.#other.stop();

@@ -46,8 +46,7 @@ describe.skipIf(!haveRedis())('sessions in Redis', () => {
        * Changes the correction that Pawl adds to the time of Redis. For sessions, this is like a change of the server's clock.
        */
       setClock: (byMs: number) => admin.hincrby(`{${prefix}}:state`, 'correction', byMs),
-      answers: () =>
-        admin.keys(`{${prefix}}:answers:*`).then((keys) => Promise.all(keys.map((key) => admin.get(key)))),
+      answers: () => admin.hgetall(`{${prefix}}:state`),
     };
   };
 

@@ -1,7 +1,9 @@
 import { Cluster, Redis } from 'ioredis';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { RedisCluster } from './redis-cluster.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';
 import { freePort } from './server-tools.ts';
@@ -98,3 +100,31 @@ describe.skipIf(!have)('on a cluster of three Redis', () => {
     await other.close();
   });
 });
+
+it.skipIf(!have)(
+  'in a cluster, check() asks the node with the locks, and locks work while their slot is marked as moving',
+  async () => {
+    const cluster = new RedisCluster();
+    onTestFinished(() => cluster.stop());
+    await cluster.start();
+    const client = new Cluster([{ host: '127.0.0.1', port: cluster.port }]).on('error', () => {});
+    onTestFinished(() => client.disconnect());
+    const engine = () => redisEngine({ client });
+    await cluster.nodes[1].config('SET', 'appendonly', 'yes');
+    const first = engine();
+    for (let i = 0; i < 10; i += 1) expect((await first.check())[0].setting).toBe('appendonly no');
+    expect(await first.list('', 10)).toEqual([]);
+    await seeEachOther(first, (await PREVIOUS.load('pawl/engines/redis')).redisEngine({ client }));
+
+    const slot = await cluster.beginMove('{pawl}');
+    await seeEachOther(engine(), engine());
+    const pawl = open(engine());
+    const lease = await pawl.acquire('kept', { ttlMs: 60_000 });
+    for (const key of await cluster.nodes[0].keys('{pawl}*')) await slot.move(key);
+    expect(await pawl.tryAcquire('kept')).toBeNull();
+    await slot.finish();
+    await lease.release();
+    await pawl.close();
+  },
+  60_000,
+);

@@ -1,19 +1,133 @@
 import type { CommitResult, ConditionalWrite } from '../engine.ts';
+import { CHECK_CLOCK, timed } from './scripts.ts';
 
-/** Converts a batch to the JSON that the script `COMMIT` reads. */
-export function encodeBatch(batch: readonly ConditionalWrite[]): string {
-  const writes = batch.map(({ conditions, alive, puts, deletes, messages }) => ({
-    g: conditions.map(({ key, version }) => [key, version?.toString() ?? '']),
-    a: alive,
-    p: puts.map(({ key, value }) => [key, value]),
-    d: deletes,
-    m: messages.map(({ inbox, text }) => [inbox, text]),
-  }));
-  return JSON.stringify(writes);
-}
+/** The most keys of one command. Lua can pass only 8,000 arguments. */
+const KEYS_AT_ONCE = 1000;
+/** Stands for the expected version of a key that may have any. */
+const ANY = '*';
 
-/** Reads the answer of the script `COMMIT` to one write. */
-export function resultOf([kind, ...rest]: readonly string[]): CommitResult {
-  if (kind === 'committed') return { kind, version: BigInt(rest[0] ?? 0) };
-  return kind === 'ended' ? { kind: 'sessionsEnded', sessions: rest } : { kind: 'conflict', keys: rest };
+/**
+ * Commits a batch of writes. Each lock needs this script twice, so it takes flat arguments, and handles all keys of a write with
+ * one command of each kind.
+ *
+ * If the connection breaks, the driver may send the same commit twice. The second run would find changed versions and answer
+ * "conflict", although the first run has committed. So each commit has a number. If Redis gets a number again, it repeats its
+ * first answer.
+ *
+ * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the engine's field of `state`; 3 the number of the commit, which is higher
+ * than the engine's last one, or 0 if the batch only checks conditions. Then for each write:
+ *
+ * - five counts: sessions, puts, deletes, keys, messages;
+ * - the sessions that must be alive;
+ * - the keys: first of the puts, then of the deletes, then those that are only checked;
+ * - for each key, how its stored text must begin: a version and a colon, "" if the key must not exist, or "*";
+ * - the values of the puts;
+ * - the channel and the text of each message. An account may lack the right to publish. Waiting clients then poll.
+ *
+ * Returns one word for each write: the version, or "ended" or "conflict" with the places of the sessions or keys, as in
+ * "conflict,0,2".
+ */
+export const COMMIT = `${timed('ARGV[2]')}
+local ARGV = ARGV
+local number = tonumber(ARGV[3])
+if number > 0 and state[4] then
+  local last = tonumber(string.match(state[4], '^%d+'))
+  if last == number then return { now, correction, string.match(state[4], '^%d+ %d+ (.*)$') } end
+  if last > number then return redis.error_reply('REPEATED a commit before the last one') end
+end
+${CHECK_CLOCK}
+local answers, wrote, at = {}, false, 4
+while ARGV[at] do
+  local sessions = at + 5
+  local puts = sessions + ARGV[at]
+  local deletes = puts + ARGV[at + 1]
+  local checks = deletes + ARGV[at + 2]
+  local count = tonumber(ARGV[at + 3])
+  local expected = puts + count
+  local values = expected + count
+  local messages = values + deletes - puts
+  at = messages + 2 * ARGV[at + 4]
+  local refusal
+  for i = sessions, puts - 1 do
+    if not alive(ARGV[i]) then refusal = (refusal or 'ended') .. ',' .. (i - sessions) end
+  end
+  if not refusal then
+    for from = puts, expected - 1, ${KEYS_AT_ONCE} do
+      local found = call('HMGET', VALUES, unpack(ARGV, from, math.min(from + ${KEYS_AT_ONCE}, expected) - 1))
+      for i = 1, #found do
+        local stored, start = found[i], ARGV[from + i - 1 + count]
+        if start ~= '${ANY}' and start ~= (stored and string.sub(stored, 1, math.max(#start, 1)) or '') then
+          refusal = (refusal or 'conflict') .. ',' .. (from + i - 1 - puts)
+        end
+      end
+    end
+  end
+  if refusal then answers[#answers + 1] = refusal
+  else
+    if deletes > puts then
+      take_over()
+      call('INCRBY', VERSION, '1')
+    end
+    local version = call('GET', VERSION) or '0'
+    for from = puts, deletes - 1, ${KEYS_AT_ONCE} do
+      local fields, members, n = {}, {}, 0
+      for i = from, math.min(from + ${KEYS_AT_ONCE}, deletes) - 1 do
+        n = n + 2
+        fields[n - 1], fields[n] = ARGV[i], version .. ':' .. ARGV[values + i - puts]
+        members[n - 1], members[n] = '0', ARGV[i]
+      end
+      call('HSET', VALUES, unpack(fields, 1, n))
+      call('ZADD', INDEX, unpack(members, 1, n))
+    end
+    for from = deletes, checks - 1, ${KEYS_AT_ONCE} do
+      local to = math.min(from + ${KEYS_AT_ONCE}, checks) - 1
+      call('HDEL', VALUES, unpack(ARGV, from, to))
+      call('ZREM', INDEX, unpack(ARGV, from, to))
+    end
+    for i = messages, at - 1, 2 do redis.pcall('PUBLISH', ARGV[i], version .. ' ' .. ARGV[i + 1]) end
+    answers[#answers + 1] = version
+    wrote = true
+  end
+end
+local answer = table.concat(answers, ' ')
+if wrote and number > 0 then call('HSET', STATE, ARGV[2], ARGV[3] .. ' ' .. time[1] .. ' ' .. answer) end
+return { now, correction, answer }
+`;
+
+/** A batch of writes in the form of the script {@link COMMIT}. */
+export class Batch {
+  /** The script's arguments from the fourth on. */
+  readonly args: (string | number)[] = [];
+  readonly #writes: { readonly alive: readonly string[]; readonly keys: readonly string[] }[] = [];
+
+  /** @param channels the prefix of all inbox channels. */
+  constructor(writes: readonly ConditionalWrite[], channels: string) {
+    const { args } = this;
+    for (const { conditions, alive, puts, deletes, messages } of writes) {
+      const keys = puts.map(({ key }) => key).concat(deletes);
+      const starts = keys.map(() => ANY);
+      const unchecked = new Map(keys.map((key, row) => [key, row]));
+      for (const { key, version } of conditions) {
+        const row = unchecked.get(key) ?? keys.push(key) - 1;
+        unchecked.delete(key);
+        starts[row] = version === null ? '' : `${version}:`;
+      }
+      args.push(alive.length, puts.length, deletes.length, keys.length, messages.length);
+      for (const list of [alive, keys, starts]) for (const item of list) args.push(item);
+      for (const { value } of puts) args.push(value);
+      for (const { inbox, text } of messages) args.push(channels + inbox, text);
+      this.#writes.push({ alive, keys });
+    }
+  }
+
+  /** The result of each write, in the order of the batch. */
+  results(answer: string): CommitResult[] {
+    const words = answer.split(' ');
+    return this.#writes.map(({ alive, keys }, i) => {
+      const [kind = '', ...places] = words[i]?.split(',') ?? [];
+      const named = (list: readonly string[]) => places.map((place) => list[Number(place)] ?? '');
+      if (kind === 'ended') return { kind: 'sessionsEnded', sessions: named(alive) };
+      return kind === 'conflict' ? { kind, keys: named(keys) } : { kind: 'committed', version: BigInt(kind) };
+    });
+  }
 }

@@ -6,6 +6,8 @@ import { EngineUnavailableError, StoreUnusableError } from '../../errors.ts';
 import { inTime, messageOf } from '../failures.ts';
 import { toPawlError } from './failures.ts';
 import { keyPrefixOf } from './legacy/key-prefix.ts';
+import { Primary } from './primary.ts';
+import { KEYS } from './scripts.ts';
 
 /** A `Redis` or `Cluster` of ioredis. The interface lists only a part of it, so users do not need the types of ioredis. */
 export interface RedisConnection extends Duplicating {
@@ -26,15 +28,16 @@ export class ScriptRunner {
   readonly #redis: RedisHandle;
   readonly #clock: Clock;
   readonly #tag: string;
-  readonly #names: readonly string[];
+  readonly #primary: Primary;
   #keys: readonly string[] | undefined;
+  #lastReady: Promise<unknown> | undefined;
 
-  /** @param names each script gets one key for each name: the client's `keyPrefix`, the hash tag, a colon and the name. */
-  constructor(redis: RedisHandle, clock: Clock, tag: string, names: readonly string[]) {
+  /** @param onMoved called when the calls have moved to a new primary. */
+  constructor(redis: RedisHandle, clock: Clock, tag: string, onMoved: () => void) {
     this.#redis = redis;
     this.#clock = clock;
     this.#tag = tag;
-    this.#names = names;
+    this.#primary = new Primary(redis, clock, onMoved);
   }
 
   /** The client's `keyPrefix`, if the store's keys lack it. Known after the first script. */
@@ -46,8 +49,9 @@ export class ScriptRunner {
   /** Runs a script with the engine's keys. @throws EngineUnavailableError, StoreUnusableError */
   async run(script: string, args: readonly RedisArgument[]): Promise<unknown> {
     try {
-      this.#keys ??= await inTime(this.#clock, this.#findKeys());
-      return await inTime(this.#clock, runScript(this.#redis, script, this.#keys, args));
+      this.#keys ??= await this.#primary.run((redis) => this.#findKeys(redis));
+      const keys = this.#keys;
+      return await this.#primary.run((redis) => runScript(redis, script, keys, args));
     } catch (error) {
       throw error instanceof StoreUnusableError ? error : toPawlError(error);
     }
@@ -55,21 +59,27 @@ export class ScriptRunner {
 
   /** Sends a command without keys, such as `INFO`. Call this after the first script. @throws errors of the driver */
   call(command: string, ...args: RedisArgument[]): Promise<unknown> {
-    return this.#redis.send([command, ...args], { key: this.#keys?.[0] });
+    return this.#primary.run((redis) => redis.send([command, ...args], { key: this.#keys?.[0] }));
   }
 
   /** Waits until all subscriptions are active. @throws EngineUnavailableError if this fails or takes too long. */
   async until(ready: Promise<unknown>): Promise<void> {
+    if (ready === this.#lastReady) return;
     try {
       await inTime(this.#clock, ready);
+      this.#lastReady = ready;
     } catch (error) {
       const message = `Pawl could not subscribe to messages of Redis: ${messageOf(error)}. Check that it is running and accepts more clients.`;
       throw new EngineUnavailableError(message, 'definite', { cause: error });
     }
   }
 
-  async #findKeys(): Promise<string[]> {
-    const keyPrefix = await keyPrefixOf(this.#redis, this.#tag);
-    return this.#names.map((name) => `${keyPrefix}${this.#tag}:${name}`);
+  close(): void {
+    this.#primary.close();
+  }
+
+  async #findKeys(redis: RedisHandle): Promise<string[]> {
+    const keyPrefix = await keyPrefixOf(redis, this.#tag);
+    return KEYS.map((name) => `${keyPrefix}${this.#tag}:${name}`);
   }
 }

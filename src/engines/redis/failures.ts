@@ -1,9 +1,14 @@
 import { EngineUnavailableError } from '../../errors.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
-/** If Redis answers with one of these errors, the script has certainly not run. */
+/** If Redis answers with one of these errors, the script has certainly changed nothing. Redis 6 puts its own text before some. */
 const NOT_RUN =
-  /^(LOADING|READONLY|MASTERDOWN|CLUSTERDOWN|NOAUTH|NOPERM|OOM|MISCONF|BUSY|MOVED|CROSSSLOT|DENIED)\b/;
+  /^(LOADING|READONLY|MASTERDOWN|CLUSTERDOWN|NOAUTH|NOPERM|OOM|MISCONF|BUSY|MOVED|CROSSSLOT|DENIED)\b| -(READONLY|OOM) /;
+
+/** Whether a replica has refused the call, because only the primary may run it. */
+export function isFromReplica(error: unknown): boolean {
+  return /^(READONLY|MASTERDOWN) | -READONLY /.test(messageOf(error));
+}
 
 /** Converts an error of the driver to an error of Pawl. */
 export function toPawlError(error: unknown): EngineUnavailableError {

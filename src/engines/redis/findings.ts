@@ -29,7 +29,7 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
   }
   if (!info.includes('master_replid:')) {
     const warning =
-      'tokens can repeat after a failover, because Pawl cannot tell one server from another. Allow the command INFO';
+      "INFO is denied or shows no replication id, so tokens follow the server's clock. They can repeat after a failover to a server whose clock is behind";
     findings.push({ setting: 'replication id unknown', warning });
   }
   if (connection.ignoredKeyPrefix !== undefined) {
@@ -53,8 +53,7 @@ function persistence(appendonly: string | undefined, appendfsync: string | undef
     };
   }
   if (appendonly !== 'yes') {
-    const warning =
-      'a restart loses all locks granted since the last snapshot. Without a snapshot, tokens start again from the beginning';
+    const warning = 'a restart loses all locks granted since the last snapshot. Tokens still increase';
     return { setting: `appendonly ${appendonly}`, warning };
   }
   const warnings: Readonly<Record<string, string | undefined>> = {

@@ -1,5 +1,5 @@
 import type { RedisHandle, Subscriber } from '../../adapters/redis.ts';
-import { ChannelInboxes } from '../inboxes.ts';
+import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
 
 export type OpenSubscriber = NonNullable<RedisHandle['openSubscriber']>;
 
@@ -7,6 +7,7 @@ export type OpenSubscriber = NonNullable<RedisHandle['openSubscriber']>;
 export class Inboxes extends ChannelInboxes {
   readonly #open: OpenSubscriber;
   readonly #channels: string;
+  readonly #subscribed = new Set<string>();
   #subscriber: Subscriber | undefined;
 
   /** @param channels the prefix of all channel names. */
@@ -18,8 +19,21 @@ export class Inboxes extends ChannelInboxes {
 
   close(): void {
     this.forgetListeners();
+    this.#subscribed.clear();
+    this.reconnect();
+  }
+
+  /** Closes the connection, and subscribes to the same channels on a new one. */
+  reconnect(): void {
     this.#subscriber?.close();
     this.#subscriber = undefined;
+    for (const channel of this.#subscribed) this.listen(channel).catch(leaveToThePoll);
+  }
+
+  /** Subscribes to an inbox for a moment. @throws errors of the driver */
+  async trySubscribing(inbox: string): Promise<void> {
+    const channel = this.channelOf(inbox);
+    await this.listen(channel).finally(() => this.unlisten(channel).catch(leaveToThePoll));
   }
 
   protected override channelOf(inbox: string): string {
@@ -27,11 +41,13 @@ export class Inboxes extends ChannelInboxes {
   }
 
   protected override listen(channel: string): Promise<unknown> {
+    this.#subscribed.add(channel);
     this.#subscriber ??= this.#open((from, message) => this.hear(from, message));
     return this.#subscriber.subscribe(channel);
   }
 
   protected override async unlisten(channel: string): Promise<void> {
+    this.#subscribed.delete(channel);
     await this.#subscriber?.unsubscribe(channel);
   }
 }

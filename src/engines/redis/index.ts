@@ -16,27 +16,28 @@ import {
   type ReadResult,
   type Version,
 } from '../engine.ts';
+import { inTime, messageOf } from '../failures.ts';
 import { checkFormat, preparingOnce } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
-import { encodeBatch, resultOf } from './commit.ts';
+import { Batch, COMMIT } from './commit.ts';
 import { type RedisEngineClient, ScriptRunner } from './connection.ts';
 import { rangeOf, toEntries, toEntry } from './entries.ts';
+import { toPawlError } from './failures.ts';
 import { redisFindings } from './findings.ts';
 import { Inboxes, type OpenSubscriber } from './inboxes.ts';
+import { FORMAT, PREPARE } from './prepare.ts';
+import { rightsFinding, TRY_RIGHTS } from './rights.ts';
 import {
-  COMMIT,
+  ANSWER_FIELD,
   CORRECT,
   END,
   FORGET,
-  FORMAT,
   KEEP_ALIVE,
-  KEYS,
   LOOK,
   OPEN,
-  PREPARE,
   RAISE,
   READ,
   TIMES_LEFT,
@@ -50,11 +51,14 @@ export type { NodeRedisClient, RedisConnection } from './connection.ts';
  * When an engine opens a session with a short TTL, it tells the other engines through this inbox. Each message is the TTL in ms.
  */
 const SHORT_SESSIONS = 'short-sessions';
+/** The inbox with which `check` tries the rights to publish and to subscribe. */
+const CHECK = 'check';
 
 export interface RedisEngineOptions {
   /**
    * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected client, cluster, Sentinel client or
-   * pool of node-redis. The engine does not close this connection. It opens a second one to receive messages.
+   * pool of node-redis. The engine does not close this connection. It opens a second one to receive messages, and a third one if
+   * a failover leaves yours on a replica.
    */
   readonly client: RedisEngineClient;
   /** The prefix of all Redis keys: 1 to 64 letters, digits, `_`, `-`, `.` or `:`. Default `pawl`. */
@@ -91,15 +95,15 @@ class RedisEngine implements Engine {
   readonly #channels: string;
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(() => this.#checkFormat());
+  readonly #isCluster: boolean;
+  readonly #answerField = ANSWER_FIELD + randomBytes(12).toString('hex');
   #commits = 0;
   #closed = false;
 
   constructor(client: RedisHandle, openSubscriber: OpenSubscriber, tag: string, clock: Clock) {
     this.#clock = clock;
-    this.#scripts = new ScriptRunner(client, clock, tag, [
-      ...KEYS,
-      `answers:${randomBytes(12).toString('hex')}`,
-    ]);
+    this.#isCluster = client.isCluster;
+    this.#scripts = new ScriptRunner(client, clock, tag, () => this.#inboxes.reconnect());
     this.#channels = `${tag}:inbox:`;
     this.#inboxes = new Inboxes(openSubscriber, this.#channels);
     this.#endings = new EndingsFeed({
@@ -138,14 +142,14 @@ class RedisEngine implements Engine {
     return this.#ownInboxes.commit(batch, (rest) => this.#commit(rest));
   }
 
-  async #commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
-    const looksOnly = batch.every(changesNothing);
-    const json = encodeBatch(batch);
-    const answers = await this.#runTimed<string[][]>(COMMIT, () => {
+  async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    const looksOnly = writes.every(changesNothing);
+    const batch = new Batch(writes, this.#channels);
+    const answer = await this.#runTimed<string>(COMMIT, () => {
       if (!looksOnly) this.#commits += 1;
-      return [this.#channels, json, looksOnly ? 0 : this.#commits];
+      return [this.#answerField, looksOnly ? 0 : this.#commits, ...batch.args];
     });
-    return answers.map(resultOf);
+    return batch.results(answer);
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
@@ -187,9 +191,19 @@ class RedisEngine implements Engine {
 
   async check(): Promise<readonly Finding[]> {
     this.#checkOpen();
-    // If Redis does not answer, this fails in time and with a clear error. The calls of `redisFindings` do not.
+    // If Redis does not answer, this fails with a clear error. `redisFindings` would take that for hidden settings.
     await this.#checkFormat();
-    return redisFindings(this.#scripts, this.#clock);
+    return [...(await redisFindings(this.#scripts, this.#clock)), await this.#checkRights()];
+  }
+
+  async #checkRights(): Promise<Finding> {
+    const denied = (await this.#scripts.run(TRY_RIGHTS, [this.#channels + CHECK])) as string[];
+    this.#checkOpen();
+    await inTime(this.#clock, this.#inboxes.trySubscribing(CHECK)).catch((error) => {
+      if (!/^NOPERM|unknown command/.test(messageOf(error))) throw toPawlError(error);
+      denied.push('SUBSCRIBE');
+    });
+    return rightsFinding(denied, this.#channels);
   }
 
   async close(): Promise<void> {
@@ -197,6 +211,7 @@ class RedisEngine implements Engine {
     this.#endings.close();
     this.#ownInboxes.close();
     this.#inboxes.close();
+    this.#scripts.close();
   }
 
   /** Runs a script that may end sessions. @param args makes the arguments. Called again for each attempt. */
@@ -226,7 +241,7 @@ class RedisEngine implements Engine {
 
   /** @throws StoreVersionError, StoreCorruptError */
   async #checkFormat(): Promise<void> {
-    const found = String(await this.#scripts.run(PREPARE, [FORMAT]));
+    const found = String(await this.#scripts.run(PREPARE, [Number(this.#isCluster)]));
     checkFormat('The data in Redis under this prefix', found, FORMAT);
   }
 

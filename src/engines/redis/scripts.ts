@@ -13,33 +13,43 @@ import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
  *   5 expiry    sorted set: live session → when it expires, in ms of the store's time
  *   6 ended     sorted set: ended session → when Redis may report it to an engine again, or 0 if no engine has it yet
  *   7 format    the format of the stored data
- *   8 state     hash: `correction` and `renewed` of the store's clock (see store-clock.ts), and `server`, the replication id of
- *               the server that last used a new version
- *   9 answers   one key for each engine, which expires. Its value: the number of the engine's last commit that changed data, a
- *               space, and the answer as JSON
+ *   8 state     hash: `correction` and `renewed` of the store's clock (see store-clock.ts); `server`, the replication id of the
+ *               server that last used a new version; `revision`; and the fields of {@link ANSWER_FIELD}
  */
 export const KEYS = ['version', 'values', 'index', 'ttls', 'expiry', 'ended', 'format', 'state'] as const;
 
-/** The format of the data in Redis. Increase this number if a new version of Pawl stores the data in another way. */
-export const FORMAT = 1;
+/**
+ * With an engine's id after it, the name of a field of `state`. Its value: the number of the engine's last commit that changed
+ * data, the time in seconds, and the answer, with spaces between them.
+ */
+export const ANSWER_FIELD = 'answer:';
+
+/** A time that never comes, in ms. */
+export const NEVER_MS = 2 ** 52;
 
 /**
- * Returns the format of the stored data. An empty store first gets the format of this Pawl.
- *
- * ARGV: 1 the format of this Pawl.
+ * A write that changes nothing. A full Redis refuses a script only if its first write may need memory. So after this line, a script
+ * also runs on a full Redis.
  */
-export const PREPARE = `
-redis.call('SETNX', KEYS[7], ARGV[1])
-return redis.call('GET', KEYS[7])
+const EVEN_IF_FULL = `call('HDEL', STATE, '')`;
+
+/** Fails on a replica, as a write would. A former primary may have outdated data. */
+export const ONLY_ON_PRIMARY = `
+if string.find(replication(), 'role:slave', 1, true) then return redis.error_reply('READONLY it is a replica') end
 `;
 
-const PRELUDE = `
-local VERSION, VALUES, INDEX, TTLS, EXPIRY, ENDED, FORMAT, STATE, ANSWERS = unpack(KEYS)
+export const PRELUDE = `
+local VERSION, VALUES, INDEX, TTLS, EXPIRY, ENDED, FORMAT, STATE = unpack(KEYS)
+local call = redis.call
 local function finish(id)
-  if redis.call('ZREM', EXPIRY, id) == 1 then
-    redis.call('HDEL', TTLS, id)
-    redis.call('ZADD', ENDED, 0, id)
+  if call('ZREM', EXPIRY, id) == 1 then
+    call('HDEL', TTLS, id)
+    call('ZADD', ENDED, 0, id)
   end
+end
+local function replication()
+  local said = redis.pcall('INFO', 'replication')
+  return type(said) == 'string' and said or ''
 end
 `;
 
@@ -53,19 +63,24 @@ end
  * The longer ago the last stored renewal is, the more versions may be lost. So the version rises by an amount that grows with
  * this time. A fixed amount would not be enough: if the next server also fails at once, its own raise can be lost too. An empty
  * store may have lost all its data, so the time counts from {@link FIRST_MS}.
+ *
+ * Some servers hide their replication id. There the version keeps up with the time, so each server continues above the others.
+ *
+ * @param field Lua for one more field of `state` to read, as `state[4]`.
  */
-const TIMED = `${PRELUDE}
-local time = redis.call('TIME')
+export function timed(field?: string): string {
+  return `${PRELUDE}
+local time = call('TIME')
 local wall = time[1] * 1000 + math.floor(time[2] / 1000)
-local state = redis.call('HMGET', STATE, 'correction', 'renewed', 'server')
+local state = call('HMGET', STATE, 'correction', 'renewed', 'server'${field === undefined ? '' : `, ${field}`})
 local correction, renewed = tonumber(state[1] or 0), tonumber(state[2] or ${FIRST_MS})
 local now = wall + correction
 if now < renewed then
   now, correction = renewed, renewed - wall
-  redis.call('HSET', STATE, 'correction', correction)
+  call('HSET', STATE, 'correction', correction)
 end
 local function alive(id)
-  local expires = redis.call('ZSCORE', EXPIRY, id)
+  local expires = call('ZSCORE', EXPIRY, id)
   if expires and tonumber(expires) > now then return true end
   if expires then finish(id) end
   return false
@@ -74,16 +89,28 @@ local took_over = false
 local function take_over()
   if took_over then return end
   took_over = true
-  local said = redis.pcall('INFO', 'replication')
-  local server = type(said) == 'string' and string.match(said, 'master_replid:(%w+)') or 'unknown'
-  if state[3] == server then return end
-  redis.call('INCRBY', VERSION, string.format('%.0f', ${LEAST_JUMP} + ${VERSIONS_PER_MS} * (now - renewed)))
-  redis.call('HSET', STATE, 'server', server, 'renewed', now)
+  local said = replication()
+  if state[3] and string.find(said, 'master_replid:' .. state[3], 1, true) then return end
+  local server = string.match(said, 'master_replid:(%w+)') or 'unknown'
+  if state[3] ~= server then
+    call('INCRBY', VERSION, string.format('%.0f', ${LEAST_JUMP} + ${VERSIONS_PER_MS} * (now - renewed)))
+    call('HSET', STATE, 'server', server, 'renewed', now)
+  end
+  local least = ${LEAST_JUMP} + ${VERSIONS_PER_MS} * (now - ${FIRST_MS})
+  if server == 'unknown' and tonumber(call('GET', VERSION) or 0) < least then
+    call('SET', VERSION, string.format('%.0f', least))
+  end
 end
+`;
+}
+
+const TIMED = timed();
+
+const RENEW = `
 local function renew(id, ttl)
   take_over()
-  redis.call('ZADD', EXPIRY, now + ttl, id)
-  if renewed < now then redis.call('HSET', STATE, 'renewed', now) end
+  call('ZADD', EXPIRY, now + ttl, id)
+  if renewed < now then call('HSET', STATE, 'renewed', now) end
   renewed = now
 end
 `;
@@ -92,78 +119,10 @@ end
  * ARGV[1] is the latest time that Redis can have if its clock has not jumped forward. If the clock may have jumped and a session
  * would end, the script stops here. It has changed nothing, and its answer has no value.
  */
-const CHECK_CLOCK = `
-if now > tonumber(ARGV[1]) and #redis.call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, 1) > 0 then
+export const CHECK_CLOCK = `
+if now > tonumber(ARGV[1]) and #call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, 1) > 0 then
   return { now, correction }
 end
-`;
-
-/** How long Redis remembers the answer to an engine's last commit, in ms. This is longer than the engine waits for an answer. */
-export const REMEMBER_MS = 60_000;
-
-/**
- * Commits a batch of writes.
- *
- * If the connection breaks, the driver may send the same commit twice. The second run would find changed versions and answer
- * "conflict", although the first run has committed. So each commit has a number. If Redis gets a number again, it repeats its
- * first answer.
- *
- * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the prefix of all inbox channels; 3 a JSON list of writes { g: conditions
- * [key, version or ""], a: sessions that must be alive, p: puts [key, value], d: keys to delete, m: messages [inbox, text] }; 4
- * the number of the commit. Each commit of an engine has a higher number than the one before. The number is 0 if the batch only
- * checks conditions.
- *
- * Returns one item for each write: { "committed", version }, { "conflict", key… } or { "ended", session… }.
- */
-export const COMMIT = `${TIMED}
-local number = tonumber(ARGV[4])
-if number > 0 then
-  local last, answered = string.match(redis.call('GET', ANSWERS) or '', '^(%d+) (.*)$')
-  last = tonumber(last or 0)
-  if last == number then return { now, correction, cjson.decode(answered) } end
-  if last > number then return redis.error_reply('REPEATED a commit before the last one') end
-end
-${CHECK_CLOCK}
-local function version_of(key)
-  local entry = redis.call('HGET', VALUES, key)
-  return entry and string.match(entry, '^%d+') or ''
-end
-local answers, wrote = {}, false
-for i, write in ipairs(cjson.decode(ARGV[3])) do
-  local ended, differing = { 'ended' }, { 'conflict' }
-  for _, id in ipairs(write.a) do
-    if not alive(id) then ended[#ended + 1] = id end
-  end
-  for _, condition in ipairs(write.g) do
-    if version_of(condition[1]) ~= condition[2] then differing[#differing + 1] = condition[1] end
-  end
-  if #ended > 1 then answers[i] = ended
-  elseif #differing > 1 then answers[i] = differing
-  else
-    if #write.p > 0 then
-      take_over()
-      redis.call('INCR', VERSION)
-    end
-    local version = redis.call('GET', VERSION) or '0'
-    for _, put in ipairs(write.p) do
-      redis.call('HSET', VALUES, put[1], version .. ':' .. put[2])
-      redis.call('ZADD', INDEX, 0, put[1])
-    end
-    for _, key in ipairs(write.d) do
-      redis.call('HDEL', VALUES, key)
-      redis.call('ZREM', INDEX, key)
-    end
-    for _, message in ipairs(write.m) do
-      redis.call('PUBLISH', ARGV[2] .. message[1], version .. ' ' .. message[2])
-    end
-    answers[i] = { 'committed', version }
-    wrote = true
-  end
-end
-if wrote and number > 0 then
-  redis.call('SET', ANSWERS, ARGV[4] .. ' ' .. cjson.encode(answers), 'PX', ${REMEMBER_MS})
-end
-return { now, correction, answers }
 `;
 
 /**
@@ -175,16 +134,16 @@ return { now, correction, answers }
  * Returns first a list with the stored text of each key, or false if the key does not exist. Then comes a flat list for each
  * range: key, stored text, key, stored text, and so on. A stored text is a version, a colon and the value.
  */
-export const READ = `${PRELUDE}
+export const READ = `${PRELUDE}${ONLY_ON_PRIMARY}
 local query = cjson.decode(ARGV[1])
 local values = {}
-for i, key in ipairs(query.k) do values[i] = redis.call('HGET', VALUES, key) end
+for i, key in ipairs(query.k) do values[i] = call('HGET', VALUES, key) end
 local answer = { values }
 for _, range in ipairs(query.r) do
   local list = {}
-  for _, key in ipairs(redis.call('ZRANGEBYLEX', INDEX, range[1], range[2], 'LIMIT', 0, range[3])) do
+  for _, key in ipairs(call('ZRANGEBYLEX', INDEX, range[1], range[2], 'LIMIT', 0, range[3])) do
     list[#list + 1] = key
-    list[#list + 1] = redis.call('HGET', VALUES, key)
+    list[#list + 1] = call('HGET', VALUES, key)
   end
   answer[#answer + 1] = list
 end
@@ -199,11 +158,11 @@ return answer
  *
  * Returns 1, or 0 if a session with this id has ended.
  */
-export const OPEN = `${TIMED}${CHECK_CLOCK}
-if not alive(ARGV[2]) and redis.call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, 0 } end
-redis.call('HSET', TTLS, ARGV[2], ARGV[3])
+export const OPEN = `${TIMED}${CHECK_CLOCK}${RENEW}
+if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, 0 } end
+call('HSET', TTLS, ARGV[2], ARGV[3])
 renew(ARGV[2], ARGV[3])
-if tonumber(ARGV[3]) < ${PROMPT_MS} then redis.call('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
+if tonumber(ARGV[3]) < ${PROMPT_MS} then redis.pcall('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
 return { now, correction, 1 }
 `;
 
@@ -212,11 +171,12 @@ return { now, correction, 1 }
  *
  * ARGV: 1 the latest possible time (see CHECK_CLOCK); then the ids of the sessions.
  */
-export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}
+export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}${RENEW}
+${EVEN_IF_FULL}
 local living = {}
 for i = 2, #ARGV do
   if alive(ARGV[i]) then
-    renew(ARGV[i], redis.call('HGET', TTLS, ARGV[i]))
+    renew(ARGV[i], call('HGET', TTLS, ARGV[i]))
     living[#living + 1] = ARGV[i]
   end
 end
@@ -231,7 +191,7 @@ return { now, correction, living }
  */
 export const TIMES_LEFT = `${TIMED}
 local left = {}
-for i, id in ipairs(ARGV) do left[i] = math.max(0, math.floor(tonumber(redis.call('ZSCORE', EXPIRY, id) or now) - now)) end
+for i, id in ipairs(ARGV) do left[i] = math.max(0, math.floor(tonumber(call('ZSCORE', EXPIRY, id) or now) - now)) end
 return left
 `;
 
@@ -247,8 +207,8 @@ return 1
  * ARGV: 1 the prefix, or "" to check no keys; then the ids of the sessions.
  */
 export const FORGET = `${PRELUDE}
-if ARGV[1] ~= '' and #redis.call('ZRANGEBYLEX', INDEX, '[' .. ARGV[1], '[' .. ARGV[1] .. '\\255', 'LIMIT', 0, 1) > 0 then return 0 end
-for i = 2, #ARGV do redis.call('ZREM', ENDED, ARGV[i]) end
+if ARGV[1] ~= '' and #call('ZRANGEBYLEX', INDEX, '[' .. ARGV[1], '[' .. ARGV[1] .. '\\255', 'LIMIT', 0, 1) > 0 then return 0 end
+for i = 2, #ARGV do call('ZREM', ENDED, ARGV[i]) end
 return 1
 `;
 
@@ -260,12 +220,13 @@ return 1
  * Returns { ids of sessions, time until the next call is useful in ms }. The time is -1 if there are no sessions.
  */
 export const LOOK = `${TIMED}${CHECK_CLOCK}
-for _, id in ipairs(redis.call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})) do finish(id) end
-local taken = redis.call('ZRANGEBYSCORE', ENDED, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})
-for _, id in ipairs(taken) do redis.call('ZADD', ENDED, now + ${CLEAN_UP_MS}, id) end
+for _, id in ipairs(call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})) do finish(id) end
+local taken = call('ZRANGEBYSCORE', ENDED, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})
+if #taken > 0 then ${EVEN_IF_FULL} end
+for _, id in ipairs(taken) do call('ZADD', ENDED, now + ${CLEAN_UP_MS}, id) end
 local next = math.huge
 for _, times in ipairs({ EXPIRY, ENDED }) do
-  local first = redis.call('ZRANGE', times, 0, 0, 'WITHSCORES')
+  local first = call('ZRANGE', times, 0, 0, 'WITHSCORES')
   if first[2] then next = math.min(next, math.max(0, first[2] - now)) end
 end
 return { now, correction, { taken, next < math.huge and next or -1 } }
@@ -280,13 +241,13 @@ return { now, correction, { taken, next < math.huge and next or -1 } }
 export const CORRECT = `${TIMED}
 if correction ~= tonumber(ARGV[1]) then return 0 end
 now = now - ARGV[2]
-redis.call('HSET', STATE, 'correction', correction - ARGV[2], 'renewed', math.min(renewed, now))
-local sessions = redis.call('ZRANGEBYSCORE', EXPIRY, now, '+inf', 'WITHSCORES')
+call('HSET', STATE, 'correction', correction - ARGV[2], 'renewed', math.min(renewed, now))
+local sessions = call('ZRANGEBYSCORE', EXPIRY, now, '+inf', 'WITHSCORES')
 for i = 1, #sessions, 2 do
-  local latest = now + redis.call('HGET', TTLS, sessions[i])
-  if tonumber(sessions[i + 1]) > latest then redis.call('ZADD', EXPIRY, latest, sessions[i]) end
+  local latest = now + call('HGET', TTLS, sessions[i])
+  if tonumber(sessions[i + 1]) > latest then call('ZADD', EXPIRY, latest, sessions[i]) end
 end
-for _, id in ipairs(redis.call('ZRANGEBYSCORE', ENDED, now + ${CLEAN_UP_MS}, '+inf')) do redis.call('ZADD', ENDED, 0, id) end
+for _, id in ipairs(call('ZRANGEBYSCORE', ENDED, now + ${CLEAN_UP_MS}, '(${NEVER_MS}')) do call('ZADD', ENDED, 0, id) end
 return 1
 `;
 
@@ -296,8 +257,8 @@ return 1
  * ARGV: 1 the version.
  */
 export const RAISE = `${PRELUDE}
-local before = redis.call('GET', VERSION) or '0'
+local before = call('GET', VERSION) or '0'
 local least = ARGV[1]
-if #least > #before or (#least == #before and least > before) then redis.call('SET', VERSION, least) end
+if #least > #before or (#least == #before and least > before) then call('SET', VERSION, least) end
 return before
 `;

@@ -1,0 +1,53 @@
+import { CONVERT_FIRST_LAYOUT } from './legacy/first-layout.ts';
+import { ANSWER_FIELD, NEVER_MS, ONLY_ON_PRIMARY, PRELUDE } from './scripts.ts';
+
+/** The format of the data in Redis. It changes only if older code could misread the data. */
+export const FORMAT = 1;
+/** Counts the additions to {@link FORMAT} that older code can ignore. */
+const REVISION = 1;
+
+/** How long Redis at least remembers the answer to an engine's last commit, in s. This is longer than the engine waits for it. */
+const REMEMBER_S = 60;
+
+/** Each engine leaves at most one answer. So each new engine deletes the old ones among the next few. */
+const FORGET_ANSWERS = `
+local page = redis.pcall('HSCAN', STATE, call('HGET', STATE, 'cursor') or 0, 'MATCH', '${ANSWER_FIELD}*', 'COUNT', 50)
+if not page.err then
+  local oldest, found = call('TIME')[1] - ${REMEMBER_S}, page[2]
+  for i = 1, #found, 2 do
+    if tonumber(string.match(found[i + 1], '^%d+ (%d+)') or 0) < oldest then redis.pcall('HDEL', STATE, found[i]) end
+  end
+  redis.pcall('HSET', STATE, 'cursor', page[1])
+end
+`;
+
+/**
+ * While a cluster moves a slot, it refuses a script unless all its keys exist, and Redis deletes an empty collection. So each
+ * collection gets a member that no call can name or find.
+ */
+const KEEP_KEYS = `
+redis.pcall('INCRBY', VERSION, 0)
+redis.pcall('HSET', VALUES, '\\255', '0:')
+redis.pcall('ZADD', INDEX, 0, '\\255')
+redis.pcall('HSET', TTLS, '\\255', '${NEVER_MS}')
+redis.pcall('ZADD', EXPIRY, '${NEVER_MS}', '\\255')
+redis.pcall('ZADD', ENDED, '${NEVER_MS}', '#')
+`;
+
+/**
+ * Prepares a store, and returns its format. It changes nothing in a store with another format. A write that only helps may fail,
+ * so a Redis that is full or cannot save can still be read.
+ *
+ * ARGV: 1 "1" in a cluster, otherwise "0".
+ */
+export const PREPARE = `${PRELUDE}${ONLY_ON_PRIMARY}
+local format = call('GET', FORMAT)
+if format and format ~= '${FORMAT}' then return format end
+local revision = tonumber(call('HGET', STATE, 'revision') or 0) or 0
+${CONVERT_FIRST_LAYOUT}
+if not format then call('SET', FORMAT, '${FORMAT}') end
+if revision < ${REVISION} then redis.pcall('HSET', STATE, 'revision', '${REVISION}') end
+${FORGET_ANSWERS}
+if ARGV[1] == '1' then ${KEEP_KEYS} end
+return '${FORMAT}'
+`;

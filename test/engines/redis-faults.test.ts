@@ -1,0 +1,123 @@
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { open } from '../../src/client/open.ts';
+import { redisEngine } from '../../src/engines/redis/index.ts';
+import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { haveRedis, RedisServer } from './redis-server.ts';
+import { seeEachOther } from './two-clients.ts';
+
+const NOTHING = { conditions: [], alive: [], puts: [], deletes: [], messages: [] };
+
+async function start() {
+  const server = new RedisServer();
+  onTestFinished(() => server.stop());
+  await server.start();
+  const connect = (options = {}) => {
+    const client = new Redis({ host: '127.0.0.1', port: server.port, enableReadyCheck: false, ...options });
+    onTestFinished(() => client.disconnect());
+    return client.on('error', () => {});
+  };
+  const openEngine = (options = {}) => {
+    const engine = redisEngine({ client: connect(options) });
+    onTestFinished(() => engine.close());
+    return engine;
+  };
+  const admin = connect();
+  const openAs = async (...rules: string[]) => {
+    await admin.call('ACL', 'SETUSER', 'app', 'reset', 'on', '>dummy', 'resetchannels', ...rules);
+    return openEngine({ username: 'app', password: 'dummy' });
+  };
+  return { admin, openEngine, openAs };
+}
+
+const rightsOf = async (engine) => (await engine.check()).find(({ setting }) => setting.startsWith('rights'));
+
+describe.skipIf(!haveRedis())('faults of Redis', () => {
+  it('L3: an account without channels can lock and wait, and check() names the missing right', async () => {
+    const { openAs } = await start();
+    const [one, other] = [await openAs('~*', '+@all'), await openAs('~*', '+@all')];
+    expect(await one.openSession('short', 1000)).toBe(true);
+    await mustCommit(one, { ...put('x', 'any'), messages: [{ inbox: 'nobody', text: 'hello' }] });
+    expect((await rightsOf(one)).warning).toMatch(
+      /late. Allow PUBLISH, SUBSCRIBE, and the channels &\{pawl\}:inbox:\*/,
+    );
+    await seeEachOther(one, other);
+  }, 20_000);
+
+  it('the documented rights are enough, and check() names each command that is missing, and changes nothing', async () => {
+    const { admin, openAs } = await start();
+    const page = readFileSync(new URL('../../docs/engines.md', import.meta.url), 'utf8');
+    const rules = /^ACL SETUSER app (.*)$/m.exec(page)[1].split(' ');
+    const engine = await openAs(...rules);
+    expect(await rightsOf(engine)).toEqual({ setting: 'rights complete', warning: null });
+    await seeEachOther(engine, await openAs(...rules));
+    const lacking = await openAs(...rules, '-zadd', '-incrby');
+    await lacking.list('', 1);
+    const stored = async () => [await admin.get('{pawl}:version'), await admin.hgetall('{pawl}:state')];
+    const before = await stored();
+    expect((await rightsOf(lacking)).warning).toBe('some calls will fail. Allow INCRBY, ZADD');
+    expect(await stored()).toEqual(before);
+  });
+
+  it('C2, L5: a full Redis refuses grants, but renews, releases and can be read by a new client', async () => {
+    const { admin, openEngine } = await start();
+    const engine = openEngine();
+    const pawl = open(engine);
+    const lease = await pawl.acquire('held');
+    await engine.openSession('s', 60_000);
+    await admin.config('SET', 'maxmemory', '1');
+    await expect(pawl.tryAcquire('new')).rejects.toMatchObject({ outcome: 'definite' });
+    expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+    const newcomer = open(openEngine());
+    expect(await newcomer.inspect('held')).toMatchObject({ holders: [{ token: lease.token }] });
+    await lease.release();
+    expect(await newcomer.inspect('held')).toMatchObject({ holders: [] });
+    for (const each of [pawl, newcomer]) await each.close();
+  });
+
+  it.each(['the last writes', 'everything'])(
+    'S1: versions rise on a server without a replication id that lost %s',
+    async (lost) => {
+      const { admin, openAs } = await start();
+      const engine = await openAs('~*', '+@all', '-info');
+      const early = await mustCommit(engine, put('x', 'any'));
+      let last = early;
+      for (let i = 0; i < 20; i += 1) last = await mustCommit(engine, put('x', 'any'));
+      await (lost === 'everything' ? admin.flushall() : admin.set('{pawl}:version', `${early}`));
+      // No failover is faster than this.
+      await sleep(10);
+      expect(await mustCommit(engine, put('x', 'any'))).toBeGreaterThan(last);
+    },
+  );
+
+  it('a write with more keys than Lua can pass to one command happens whole or not at all', async () => {
+    const engine = (await start()).openEngine();
+    const keys = Array.from({ length: 9000 }, (_, i) => `k${i}`);
+    const expecting = (version) => keys.map((key) => ({ key, version }));
+    const create = {
+      ...NOTHING,
+      conditions: expecting(null),
+      puts: keys.map((key) => ({ key, value: key })),
+    };
+    await mustCommit(engine, put('k8999', 'any'));
+    expect(await engine.commit([create])).toEqual([{ kind: 'conflict', keys: ['k8999'] }]);
+    await mustCommit(engine, { ...NOTHING, deletes: ['k8999'] });
+    const version = await mustCommit(engine, create);
+    expect(await engine.list('', 10_000)).toEqual(
+      keys.toSorted().map((key) => ({ key, value: key, version })),
+    );
+    await mustCommit(engine, { ...NOTHING, conditions: expecting(version), deletes: keys });
+    expect(await engine.list('', 1)).toEqual([]);
+  });
+
+  it('a new engine deletes the answers that engines left over a minute ago, and no others', async () => {
+    const { admin, openEngine } = await start();
+    await mustCommit(openEngine(), put('x', 'any'));
+    await admin.hset('{pawl}:state', 'answer:old', `7 ${Math.floor(Date.now() / 1000) - 120} 7`);
+    await openEngine().list('', 1);
+    const answers = (await admin.hkeys('{pawl}:state')).filter((field) => field.startsWith('answer:'));
+    expect(answers).toEqual([expect.stringMatching(/^answer:[0-9a-f]{24}$/)]);
+  });
+});

@@ -1,0 +1,63 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { redisEngine } from '../../src/engines/redis/index.ts';
+import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RedisFixture } from './redis-fixture.ts';
+import { haveRedis } from './redis-server.ts';
+import { PATIENT } from './shared-endings.ts';
+import { seeEachOther } from './two-clients.ts';
+
+describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
+  const redis = new RedisFixture();
+  beforeAll(() => redis.server.start());
+  afterAll(() => redis.stop());
+
+  const open = (prefix: string) => {
+    const engine = redisEngine({ client: redis.connect(), prefix });
+    onTestFinished(() => engine.close());
+    return engine;
+  };
+  const storeOfFirstRelease = async () => {
+    const prefix = redis.newPrefix();
+    const old = (await RELEASES[0].load('pawl/engines/redis')).redisEngine({
+      client: redis.connect(),
+      prefix,
+    });
+    await old.commit([{ guards: [], alive: [], puts: [{ key: 'x', value: '' }], deletes: [], wakes: [] }]);
+    for (const id of ['live', 'gone']) await old.openSession(id, 600_000);
+    await old.endSession('gone');
+    await old.close();
+    return prefix;
+  };
+
+  it('U2: sessions and versions of the first release go on, without a jump', async () => {
+    const prefix = await storeOfFirstRelease();
+    const [engine, other] = [open(prefix), open(prefix)];
+    expect(await Promise.all([engine.openSession('gone', 1000), other.openSession('new', 60_000)])).toEqual([
+      false,
+      true,
+    ]);
+    expect(await engine.keepAlive(['live', 'gone'])).toEqual(new Set(['live']));
+    expect(await mustCommit(engine, put('x', 'any', 1n))).toBe(2n);
+    const ended: string[] = [];
+    engine.watchEndings((ids) => ended.push(...ids));
+    await expect.poll(() => ended, PATIENT).toContain('gone');
+  });
+
+  it('U3: the previous release can start on a prepared store, and a higher revision is accepted and stays', async () => {
+    const [prefix, admin] = [redis.newPrefix(), redis.connect()];
+    await open(prefix).list('', 1);
+    expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('1');
+    await admin.hset(`{${prefix}}:state`, 'revision', 99);
+    const old = (await PREVIOUS.load('pawl/engines/redis')).redisEngine({ client: redis.connect(), prefix });
+    await seeEachOther(old, open(prefix));
+    expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('99');
+  });
+
+  it('S1: versions of the first release do jump on a promoted server, which may lack some', async () => {
+    const [prefix, admin] = [await storeOfFirstRelease(), redis.connect()];
+    await admin.replicaof('127.0.0.1', redis.server.port);
+    await admin.replicaof('NO', 'ONE');
+    expect(await mustCommit(open(prefix), put('x', 'any', 1n))).toBeGreaterThan(2n ** 20n);
+  });
+});
