@@ -20,7 +20,7 @@ export type { BreakRecord, Mode, Owner } from './core/records.ts';
 export type { Engine, EngineGuarantees } from './engines/engine.ts';
 export { UnknownOptionError } from './errors/unknown-option.ts';
 export * from './errors.ts';
-export type { FencedDatabase, SqlDatabase, TransactionOf } from './fences/transaction.ts';
+export type { FencedDatabase, OpenTransaction, SqlDatabase, TransactionOf } from './fences/transaction.ts';
 export { UnlistedError } from './protocol/errors.ts';
 export type { HolderState, LockState, SignGrant } from './protocol/service.ts';
 export { MAX_TOKEN, parseToken, type Token } from './token.ts';

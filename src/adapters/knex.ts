@@ -50,7 +50,11 @@ export const knex: Adapter<SqlHandle> = {
       ...statements(db, dialect),
       transaction: (body, guard) =>
         db.transaction(
-          (trx) => body(guarded(trx, guard), statements(trx, dialect)),
+          (trx) => {
+            guard.watch(trx, 'commit', () => 'COMMIT');
+            guard.watch(trx, 'rollback', () => 'ROLLBACK');
+            return body(guarded(trx, guard), statements(trx, dialect));
+          },
           dialect === 'postgres' ? { isolationLevel: 'read committed' } : {},
         ),
       async outside(text) {

@@ -132,16 +132,20 @@ async function transact<T>(
   client.on?.('error', onLost);
   // BEGIN travels with the first statement. At a higher level, the transaction could read data from before the fence's check.
   let begin = 'BEGIN ISOLATION LEVEL READ COMMITTED; ';
-  const query: PostgresConnection['query'] = (text, values) => {
-    if (lost !== undefined) return Promise.reject(lost);
+  const query: PostgresConnection['query'] = async (text, values) => {
+    if (lost !== undefined) throw lost;
     const first = begin;
     begin = '';
-    return client.query(first + text, values);
+    const answer = await client.query(first + text, values);
+    // For several statements, `pg` gives a list of answers.
+    return Array.isArray(answer) ? answer.at(-1) : answer;
   };
   let isCommitted = false;
-  const commitAfter = async (text: string) => {
-    await query(`${text}; COMMIT`);
+  const commitAfter = (text: string) => {
+    // Thrown at once, this says that the commit was not sent.
+    if (lost !== undefined) throw lost;
     isCommitted = true;
+    return query(`${text}; COMMIT`);
   };
   try {
     const result = await body(guarded(client, guard), { ...statements({ query }), commitAfter });

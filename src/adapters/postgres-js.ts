@@ -58,7 +58,7 @@ export const postgresJs: Adapter<SqlHandle> = {
       transaction: async (body, guard) =>
         (
           await sql.begin('ISOLATION LEVEL READ COMMITTED', async (tx) => ({
-            result: await body(guarded(tx, guard), statements(tx)),
+            result: await body(guarded(tx, guard), { ...statements(tx), isWatched: true }),
           }))
         ).result,
       ...(options === undefined ? {} : { source: () => sourceOf(options) }),

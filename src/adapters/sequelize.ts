@@ -63,6 +63,7 @@ export const sequelize: Adapter<SqlHandle> = {
         watch(db);
         return db.transaction(dialect === 'postgres' ? { isolationLevel: 'READ COMMITTED' } : {}, (tx) => {
           guards.set(tx, guard);
+          guard.watch(tx, 'commit', () => 'COMMIT');
           return body(tx, statements(db, tx));
         });
       },

@@ -18,6 +18,8 @@ export interface SqlStatements {
 export interface SqlTransaction extends SqlStatements {
   /** Runs a last statement and commits, in one round trip. Leave it out if the library commits. */
   commitAfter?(text: string): Promise<unknown>;
+  /** The library itself refuses to commit after a failed statement or a lost connection. That saves a round trip in Postgres. */
+  readonly isWatched?: boolean;
   /** Writes the changes that the library has collected, as the last step of the work. */
   flush?(): Promise<unknown>;
 }
@@ -34,9 +36,9 @@ export interface StatementGuard {
   /**
    * Passes all calls of a method through {@link send}, until the transaction has ended.
    *
-   * @param textOf gets the method's first argument. Returns `undefined` for a call that needs no guard.
+   * @param textOf gives the statement for the method's first argument
    */
-  watch<A>(object: object, method: string, textOf: (argument: A) => string | undefined): void;
+  watch<A>(object: object, method: string, textOf: (argument: A) => string): void;
   /** Tells the guard that the server has ended the transaction. */
   ended(): void;
 }
@@ -85,6 +87,7 @@ export interface SqliteDatabase {
 export interface SyncSqliteHandle extends SqlStatements {
   readonly dialect: 'sqlite-sync';
   readonly database: SqliteDatabase;
+  readonly owner: object;
   /** The library's `tx` in the open transaction. It calls `check` before each statement. */
   guarded(check: (text: string) => void): unknown;
 }

@@ -11,6 +11,7 @@ export const sqlite: Adapter<SyncSqliteHandle> = {
     return {
       dialect: 'sqlite-sync',
       database,
+      owner: database,
       rows: async (text, values = []) => database.prepare(text).all(...(values as string[])) as Row[],
       change: async (text, values = []) =>
         Number((database.prepare(text).run(...(values as string[])) as { changes: unknown }).changes),

@@ -1,10 +1,12 @@
 import type { Mode } from '../core/records.ts';
 import { LeaseLostError } from '../errors.ts';
+import type { Check, Checks } from '../fences/bearer.ts';
 import type { FileChange, FileData } from '../fences/files/index.ts';
 import {
-  type Check,
   type FencedDatabase,
   fencedTransaction,
+  fenceTransaction,
+  type OpenTransaction,
   type SqlDatabase,
   type TokenPlace,
   type TransactionResult,
@@ -95,6 +97,22 @@ abstract class Held implements AsyncDisposable {
     }
   }
 
+  /** The tokens that a fence must check. @throws as {@link checkMayWrite} */
+  protected abstract checksForWrite(): Checks;
+
+  /**
+   * Fences a transaction that your code or a framework has begun. Call this before the first read, and let its error roll the
+   * transaction back.
+   *
+   * @param tx the library's transaction, such as the argument of Prisma's `$transaction`. With a synchronous client of SQLite,
+   *   this call throws instead of rejecting, and needs no `await`.
+   * @param place as for {@link Lease.transaction}
+   * @throws as {@link Lease.transaction}; FenceUsageError outside a transaction
+   */
+  fence<D extends OpenTransaction>(tx: D, place?: TokenPlace<D>): Promise<void> {
+    return fenceTransaction(tx, () => this.checksForWrite(), place);
+  }
+
   /**
    * Releases the lock. Retries until the store has confirmed the release.
    *
@@ -168,25 +186,27 @@ export class Lease extends Held {
    *
    * In `work`, read the data that your writes depend on. Earlier holders of the lock cannot change this data any more.
    *
-   * @param db a Pool or Client of `pg`, a client of `postgres`, a pool of `mysql2/promise`, a `DatabaseSync` of `node:sqlite`, or
-   *   a client of `ioredis` or `redis`. The same database stores the tokens.
-   * @param work gets the connection of the transaction and must use it. If `work` throws an error, everything is rolled back. For
-   *   SQLite, `work` must be synchronous. For Redis, `work` reads data and returns a list of commands. Redis then checks the
-   *   token again and runs the commands, all in one step.
-   * @param place where the tokens are stored; default `pawl_fence`
+   * @param db a client of a driver or ORM, see docs/libraries.md. The same database stores the tokens.
+   * @param work gets the library's own transaction and must use it. If `work` throws an error, everything is rolled back. For a
+   *   synchronous client of SQLite, `work` must be synchronous. For Redis, `work` reads data and returns a list of commands. Redis
+   *   then checks the token again and runs the commands, all in one step.
+   * @param place where the tokens are stored (default `pawl_fence`), and how long the transaction may be idle
    * @returns what `work` returns; for Redis, the answers to the commands
    * @throws what `work` throws; StaleTokenError; LeaseLostError if the client knows that the lease is lost (not in `withLock`
    *   with `fenced: true`); NotHeldError after the release; FenceUsageError if `db` is not supported or `work` does not fit it;
-   *   errors of the database
+   *   TransactionEndedError, WriteUnknownError; errors of the database
    */
   async transaction<D extends FencedDatabase, T extends WorkResult<D>>(
     db: D,
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
+    return (await fencedTransaction(db, this.checksForWrite(), work, place)) as TransactionResult<D, T>;
+  }
+
+  protected checksForWrite(): Checks {
     this.checkMayWrite();
-    const check = { resource: this.resource, bearer: this };
-    return (await fencedTransaction(db, [check], work, place)) as TransactionResult<D, T>;
+    return [{ resource: this.resource, bearer: this }];
   }
 
   /**
@@ -252,15 +272,16 @@ export class LeaseSet extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
+    return (await fencedTransaction(db, this.checksForWrite(), work, place)) as TransactionResult<D, T>;
+  }
+
+  protected checksForWrite(): Checks {
     this.checkMayWrite();
     const { remainingMs } = this;
     const checks = this.request.grants
       .map(({ name, token }): Check => ({ resource: name, bearer: { token, remainingMs } }))
       // All transactions check the tokens in the same order, so that they cannot deadlock.
       .sort((a, b) => (a.resource < b.resource ? -1 : 1));
-    return (await fencedTransaction(db, checks as [Check, ...Check[]], work, place)) as TransactionResult<
-      D,
-      T
-    >;
+    return checks as [Check, ...Check[]];
   }
 }

@@ -165,7 +165,8 @@ export class Pawl implements AsyncDisposable {
   async transaction(name: string, ...rest: unknown[]): Promise<unknown> {
     const [settings, db, work] = rest.length > 2 ? rest : [{}, ...rest];
     if (typeof work === 'object') throw optionsTooLate(work);
-    checkSettings(settings as LockSettings, this.guarantees);
+    checkSettings(settings as LockSettings, this.guarantees, LOCK_OPTIONS);
+    isFenced(settings as LockSettings);
     return this.#runUnder(name, null, { ...(settings as LockSettings), fenced: true }, (lease) =>
       lease.transaction(db as FencedDatabase, work as () => never),
     );

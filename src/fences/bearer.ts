@@ -216,3 +216,12 @@ function signedToken(resource: string, text: string, rules: SequencerRules): Tok
 function isOfLock({ lock, mode, slot }: Sequencer, resource: string): boolean {
   return resource === lock && !isPermitResource(lock) && (slot === 0 || mode === 'shared');
 }
+
+/** A resource, and the token that its fence must check. */
+export interface Check {
+  readonly resource: string;
+  readonly bearer: Bearer;
+}
+
+/** They must be sorted by resource. Otherwise two transactions could deadlock. */
+export type Checks = readonly [Check, ...Check[]];

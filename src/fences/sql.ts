@@ -1,3 +1,4 @@
+import type { Row, SqlStatements } from '../adapters/sql.ts';
 import type { Token } from '../token.ts';
 import { FenceUsageError, StaleTokenError } from './errors.ts';
 
@@ -56,4 +57,46 @@ export async function settleColumn(
 export function highestInColumn(rows: readonly { readonly highest: string | null }[]): bigint | undefined {
   const highest = rows[0]?.highest;
   return highest == null ? undefined : BigInt(highest);
+}
+
+/**
+ * The first column of the first row, as text. It does not depend on how a client names columns or parses types.
+ *
+ * @throws FenceUsageError if the answer has another form, because a fence must not guess its state
+ */
+export function firstText(resource: string, rows: readonly Row[]): string | undefined {
+  if (Array.isArray(rows) && rows.length === 0) return undefined;
+  let value: unknown = rows?.[0];
+  // Some clients put the columns into one object for each table.
+  while (typeof value === 'object' && value !== null && !(value instanceof Uint8Array))
+    [value] = Object.values(value);
+  if (value instanceof Uint8Array) return Buffer.from(value).toString();
+  if (typeof value === 'string') return value;
+  throw unreadable(resource, 'the client gave no rows of text');
+}
+
+/** Like {@link firstText}, for a stored token. */
+export function firstToken(resource: string, rows: readonly Row[]): bigint | undefined {
+  const text = firstText(resource, rows);
+  if (text === undefined) return undefined;
+  if (/^\d+$/.test(text)) return BigInt(text);
+  throw unreadable(resource, `"${text}" is no token`);
+}
+
+export function unreadable(resource: string, why: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The fence of "${resource}" cannot read its state, so it refuses the write: ${why}.`,
+  );
+}
+
+/** A text in hexadecimal digits. Libraries replace `?`, `$1` or `:id` even in quotes, and leave digits alone. */
+export function hex(text: string): string {
+  return Buffer.from(text, 'utf8').toString('hex');
+}
+
+/** Runs statements one after the other, in one round trip if the client can. */
+export async function runAll(client: SqlStatements, texts: readonly string[]): Promise<void> {
+  if (client.script !== undefined) await client.script(texts);
+  else for (const text of texts) await client.change(text);
 }

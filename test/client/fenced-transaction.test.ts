@@ -177,13 +177,11 @@ describe('a transaction under a lease', () => {
     ['null', null],
     // A data source may use another connection for each statement, so Pawl cannot use it for a transaction.
     ['a data source', { query: () => {}, connect: () => {} }],
-    ['a pool of mysql2 with callbacks', { getConnection: () => {}, promise: () => {} }],
+    ['a pool of mysql2 with callbacks', { getConnection: () => {}, query: () => {}, promise: () => {} }],
   ])('says what it works with if it is given %s', async (_what, db) => {
     const { pawl } = new World().process();
     const refused = pawl.transaction('x', db as unknown as FencedDatabase, () => []);
-    await expect(refused).rejects.toThrow(
-      /"x" needs a Pool or Client of pg, .* a DatabaseSync of node:sqlite/,
-    );
+    await expect(refused).rejects.toThrow(/These libraries work: Prisma, .* node:sqlite|uses callbacks/);
     const noWork = pawl.transaction('x', database(), undefined as unknown as () => void);
     await expect(noWork).rejects.toThrow(usage);
   });

@@ -174,7 +174,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     await expect(fence.transaction(pool, resource, 5n, () => {})).rejects.toThrow(stale);
   });
 
-  it('S7: what an effect writes after a statement that commits is rolled back', async () => {
+  it('S7: a statement that would commit is refused', async () => {
     const { id, resource } = await newAccount();
     const committing = fence.transaction(pool, resource, 5n, async (connection) => {
       await set(connection, id, 1);
@@ -182,7 +182,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
       await set(connection, id, 2);
     });
     await expect(committing).rejects.toThrow(usage);
-    expect(await get(id)).toBe(1);
+    expect(await get(id)).toBe(0);
   });
 
   it.each([0, 1])('leaves autocommit as it was (%i)', async (autocommit) => {
@@ -249,15 +249,17 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     await expect(bounded.raise(pool, resource, 199n)).rejects.toThrow(stale);
   });
 
-  it('its table is made by transaction, and never inside the user’s own transaction', async () => {
+  it('its table is made on another connection, and never inside the user’s own transaction', async () => {
     const own = mysqlFence({ table: 'other_fence' });
     const { id, resource } = await newAccount();
     await onConnection(async (connection) => {
       await connection.query('START TRANSACTION');
       await set(connection, id, 9);
-      await expect(own.fenced(connection, resource, 1n)).rejects.toThrow(
+      const bare = { query: (text: string) => connection.query(text) };
+      await expect(own.fenced(bare, resource, 1n)).rejects.toThrow(
         expect.objectContaining({ code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('migrate') }),
       );
+      await own.fenced(connection, resource, 1n);
     });
     expect(await get(id)).toBe(0);
     await own.transaction(pool, resource, 1n, (connection) => set(connection, id, 1));

@@ -87,7 +87,7 @@ describe.skipIf(!havePostgres())('fenced transactions in Postgres that end befor
   });
 
   it.each(['BEGIN; COMMIT', 'ROLLBACK'])(
-    'S7: an effect that ends the transaction itself (%s) is told that what follows is not fenced',
+    'S7: an effect cannot end the transaction itself (%s)',
     async (text) => {
       const ended = fence.transaction(pool, 'x', 1n, async (client) => {
         await client.query(text);
@@ -95,8 +95,8 @@ describe.skipIf(!havePostgres())('fenced transactions in Postgres that end befor
       });
       await expect(ended).rejects.toMatchObject({
         code: 'PAWL_FENCE_USAGE',
-        outcome: 'indefinite',
-        message: expect.stringContaining('ended too early'),
+        outcome: 'definite',
+        message: expect.stringContaining('may not begin or end'),
       });
       expect(pool.idleCount).toBe(pool.totalCount);
     },

@@ -1,9 +1,10 @@
 import { createServer, type RequestListener } from 'node:http';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { databaseError } from '../../src/adapters/errors.ts';
 import { httpResource, sqliteRunner, sqlRow } from '../../src/fences/conditional/index.ts';
 import { memoryFence, nodeFence } from '../../src/fences/http/index.ts';
-import { checkText, databaseError, literal, rowsOf, textValue } from '../../src/fences/postgres/client.ts';
+import { checkText, literal, rowsOf, textValue } from '../../src/fences/postgres/client.ts';
 import { installGuard, type PostgresClient, postgresFence } from '../../src/fences/postgres/index.ts';
 import { type RedisClient, redisFence } from '../../src/fences/redis/index.ts';
 import { identifier } from '../../src/fences/sql.ts';
@@ -167,15 +168,15 @@ describe('Postgres', () => {
   it('answers as rows or as a result that has them, and its errors are found below a builder’s', () => {
     expect([rowsOf([1]), rowsOf({ rows: [2] })]).toEqual([[1], [2]]);
     const own = Object.assign(new Error('own'), { code: 'P0001', detail: '7' });
-    expect(databaseError(own)).toEqual({ code: 'P0001', detail: '7' });
-    expect(databaseError(new Error('wrapped', { cause: own }))).toEqual({ code: 'P0001', detail: '7' });
+    expect(databaseError(own)).toMatchObject({ code: 'P0001', detail: '7' });
+    expect(databaseError(new Error('wrapped', { cause: own }))).toMatchObject({ code: 'P0001', detail: '7' });
     expect(databaseError(Object.assign(new Error('x'), { code: 5, cause: own }))).toMatchObject({
       detail: '7',
     });
-    expect(databaseError(Object.assign(new Error('x'), { code: '42P01' }))).toEqual({
+    expect(databaseError(Object.assign(new Error('x'), { code: '42P01' }))).toMatchObject({
       code: '42P01',
       detail: '',
     });
-    for (const none of [new Error('x'), 'x', undefined]) expect(databaseError(none)).toBeUndefined();
+    for (const none of [new Error('x'), 'x', undefined]) expect(databaseError(none).code).toBe('');
   });
 });

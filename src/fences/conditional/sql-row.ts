@@ -1,5 +1,9 @@
+import { has } from '../../adapters/adapter.ts';
+import { numbered } from '../../adapters/sql.ts';
+import { handleFor } from '../clients.ts';
 import { FenceUsageError } from '../errors.ts';
 import { PLAIN_NAME, QUALIFIED_NAME } from '../sql.ts';
+import type { SqlDatabase } from '../transaction.ts';
 import { checkOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
@@ -30,10 +34,11 @@ export type RowChange = Readonly<Record<string, SqlValue>>;
  * A row of a table for `updateIfUnchanged`. It is written only if its version has not changed:
  * `UPDATE … SET …, version = version + 1 WHERE key = ? AND version = ?`.
  *
+ * @param db a client or transaction of any supported SQL library
  * @throws FenceUsageError if a name of a table or column is invalid. `read` throws it if the row does not exist.
  */
 export function sqlRow<Row extends object = Record<string, unknown>>(
-  sql: SqlRunner,
+  db: SqlDatabase | SqlRunner,
   options: SqlRowOptions,
 ): Versioned<Row, RowChange, unknown> {
   checkOptions('row', options, { table: 1, key: 1, version: 1 });
@@ -43,6 +48,7 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
   for (const each of [version, ...columns]) checkName(name, each, PLAIN_NAME);
   checkName(name, table, QUALIFIED_NAME);
   if (columns.length === 0) throw new FenceUsageError(name, 'The key needs at least one column.');
+  const sql = runnerOf(name, db);
   const isKey = columns.map((column) => `${column} = ?`).join(' AND ');
 
   return {
@@ -78,6 +84,12 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
   };
 }
 
+function runnerOf(name: string, db: SqlDatabase | SqlRunner): SqlRunner {
+  const runner = has(db, 'rows', 'change') ? db : handleFor(name, db);
+  if (has<SqlRunner>(runner, 'rows', 'change')) return runner;
+  throw new FenceUsageError(name, `${name} needs a client of an SQL database.`);
+}
+
 function checkName(resource: string, name: string, form: RegExp): void {
   if (typeof name === 'string' && form.test(name)) return;
   throw new FenceUsageError(
@@ -92,13 +104,7 @@ export interface PgLike {
 }
 
 export function pgRunner(db: PgLike): SqlRunner {
-  const query = (sql: string, values: readonly unknown[]) => {
-    let at = 0;
-    return db.query(
-      sql.replaceAll('?', () => `$${++at}`),
-      [...values],
-    );
-  };
+  const query = (sql: string, values: readonly unknown[]) => db.query(numbered(sql, values), [...values]);
   return {
     rows: async (sql, values) => (await query(sql, values)).rows as Record<string, unknown>[],
     change: async (sql, values) => (await query(sql, values)).rowCount ?? 0,

@@ -1,9 +1,9 @@
 import { handleOf } from '../../adapters/list.ts';
 import { failureOf, type MongoHandle, type MongoSession } from '../../adapters/mongodb.ts';
 import type { Token } from '../../token.ts';
+import type { Check } from '../bearer.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
-import type { Check } from '../transaction.ts';
 import { type ResourceClaim, Store } from './store.ts';
 import { runTransaction } from './transaction.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';

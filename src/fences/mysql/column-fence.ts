@@ -1,7 +1,8 @@
+import type { MysqlClient } from '../../adapters/mysql2.ts';
 import { type Bearer, checkResource, tokenOf } from '../bearer.ts';
 import { highestInColumn, settleColumn } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
-import { identifier, type MysqlClient } from './client.ts';
+import { identifier } from './client.ts';
 
 /** Parts for your own UPDATE of one row. With them, the UPDATE writes nothing if the row has a higher token. */
 export interface ColumnFence {

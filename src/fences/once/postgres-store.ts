@@ -1,4 +1,10 @@
+import { databaseError } from '../../adapters/errors.ts';
+import type { OrmClient, PostgresDriver } from '../../adapters/list.ts';
+import type { SqlStatements } from '../../adapters/sql.ts';
 import { FenceUsageError } from '../errors.ts';
+import { checkFormat, formatComment } from '../format.ts';
+import { postgresHandle } from '../postgres/client.ts';
+import { firstText } from '../sql.ts';
 import { type OnceRow, onceStatements, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
@@ -20,27 +26,33 @@ const MADE_BY_ANOTHER = new Set(['23505', '42710', '42P07']);
 /**
  * Creates a store for `once` in a Postgres table. The first use creates the table. All times come from the clock of the database.
  *
- * Pass a pool, or a client without an open transaction. If a transaction rolled back, the record would be lost, although the
+ * Pass a pool, an ORM, or a client without an open transaction. If a transaction rolled back, the record would be lost, although the
  * effect has happened.
  *
  * @param options `table`: the name of the table, with or without a schema. Default: `pawl_once`.
- * @throws FenceUsageError if the name of the table is invalid
+ * @throws FenceUsageError if the name of the table is invalid, or `db` is no client of Postgres
  */
 export function postgresOnceStore(
-  db: OncePostgresDatabase,
+  db: OncePostgresDatabase | PostgresDriver | OrmClient,
   { table = 'pawl_once' }: { readonly table?: string } = {},
 ): PostgresOnceStore {
   const sql = onceStatements(table, '(extract(epoch from clock_timestamp()) * 1000)::bigint');
+  const client = postgresHandle(table, db);
+  if (client.inTransaction === true)
+    throw new FenceUsageError(
+      table,
+      'The store of once needs a client without a transaction, because a rollback would lose its records.',
+    );
   let made: Promise<void> | undefined;
   const rows = async <Row>(text: string, ...values: unknown[]): Promise<Row[]> => {
-    made ??= makeTable(db, sql.create);
+    made ??= makeTable(client, table, sql.create);
     try {
       await made;
     } catch (error) {
       made = undefined;
       throw error;
     }
-    return (await db.query(text, values)).rows as Row[];
+    return (await client.rows(text, values)) as Row[];
   };
   return {
     async begin(key, run, options) {
@@ -77,11 +89,19 @@ export function postgresOnceStore(
   };
 }
 
-async function makeTable(db: OncePostgresDatabase, create: string): Promise<void> {
+/** `IF NOT EXISTS` alone would need the right to create, even if the table exists. */
+async function makeTable(client: SqlStatements, table: string, create: string): Promise<void> {
+  const look = `SELECT coalesce(obj_description(oid, 'pg_class'), '') AS comment FROM pg_class WHERE oid = to_regclass('${table}')`;
+  const comment = firstText(table, await client.rows(look));
+  if (comment !== undefined) {
+    checkFormat(table, comment);
+    return;
+  }
   try {
-    await db.query(create, []);
+    await client.change(
+      `DO $pawl$ BEGIN ${create}; COMMENT ON TABLE ${table} IS '${formatComment()}'; END $pawl$`,
+    );
   } catch (error) {
-    if (error instanceof Error && 'code' in error && MADE_BY_ANOTHER.has(String(error.code))) return;
-    throw error;
+    if (!MADE_BY_ANOTHER.has(databaseError(error).code)) throw error;
   }
 }

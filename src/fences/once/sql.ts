@@ -1,11 +1,9 @@
 import { FenceUsageError } from '../errors.ts';
+import { formatComment } from '../format.ts';
 import { QUALIFIED_NAME } from '../sql.ts';
 import type { BeginOptions, OnceState } from './store.ts';
 
-/**
- * SQL statements with the parameters `$1`, `$2` and so on. SQLite knows only the order of the values. So each statement must use
- * each parameter once, and in this order.
- */
+/** SQL statements with a `?` for each parameter. */
 export interface OnceStatements {
   readonly create: string;
   /** Parameters: key, run, runMs, takeOver (1 or 0). Returns the column `runs`, or no row if the effect may not start. */
@@ -38,18 +36,18 @@ export function onceStatements(table: string, now: string): OnceStatements {
   const alias = 'old';
   return {
     create: `CREATE TABLE IF NOT EXISTS ${table}
-      (key TEXT PRIMARY KEY, run TEXT NOT NULL, runs INTEGER NOT NULL, done INTEGER NOT NULL, value TEXT, until BIGINT)`,
-    begin: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, until) VALUES ($1, $2, 1, 0, ${now} + $3)
+      (key TEXT PRIMARY KEY, run TEXT NOT NULL, runs INTEGER NOT NULL, done INTEGER NOT NULL, value TEXT, until BIGINT /* ${formatComment()} */)`,
+    begin: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, until) VALUES (?, ?, 1, 0, ${now} + ?)
       ON CONFLICT (key) DO UPDATE SET run = excluded.run, until = excluded.until, done = 0, value = NULL,
         runs = CASE WHEN ${alias}.done = 1 THEN 1 ELSE ${alias}.runs + 1 END
-      WHERE ${alias}.until <= ${now} AND (${alias}.done = 1 OR $4 = 1)
+      WHERE ${alias}.until <= ${now} AND (${alias}.done = 1 OR ? = 1)
       RETURNING runs`,
-    look: `SELECT run, done, value, until <= ${now} AS over FROM ${table} WHERE key = $1`,
-    finish: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, value, until) VALUES ($1, '', 1, 1, $2, ${now} + $3)
+    look: `SELECT run, done, value, CASE WHEN until <= ${now} THEN 1 ELSE 0 END AS over FROM ${table} WHERE key = ?`,
+    finish: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, value, until) VALUES (?, '', 1, 1, ?, ${now} + ?)
       ON CONFLICT (key) DO UPDATE SET done = 1, value = excluded.value, until = excluded.until WHERE ${alias}.done = 0
       RETURNING value`,
-    forget: `DELETE FROM ${table} WHERE key = $1 AND run = $2 AND done = 0`,
-    giveUp: `UPDATE ${table} SET until = ${now} WHERE key = $1 AND run = $2 AND done = 0`,
+    forget: `DELETE FROM ${table} WHERE key = ? AND run = ? AND done = 0`,
+    giveUp: `UPDATE ${table} SET until = ${now} WHERE key = ? AND run = ? AND done = 0`,
     unfinished: `SELECT key, run FROM ${table} WHERE done = 0 AND until <= ${now} ORDER BY key`,
     deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= ${now}`,
   };
@@ -60,8 +58,8 @@ export interface OnceRow {
   readonly run: string;
   readonly done: number | bigint;
   readonly value: string | null;
-  /** Whether the time in the column `until` has passed. Postgres returns a boolean. SQLite returns a number or a bigint. */
-  readonly over: boolean | number | bigint | null;
+  /** Whether the time in the column `until` has passed. */
+  readonly over: number | bigint;
 }
 
 /**

@@ -1,4 +1,4 @@
-import { pragma } from '../sqlite/client.ts';
+import { checkTableFormat, pragma, type SqliteDatabase } from '../sqlite/client.ts';
 import { type OnceRow, onceStatements, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
@@ -34,17 +34,17 @@ export function sqliteOnceStore(
   { table = 'pawl_once' }: { readonly table?: string } = {},
 ): SqliteOnceStore {
   const sql = onceStatements(table, "CAST(unixepoch('subsec') * 1000 AS INTEGER)");
-  const prepare = (text: string) => db.prepare(text.replaceAll(/\$\d/g, '?'));
   // If another process is writing, SQLite must wait. Otherwise the result of a finished effect could not be recorded.
   if (pragma(db, 'busy_timeout') === 0) db.exec('PRAGMA busy_timeout = 5000');
   db.exec(sql.create);
-  const begin = prepare(sql.begin);
-  const look = prepare(sql.look);
-  const finish = prepare(sql.finish);
-  const forget = prepare(sql.forget);
-  const giveUp = prepare(sql.giveUp);
-  const unfinished = prepare(sql.unfinished);
-  const deleteExpired = prepare(sql.deleteExpired);
+  checkTableFormat(db as SqliteDatabase, table);
+  const begin = db.prepare(sql.begin);
+  const look = db.prepare(sql.look);
+  const finish = db.prepare(sql.finish);
+  const forget = db.prepare(sql.forget);
+  const giveUp = db.prepare(sql.giveUp);
+  const unfinished = db.prepare(sql.unfinished);
+  const deleteExpired = db.prepare(sql.deleteExpired);
   return {
     begin(key, run, options) {
       for (;;) {

@@ -1,139 +1,48 @@
-import { FenceUsageError, TransactionEndedError, WriteUnknownError } from '../errors.ts';
+import { has } from '../../adapters/adapter.ts';
+import { type PostgresConnection, type PostgresPool, pgConnection, pgPool } from '../../adapters/pg.ts';
+import { numbered, type SqlHandle } from '../../adapters/sql.ts';
+import { sqlHandleFor } from '../clients.ts';
+import { FenceUsageError } from '../errors.ts';
+import { hex } from '../sql.ts';
 
 /**
- * A `Client` or `PoolClient` of `pg`, or any object with such a method `query`. In Kysely, pass
- * `{ query: (text) => sql.raw(text).execute(trx) }`. In Drizzle, pass `{ query: (text) => tx.execute(sql.raw(text)) }`. `text`
- * can contain several statements. It has no parameters.
+ * Any object with a method `query`, which returns rows or `{ rows }`. `text` can contain several statements, and has no
+ * parameters.
  */
 export interface PostgresClient {
   query(text: string): Promise<unknown>;
 }
 
-/** A connection without an open transaction, such as a `Client` of `pg`. */
-export interface PostgresConnection {
-  query(
-    text: string,
-    values?: unknown[],
-  ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>;
-  on?(event: 'error', listener: (error: Error) => void): unknown;
-  off?(event: 'error', listener: (error: Error) => void): unknown;
-}
-
-/** A connection of a pool. */
-export interface PostgresPoolClient extends PostgresConnection {
-  release(destroy?: boolean): void;
-}
-
-/** A pool of `pg`. */
-export interface PostgresPool {
-  connect(): Promise<PostgresPoolClient>;
-  on?(event: 'error', listener: (error: Error) => void): unknown;
-}
-
-/** The type of the connections in a pool `D`. If `D` is a connection, the type is `D` itself. */
-export type ConnectionOf<D> = D extends PostgresPool ? Given<D['connect']> : D;
-
-/**
- * The type of the connection that `connect` returns. In `pg`, `connect` has several overloads, and the first one returns a
- * promise.
- */
-type Given<F> = F extends { (): Promise<infer C>; (...args: never[]): unknown }
-  ? C
-  : F extends () => Promise<infer C>
-    ? C
-    : never;
-
-/** Whether `db` is a pool. A pool may run each statement on another connection, so it cannot run a transaction. */
-export function isPool(db: object): db is PostgresPool {
-  return 'totalCount' in db || !('query' in db);
-}
-
-/**
- * Gets a connection for a transaction.
- *
- * @throws FenceUsageError if `db` is a connection with an open transaction. The fence must start the transaction itself, so that
- *   it checks the token first.
- */
-export async function connectionFor<D extends PostgresPool | PostgresConnection>(
-  db: D,
-  resource: string,
-): Promise<{ client: ConnectionOf<D> & PostgresConnection; release: (broken: boolean) => void }> {
-  type Connection = ConnectionOf<D> & PostgresConnection;
-  if (isPool(db)) {
-    const client = await db.connect();
+/** The handle for a client of a known library, or for an object that only has `query` or `connect`. */
+export function postgresHandle(resource: string, client: unknown): SqlHandle {
+  return sqlHandleFor('postgres', resource, client, () => {
+    if (!has<PostgresConnection>(client, 'query'))
+      return has<PostgresPool>(client, 'connect') ? pgPool(client) : undefined;
+    if ('totalCount' in client && has<PostgresPool>(client, 'connect')) return pgPool(client);
+    const connection = pgConnection(client);
     return {
-      client: client as PostgresConnection as Connection,
-      release: (broken) => client.release(broken),
+      ...connection,
+      rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
+      change: (text) => client.query(text).then(() => 0),
     };
-  }
-  // `now()` is the start of the transaction. It equals the start of this statement only if no transaction was open before.
-  const { rows } = await db.query('SELECT now() = statement_timestamp() AS free');
-  if (rows[0]?.free !== true) {
-    throw new FenceUsageError(
-      resource,
-      `The connection for "${resource}" has an open transaction. Pass one without a transaction, or a pool. In your own transaction, call postgresFence().fenced first.`,
-    );
-  }
-  return { client: db as Connection, release: () => {} };
+  });
 }
 
 export function rowsOf<Row>(answer: unknown): Row[] {
-  if (Array.isArray(answer)) return answer as Row[];
-  const { rows } = answer as { rows: Row[] };
-  return rows;
+  if (!Array.isArray(answer)) return (answer as { rows: Row[] } | undefined)?.rows as Row[];
+  // Some libraries answer with the rows and their description.
+  return answer.length === 2 && Array.isArray(answer[0]) ? answer[0] : answer;
 }
 
-/** An SQL expression for `text`. It means the same with all settings of the connection. */
+/** An SQL expression for `text`. It means the same with all settings of the connection, and in all libraries. */
 export function textValue(text: string): string {
-  return `convert_from(decode('${Buffer.from(text, 'utf8').toString('hex')}', 'hex'), 'UTF8')`;
+  return `convert_from(decode('${hex(text)}', 'hex'), 'UTF8')`;
 }
 
 /** An SQL literal for `text`, for places where SQL allows no expression. */
 export function literal(text: string): string {
   const quoted = text.replaceAll("'", "''");
   return quoted.includes('\\') ? ` E'${quoted.replaceAll('\\', '\\\\')}'` : `'${quoted}'`;
-}
-
-/**
- * The SQLSTATE and the detail of a database error. Also works if a query builder has put the error into the `cause` of its own
- * error.
- */
-export function databaseError(error: unknown): { code: string; detail: string } | undefined {
-  for (let each = error; each instanceof Error; each = each.cause) {
-    if (!('code' in each) || typeof each.code !== 'string') continue;
-    const detail = 'detail' in each && typeof each.detail === 'string' ? each.detail : '';
-    return { code: each.code, detail };
-  }
-  return undefined;
-}
-
-/** SQLSTATEs, and codes of Node and `postgres`: the connection has ended, or there is none. */
-const NO_CONNECTION = /^(08|57P|25P03|CONNECT|ECONN|EPIPE|ETIMEDOUT)/;
-/** Errors of `pg` that have no code. */
-const NO_CONNECTION_IN_PG =
-  /^(Connection terminated|Client was closed|Client has encountered a connection error)/;
-
-/**
- * The error for a transaction that failed before its COMMIT was sent. If the connection has ended, this is TransactionEndedError.
- *
- * @param lost the error that ended the connection, if the driver has reported it
- */
-export function failureBeforeCommit(resource: string, error: unknown, lost?: Error): unknown {
-  const { code } = databaseError(error) ?? { code: '' };
-  const isEnded =
-    code === ''
-      ? error instanceof Error && NO_CONNECTION_IN_PG.test(error.message)
-      : NO_CONNECTION.test(code);
-  return isEnded ? new TransactionEndedError(resource, lost ?? error) : error;
-}
-
-/**
- * The error for a COMMIT that failed. If Postgres did not answer, or was ending, the transaction may be committed.
- */
-export function commitFailure(resource: string, cause: unknown): unknown {
-  const { code } = databaseError(cause) ?? { code: '' };
-  const isAnswer = /^(\d|F0|HV|P0|XX)/.test(code) && !/^(08|57P)/.test(code);
-  return isAnswer ? cause : new WriteUnknownError(resource, cause);
 }
 
 /**

@@ -16,7 +16,15 @@ import {
 } from '../guard.ts';
 import { identifier } from '../sql.ts';
 import { checkOptions } from '../unknown-option.ts';
-import { checkSchema, checkText, literal, type PostgresClient, rowsOf, textValue } from './client.ts';
+import {
+  checkSchema,
+  checkText,
+  literal,
+  type PostgresClient,
+  postgresHandle,
+  rowsOf,
+  textValue,
+} from './client.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
 
 export interface PostgresGuardOptions extends GuardOptions {
@@ -53,7 +61,7 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
   if (!Number.isInteger(lockTimeoutMs) || lockTimeoutMs < 0) {
     throw new FenceUsageError(table, 'lockTimeoutMs must be a whole number of ms.');
   }
-  await prepareSchema(client, schema);
+  await prepareSchema(postgresHandle(schema, client), schema);
   const found = await findTable(client, table);
   checkColumns(table, pattern, found);
   const action = `EXECUTE FUNCTION ${schema}.guard(${literal(mode)}, ${literal(resource ?? '')})`;
@@ -91,7 +99,7 @@ export async function removeGuard(
   checkOptions(table, options, { table: 1, schema: 1 });
   checkSchema(schema);
   const { name } = await findTable(client, table);
-  if (!(await isPrepared(client, schema))) return;
+  if (!(await isPrepared(postgresHandle(schema, client), schema))) return;
   const forget = `DELETE FROM ${schema}.unfenced WHERE relation = ${textValue(name)}`;
   await client.query([...drops(name), forget].join('; '));
 }
@@ -105,8 +113,8 @@ export async function guardReport(
   checkOptions('guard', options, { schema: 1 });
   checkSchema(schema);
   // Without the schema, there are no guards. Do not create the schema only for a report.
-  if (!(await isPrepared(client, schema))) return { guards: [], unfenced: [] };
-  await prepareSchema(client, schema);
+  if (!(await isPrepared(postgresHandle(schema, client), schema))) return { guards: [], unfenced: [] };
+  await prepareSchema(postgresHandle(schema, client), schema);
   await foldRecords(client, schema);
   const guards = rowsOf<{ name: string; arguments: string }>(
     await client.query(

@@ -1,12 +1,12 @@
-export type { Bearer } from '../bearer.ts';
-export type { GuardMode, GuardReport, GuardState, UnfencedReason, UnfencedWrites } from '../guard.ts';
 export type {
   ConnectionOf,
-  PostgresClient,
   PostgresConnection,
   PostgresPool,
   PostgresPoolClient,
-} from './client.ts';
+} from '../../adapters/pg.ts';
+export type { Bearer } from '../bearer.ts';
+export type { GuardMode, GuardReport, GuardState, UnfencedReason, UnfencedWrites } from '../guard.ts';
+export type { PostgresClient } from './client.ts';
 export { type ColumnFence, columnFence, type PostgresReader } from './column-fence.ts';
 export { type PostgresFence, type PostgresFenceOptions, postgresFence } from './fence.ts';
 export { guardReport, installGuard, type PostgresGuardOptions, removeGuard } from './guard.ts';

@@ -1,14 +1,9 @@
+import type { Row, SqliteDatabase } from '../../adapters/sql.ts';
 import { FenceBusyError } from '../errors.ts';
+import { checkFormat, formatComment } from '../format.ts';
+import { firstText } from '../sql.ts';
 
-/** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3`. */
-export interface SqliteDatabase {
-  exec(sql: string): unknown;
-  prepare(sql: string): {
-    get(...values: (string | bigint)[]): unknown;
-    all(...values: (string | bigint)[]): unknown[];
-    run(...values: (string | bigint)[]): unknown;
-  };
-}
+export type { SqliteDatabase };
 
 export function hasTable(db: SqliteDatabase, table: string): boolean {
   return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").get(table) !== undefined;
@@ -19,10 +14,25 @@ export function pragma(db: { prepare(sql: string): { get(): unknown } }, name: s
   return Number(Object.values(db.prepare(`PRAGMA ${name}`).get() as object)[0]);
 }
 
+/** SQLite keeps a comment inside the brackets as part of the table's definition. */
+export function fenceTable(table: string): string {
+  return `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL /* ${formatComment()} */) WITHOUT ROWID`;
+}
+
+/** A query for the definition of a table. @param table a checked name, with or without that of a database */
+export function definitionOf(table: string): string {
+  const [name, database = 'main'] = table.split('.').reverse();
+  return `SELECT sql FROM ${database}.sqlite_master WHERE type = 'table' AND name = '${name}' COLLATE NOCASE`;
+}
+
+/** @throws FenceVersionError if a newer version of Pawl has changed the table */
+export function checkTableFormat(db: SqliteDatabase, table: string): void {
+  checkFormat(table, firstText(table, db.prepare(definitionOf(table)).all() as Row[]) ?? '');
+}
+
 export function createFenceTable(db: SqliteDatabase, table: string): void {
-  db.exec(
-    `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL) WITHOUT ROWID`,
-  );
+  db.exec(fenceTable(table));
+  checkTableFormat(db, table);
 }
 
 /**

@@ -1,0 +1,32 @@
+import type { Bearer } from './bearer.ts';
+import { FenceUsageError } from './errors.ts';
+
+/*
+ * If a holder stops in the middle of a transaction, its row stays locked, and the next holder waits. So the database ends the
+ * transaction if its connection is idle for too long.
+ */
+
+export interface IdleOptions {
+  /**
+   * How long a fenced transaction may be idle before the database ends it, in ms. A stopped holder blocks the next one for this
+   * long. `Infinity` sets no limit. Default: the time that the lease has left, or 30 s for a bare token.
+   */
+  readonly maxIdleMs?: number | undefined;
+}
+
+/** Even if the lease has almost ended, the transaction needs time for its round trips. */
+const SHORTEST_MS = 1000;
+const LONGEST_MS = 2 ** 31 - 1;
+const USUAL_MS = 30_000;
+
+export function idleLimitMs(bearer: Bearer, { maxIdleMs }: IdleOptions): number {
+  const wanted = maxIdleMs ?? (typeof bearer === 'object' ? bearer?.remainingMs : undefined);
+  const isKnown = typeof wanted === 'number' && !Number.isNaN(wanted);
+  return Math.min(Math.max(Math.ceil(isKnown ? wanted : USUAL_MS), SHORTEST_MS), LONGEST_MS);
+}
+
+/** @throws FenceUsageError */
+export function checkIdleOptions({ maxIdleMs }: IdleOptions): void {
+  if (maxIdleMs === undefined || (typeof maxIdleMs === 'number' && maxIdleMs >= SHORTEST_MS)) return;
+  throw new FenceUsageError('maxIdleMs', `maxIdleMs must be a number of ms, at least ${SHORTEST_MS}.`);
+}

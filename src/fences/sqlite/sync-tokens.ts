@@ -1,0 +1,65 @@
+import type { SyncSqliteHandle } from '../../adapters/sql.ts';
+import { type Checks, checkSynchronous } from '../bearer.ts';
+import { FenceUsageError } from '../errors.ts';
+import { outsideTransaction } from '../sql.ts';
+import { rolledBack, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
+import { endsTransaction } from '../statement-kinds.ts';
+import { inTransaction, type SqliteDatabase } from './client.ts';
+import { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
+
+/** The databases on which a work is running. A statement that was prepared in one work also runs in the next. */
+const working = new WeakSet<SqliteDatabase>();
+
+/** Checks tokens in one table of SQLite, through a library whose transactions are synchronous. */
+export class SyncSqliteTokens {
+  readonly #options: SqliteFenceOptions;
+  #fence: SqliteFence | undefined;
+
+  constructor(options: SqliteFenceOptions) {
+    this.#options = options;
+  }
+
+  async transaction(
+    handle: SyncSqliteHandle,
+    checks: Checks,
+    work: (tx: unknown) => unknown,
+  ): Promise<unknown> {
+    const { database } = handle;
+    const [{ resource, bearer }, ...others] = checks;
+    checkSynchronous(resource, work);
+    if (inTransaction(database)) throw alreadyOpen(resource);
+    this.#fence ??= sqliteFence(database, this.#options);
+    const fence = this.#fence;
+    const tx = handle.guarded((text) => {
+      // After some errors, SQLite has rolled back.
+      if (!working.has(database) || !inTransaction(database)) throw usedAfterEnd(resource);
+      if (endsTransaction(text, 'sqlite')) throw wouldEnd(resource, 'sqlite');
+    });
+    return fence.transaction(resource, bearer, () => {
+      for (const other of others) fence.check(other.resource, other.bearer);
+      working.add(database);
+      try {
+        const result = work(tx);
+        if (!inTransaction(database)) throw rolledBack(resource, undefined);
+        return result;
+      } finally {
+        working.delete(database);
+      }
+    });
+  }
+
+  /** Checks the tokens in a transaction that is open. It does all its work before it returns, so the caller need not wait. */
+  fence({ database }: SyncSqliteHandle, checks: Checks): void {
+    if (!inTransaction(database)) throw outsideTransaction(checks[0].resource, 'Begin one first.');
+    // A fence that is made here is not kept, because a rollback may remove its table.
+    const fence = this.#fence ?? sqliteFence(database, this.#options);
+    for (const { resource, bearer } of checks) fence.raise(resource, bearer);
+  }
+}
+
+function alreadyOpen(resource: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The database for "${resource}" has an open transaction. Pass its tx to this code, or call lease.fence(db) in it.`,
+  );
+}

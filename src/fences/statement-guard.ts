@@ -1,0 +1,145 @@
+import type { SqlDialect, SqlTransaction, StatementGuard } from '../adapters/sql.ts';
+import { FenceUsageError } from './errors.ts';
+import { endsTransaction, isRollbackToSavepoint } from './statement-kinds.ts';
+
+/**
+ * Stands between the work and its connection. After a transaction has ended, the database would commit each further statement by
+ * itself, without the fence. So the work may not end the transaction, and may send nothing after its end.
+ *
+ * After an error, Postgres refuses all further statements itself. MySQL and SQLite may roll back instead, and go on. There, a
+ * statement waits for the result of the one before it.
+ */
+export class Guard implements StatementGuard {
+  readonly #resource: string;
+  readonly #dialect: SqlDialect;
+  readonly #isFatal: (error: unknown) => boolean;
+  readonly #unwatch: (() => void)[] = [];
+  #phase: 'checking' | 'working' | 'over' = 'checking';
+  /** The statement that the fence itself is sending. */
+  #own: string | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  /** Why the work may send nothing more. */
+  #stopped: FenceUsageError | undefined;
+
+  /** @param isFatal whether the database may have rolled back the transaction because of this error */
+  constructor(resource: string, dialect: SqlDialect, isFatal: (error: unknown) => boolean) {
+    this.#resource = resource;
+    this.#dialect = dialect;
+    this.#isFatal = isFatal;
+  }
+
+  /** Runs the work, and waits for the statements that it has not awaited. @throws also if the transaction has ended meanwhile */
+  async during<T>(work: () => Promise<T>): Promise<T> {
+    this.#phase = 'working';
+    try {
+      const result = await work();
+      await this.#last;
+      if (this.#stopped !== undefined) throw this.#stopped;
+      return result;
+    } finally {
+      this.#phase = 'over';
+      await this.#last;
+    }
+  }
+
+  /** The same transaction, for statements of the fence. Some libraries pass them through the guard too. */
+  unguarded(inside: SqlTransaction): SqlTransaction {
+    const change = (text: string) => {
+      this.#own = text;
+      return inside.change(text).finally(() => {
+        this.#own = undefined;
+      });
+    };
+    return Object.create(inside, { change: { value: change } });
+  }
+
+  /** Leaves the library's objects as they were. */
+  release(): void {
+    for (const unwatch of this.#unwatch.splice(0)) unwatch();
+  }
+
+  check(text: string): void {
+    if (this.#phase === 'checking' || text === this.#own) return;
+    if (this.#phase === 'over') throw usedAfterEnd(this.#resource);
+    if (this.#stopped !== undefined && !isRollbackToSavepoint(text)) throw this.#stopped;
+    if (endsTransaction(text, this.#dialect)) throw wouldEnd(this.#resource, this.#dialect);
+  }
+
+  async send<T>(text: string, send: () => PromiseLike<T>): Promise<T> {
+    if (this.#dialect === 'postgres' || this.#phase !== 'working') {
+      this.check(text);
+      return send();
+    }
+    const sent = this.#last.then(() => this.#sendInTurn(text, send));
+    this.#last = sent.catch(() => {});
+    return sent;
+  }
+
+  watch<A>(object: object, method: string, textOf: (argument: A) => string): void {
+    const own = Object.getOwnPropertyDescriptor(object, method);
+    const original = Reflect.get(object, method);
+    const watched = (...args: [A, ...unknown[]]) => {
+      const text = textOf(args[0]);
+      const send = () => original.apply(object, args);
+      if (this.#phase === 'working' || text === this.#own || !endsTransaction(text, this.#dialect))
+        return this.send(text, send);
+      // The library ends its transaction. Then it gives the connection to others.
+      this.release();
+      return send();
+    };
+    Object.defineProperty(object, method, { value: watched, configurable: true, writable: true });
+    this.#unwatch.push(() =>
+      own === undefined ? Reflect.deleteProperty(object, method) : Object.defineProperty(object, method, own),
+    );
+  }
+
+  ended(): void {
+    this.#stopped = endedEarly(this.#resource);
+  }
+
+  async #sendInTurn<T>(text: string, send: () => PromiseLike<T>): Promise<T> {
+    this.check(text);
+    try {
+      const result = await send();
+      // The savepoint still exists, so the transaction does.
+      if (isRollbackToSavepoint(text)) this.#stopped = undefined;
+      return result;
+    } catch (error) {
+      if (this.#isFatal(error)) this.#stopped ??= rolledBack(this.#resource, error);
+      throw error;
+    }
+  }
+}
+
+export function usedAfterEnd(resource: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The transaction on "${resource}" has ended, so this statement was not sent. Await all statements in the work, and do not catch their errors.`,
+  );
+}
+
+export function wouldEnd(resource: string, dialect: SqlDialect): FenceUsageError {
+  const also = dialect === 'mysql' ? ' In MySQL, statements such as CREATE TABLE commit too.' : '';
+  return new FenceUsageError(
+    resource,
+    `The work on "${resource}" may not begin or end a transaction, because its later writes would not be fenced.${also} ` +
+      'Use a savepoint for a part that may fail, and throw an error to roll back.',
+  );
+}
+
+export function rolledBack(resource: string, cause: unknown): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The transaction on "${resource}" was rolled back: one of its statements failed, for example in a deadlock, and the work hid the error. ` +
+      'Repeat the whole transaction, or use a savepoint.',
+    { cause },
+  );
+}
+
+export function endedEarly(resource: string, cause?: unknown): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The transaction on "${resource}" ended too early: a statement of the work committed it or rolled it back. Some writes may have stayed.`,
+    { cause, outcome: 'indefinite' },
+  );
+}
