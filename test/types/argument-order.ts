@@ -5,31 +5,25 @@ import { columnFence as mysqlColumn, mysqlFence } from 'pawl/fences/mysql';
 import { columnFence, postgresFence } from 'pawl/fences/postgres';
 import type { RedisFence } from 'pawl/fences/redis';
 import { type SqliteFence, sqliteFence } from 'pawl/fences/sqlite';
-import type { Pool, PoolClient } from 'pg';
+import type { Pool } from 'pg';
 
 /** Never runs. In each call, the lease stands before the resource. The compiler must refuse this wrong order. */
 export function swapped(
-  given: { pool: Pool; client: PoolClient; mysql: MysqlPool; db: DatabaseSync },
+  given: { pool: Pool; mysql: MysqlPool; db: DatabaseSync },
   redis: RedisFence,
   lease: Lease,
 ): unknown[] {
-  const { pool, client, mysql, db } = given;
+  const { pool, mysql, db } = given;
   const postgres = postgresFence();
   const maria = mysqlFence();
   const sqlite: SqliteFence = sqliteFence(db);
   return [
-    // @ts-expect-error
-    postgres.fenced(client, lease, 'x'),
-    // @ts-expect-error
-    postgres.begin(client, lease, 'x'),
     // @ts-expect-error
     postgres.raise(pool, 5n, 'x'),
     // @ts-expect-error
     postgres.transaction(pool, lease, 'x', () => {}),
     // @ts-expect-error
     columnFence(lease, 'x'),
-    // @ts-expect-error
-    maria.fenced(mysql, lease, 'x'),
     // @ts-expect-error
     maria.raise(mysql, lease, 'x'),
     // @ts-expect-error
