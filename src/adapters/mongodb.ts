@@ -33,6 +33,8 @@ export interface Driver {
 /** A user's MongoDB client, whatever its library. */
 export interface MongoHandle {
   readonly dialect: 'mongodb';
+  /** The same object for a client and all its sessions. */
+  readonly owner: object;
   /** Waits until the library is ready, and gives `undefined` if it has no connection. `db` is the database that it uses by default, if that can be known. */
   connect(): Promise<{ readonly client: Driver; readonly db: MongoDatabase | undefined } | undefined>;
   /** Runs the work of a transaction, so that the library can find its session. */
@@ -54,6 +56,7 @@ export const mongodb: Adapter<MongoHandle> = {
 function driverHandle(client: Driver, knowsDatabase: boolean): MongoHandle {
   return {
     dialect: 'mongodb',
+    owner: client,
     connect: async () => ({ client, db: knowsDatabase ? client.db() : undefined }),
     within: (_session, work) => work(),
   };

@@ -20,6 +20,7 @@ export const mongoose: Adapter<MongoHandle> = {
     const connection = found as Connection;
     return {
       dialect: 'mongodb',
+      owner: connection,
       connect: async () => {
         await connection.asPromise();
         const [client, db] = [connection.getClient(), connection.db];

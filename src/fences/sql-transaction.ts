@@ -1,9 +1,9 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { databaseError, isConnectionError } from '../adapters/errors.ts';
 import { ConnectionBusy, type SqlHandle, type SqlTransaction } from '../adapters/sql.ts';
-import type { Bearer, Checks } from './bearer.ts';
+import type { Checks } from './bearer.ts';
 import { FenceError, FenceUsageError, TransactionEndedError, WriteUnknownError } from './errors.ts';
 import { Guard } from './statement-guard.ts';
+import { nested, surroundings, within } from './surrounding.ts';
 
 /** What a dialect sends in one fenced transaction. */
 export interface Steps {
@@ -24,17 +24,6 @@ export interface Steps {
   /** Runs after an error, before the library rolls back. */
   abandon?(inside: SqlTransaction): Promise<void>;
 }
-
-/** A fenced transaction whose work the present code is part of. */
-interface Surrounding {
-  readonly handle: SqlHandle;
-  readonly checks: Checks;
-  readonly outer: Surrounding | undefined;
-  isOpen: boolean;
-}
-
-const surrounding = new AsyncLocalStorage<Surrounding>();
-let openTransactions = 0;
 
 /**
  * Checks the tokens and runs `work`, in one transaction of the user's library.
@@ -101,47 +90,18 @@ export async function sqlTransaction<T>(
   throw gaveUpEarly ? failureBeforeCommit(resource, failure.error) : commitFailure(resource, failure.error);
 }
 
-async function within<T>(handle: SqlHandle, checks: Checks, work: () => Promise<T>): Promise<T> {
-  const own = { handle, checks, outer: surrounding.getStore(), isOpen: true };
-  openTransactions += 1;
-  try {
-    return await surrounding.run(own, work);
-  } finally {
-    own.isOpen = false;
-    // Before Node 24, an enabled storage slows every `await` of the process.
-    if (--openTransactions === 0) surrounding.disable();
-  }
-}
-
 /**
  * The resources that a surrounding transaction has locked through another client, perhaps in the same database.
  *
  * @throws FenceUsageError if this transaction would surely wait for a surrounding one
  */
 function sharedWithOuter(handle: SqlHandle, checks: Checks): string[] {
-  const shared = [];
-  for (let each = surrounding.getStore(); each !== undefined; each = each.outer) {
-    if (!each.isOpen || each.handle.dialect !== handle.dialect) continue;
-    const outer = each.checks;
-    // Another holder waits for its turn, wherever it was started.
-    const names = checks
-      .filter((check) =>
-        outer.some(
-          ({ resource, bearer }) => resource === check.resource && isSameHolder(bearer, check.bearer),
-        ),
-      )
-      .map(({ resource }) => resource);
+  return surroundings(handle.dialect, checks).flatMap(({ owner, shared }) => {
     // SQLite has one writer at a time.
-    if (each.handle.owner === handle.owner && (names.length > 0 || handle.dialect === 'sqlite'))
-      throw nested(names[0] ?? checks[0].resource);
-    shared.push(...names);
-  }
-  return shared;
-}
-
-function isSameHolder(...bearers: [Bearer, Bearer]): boolean {
-  const [a, b] = bearers.map((bearer) => (typeof bearer === 'object' ? bearer?.token : bearer));
-  return a === b;
+    if (owner === handle.owner && (shared.length > 0 || handle.dialect === 'sqlite'))
+      throw nested(shared[0] ?? checks[0].resource);
+    return shared;
+  });
 }
 
 /** The work may have lost a connection of its own, so only the transaction's connection can tell whether it has ended. */
@@ -176,12 +136,5 @@ function alreadyOpen(resource: string): FenceUsageError {
     resource,
     `The client for "${resource}" has an open transaction, which may have read before the check. ` +
       'Pass a pool, or a client without a transaction. In a transaction that is open, call lease.fence(tx) first.',
-  );
-}
-
-function nested(resource: string): FenceUsageError {
-  return new FenceUsageError(
-    resource,
-    `The transaction on "${resource}" is inside the work of another fenced transaction, and would wait for it. Pass the outer tx to this code instead.`,
   );
 }

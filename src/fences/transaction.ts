@@ -12,10 +12,12 @@ import type { Checks } from './bearer.ts';
 import { handleFor } from './clients.ts';
 import { FenceUsageError } from './errors.ts';
 import type { IdleOptions } from './idle-limit.ts';
+import { TransactionFence } from './mongodb/fence.ts';
+import type { MongodbClient, MongodbSession, SessionOf } from './mongodb/types.ts';
 import { MysqlTokens } from './mysql/tokens.ts';
 import { PostgresTokens } from './postgres/tokens.ts';
 import type { RedisClient } from './redis/client.ts';
-import type { RedisFence } from './redis/fence.ts';
+import { RedisTransactions } from './redis/transaction.ts';
 import { SyncSqliteTokens } from './sqlite/sync-tokens.ts';
 import { SqliteTokens } from './sqlite/tokens.ts';
 
@@ -23,13 +25,17 @@ import { SqliteTokens } from './sqlite/tokens.ts';
 export type SqlDatabase = OrmClient | PostgresDriver | MysqlDriver | SyncSqliteClient;
 
 /** A client of a database whose transactions Pawl can fence. */
-export type FencedDatabase = SqlDatabase | RedisClient;
+export type FencedDatabase = SqlDatabase | RedisClient | MongodbClient;
 
 /** A transaction that is open, as a library hands it to your code. */
-export type OpenTransaction = SqlDatabase;
+export type OpenTransaction = SqlDatabase | MongodbSession;
 
 /** The library's own type for the transaction. */
-export type TransactionOf<D> = D extends SqlDatabase ? SqlTransactionOf<D> : D;
+export type TransactionOf<D> = D extends MongodbClient
+  ? SessionOf<D>
+  : D extends SqlDatabase
+    ? SqlTransactionOf<D>
+    : D;
 
 /** What the work of a transaction returns. For Redis, the work must return commands, which the fence then runs. */
 export type WorkResult<D> = D extends SqlDatabase
@@ -56,51 +62,47 @@ export type TransactionResult<D, T> = D extends SqlDatabase
     ? unknown[]
     : Awaited<T>;
 
-/** Where the fence stores its tokens: a `schema` in Postgres, a `table` in SQLite and MySQL, a key `prefix` in Redis. */
-export type TokenPlace<D> = D extends SyncSqliteClient
-  ? { readonly table?: string }
-  : D extends OrmClient
-    ? { readonly schema?: string; readonly table?: string } & IdleOptions
-    : D extends PostgresDriver
-      ? { readonly schema?: string } & IdleOptions
-      : D extends MysqlDriver
-        ? { readonly table?: string } & IdleOptions
-        : { readonly prefix?: string };
+/**
+ * Where the fence stores its tokens: a `schema` in Postgres, a `table` in SQLite and MySQL, a key `prefix` in Redis, a `database`
+ * and a `collection` in MongoDB.
+ */
+export type TokenPlace<D> = D extends MongodbClient | MongodbSession
+  ? { readonly database?: string; readonly collection?: string }
+  : D extends SyncSqliteClient
+    ? { readonly table?: string }
+    : D extends OrmClient
+      ? { readonly schema?: string; readonly table?: string } & IdleOptions
+      : D extends PostgresDriver
+        ? { readonly schema?: string } & IdleOptions
+        : D extends MysqlDriver
+          ? { readonly table?: string } & IdleOptions
+          : { readonly prefix?: string };
 
 type AnyWork = (tx: unknown) => unknown;
 
 /** The fence of one database. It gets the handle with each call, because each transaction has its own. */
 interface Tokens<H> {
-  transaction(handle: H, checks: Checks, work: AnyWork, client: unknown): Promise<unknown>;
+  transaction(handle: H, checks: Checks, work: AnyWork): Promise<unknown>;
   /** Checks the tokens in a transaction that is open. */
   fence?(handle: H, checks: Checks): Promise<void> | void;
 }
 
 interface Dialect<H> {
   readonly options: readonly string[];
-  open(place: object): Tokens<H>;
+  open(place: object, client: unknown): Tokens<H>;
 }
 
 /** The fence for each dialect. */
-const DIALECTS: { readonly [H in Handle as H['dialect']]?: Dialect<H> } = {
+const DIALECTS: { readonly [H in Handle as H['dialect']]: Dialect<H> } = {
   postgres: { options: ['schema', 'maxIdleMs'], open: (place) => new PostgresTokens(place) },
   mysql: { options: ['table', 'maxIdleMs'], open: (place) => new MysqlTokens(place) },
   sqlite: { options: ['table'], open: (place) => new SqliteTokens(place) },
   'sqlite-sync': { options: ['table'], open: (place) => new SyncSqliteTokens(place) },
   redis: {
     options: ['prefix'],
-    open: (place) => {
-      let fence: RedisFence | undefined;
-      return {
-        async transaction(_handle, [{ resource, bearer }, ...others], work, redis) {
-          if (others.length > 0) throw oneInRedis(resource);
-          fence ??= (await import('./redis/fence.ts')).redisFence(redis as RedisClient, place);
-          await fence.raise(resource, bearer);
-          return fence.commands(resource, bearer, (await work(redis)) as never);
-        },
-      };
-    },
+    open: (place, client) => new RedisTransactions(client as RedisClient, place),
   },
+  mongodb: { options: ['database', 'collection'], open: (place) => new TransactionFence(place) },
 };
 
 /** Keeps the fences of each database, because a fence remembers that its tables exist. */
@@ -108,9 +110,7 @@ const known = new WeakMap<object, Map<string, Tokens<Handle>>>();
 
 function tokensOf(resource: string, client: unknown, place: object): [Handle, Tokens<Handle>] {
   const handle = handleFor(resource, client);
-  const dialect = DIALECTS[handle.dialect] as Dialect<Handle> | undefined;
-  if (dialect === undefined)
-    throw new FenceUsageError(resource, `A lease has no transaction for ${handle.dialect}.`);
+  const dialect = DIALECTS[handle.dialect] as Dialect<Handle>;
   if (typeof place !== 'object' || place === null)
     throw new FenceUsageError(resource, `The options of a transaction must be an object, but were ${place}.`);
   const wrong = Object.keys(place).find((option) => !dialect.options.includes(option));
@@ -124,7 +124,7 @@ function tokensOf(resource: string, client: unknown, place: object): [Handle, To
   const fences = known.get(owner) ?? new Map<string, Tokens<Handle>>();
   known.set(owner, fences);
   const key = Object.entries(place).join();
-  const tokens = fences.get(key) ?? dialect.open(place);
+  const tokens = fences.get(key) ?? dialect.open(place, client);
   fences.set(key, tokens);
   return [handle, tokens];
 }
@@ -146,7 +146,7 @@ export async function fencedTransaction(
     throw new FenceUsageError(resource, `The work of a transaction must be a function, but was ${work}.`);
   }
   const [handle, tokens] = tokensOf(resource, db, place);
-  return tokens.transaction(handle, checks, work as AnyWork, db);
+  return tokens.transaction(handle, checks, work as AnyWork);
 }
 
 /**
@@ -171,12 +171,5 @@ function fence(tx: unknown, checks: Checks, place: object): Promise<void> | void
   throw new FenceUsageError(
     resource,
     `A transaction of ${handle.dialect} cannot be fenced from inside. Use lease.transaction.`,
-  );
-}
-
-function oneInRedis(resource: string): FenceUsageError {
-  return new FenceUsageError(
-    resource,
-    'A fence in Redis can check only one token, but these are several locks. Use one lock for data that you write together.',
   );
 }

@@ -1,8 +1,16 @@
 import { handleOf } from '../../adapters/list.ts';
 import { failureOf, type MongoHandle, type MongoSession } from '../../adapters/mongodb.ts';
 import type { Token } from '../../token.ts';
-import type { Check } from '../bearer.ts';
-import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
+import {
+  type Bearer,
+  type BearerRules,
+  type Check,
+  type Checks,
+  checkResource,
+  checkRules,
+  checkToken,
+  claimOf,
+} from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { type ResourceClaim, Store } from './store.ts';
 import { runTransaction } from './transaction.ts';
@@ -72,7 +80,7 @@ export function mongodbFence(options: MongodbFenceOptions = {}): MongodbFence {
     transaction: async (db, resource, bearer, work) =>
       fence.transaction(mongoOf(resource, db), [{ resource, bearer }], work as (session: unknown) => never),
     fenced: async (session, resource, bearer) =>
-      fence.fenced(mongoOf(resource, session), [{ resource, bearer }]),
+      fence.fence(mongoOf(resource, session), [{ resource, bearer }]),
     raise: (db, resource, bearer) =>
       using(db, resource, async (store) => {
         await store.raise(fence.claimOf({ resource, bearer }));
@@ -122,7 +130,7 @@ export class TransactionFence {
 
   async transaction<T>(
     mongo: MongoHandle,
-    [first, ...others]: readonly [Check, ...Check[]],
+    [first, ...others]: Checks,
     work: (session: MongoSession) => T,
   ): Promise<Awaited<T>> {
     const claims = [this.claimOf(first), ...others.map((check) => this.claimOf(check))] as const;
@@ -140,7 +148,7 @@ export class TransactionFence {
     return runTransaction(mongo, store, claims, work);
   }
 
-  async fenced(mongo: MongoHandle, checks: readonly [Check, ...Check[]]): Promise<void> {
+  async fence(mongo: MongoHandle, checks: Checks): Promise<void> {
     const [{ resource }] = checks;
     const claims = checks.map((check) => this.claimOf(check));
     const { session } = mongo;

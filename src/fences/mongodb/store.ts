@@ -8,6 +8,7 @@ import {
 import type { Token } from '../../token.ts';
 import type { Claim } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
+import { nested, surroundings } from '../surrounding.ts';
 import { checkClaim, PATIENCE_MS, type Stored, Tokens } from './tokens.ts';
 
 /** MongoDB ends a transaction after 60 s by default, and looks for such transactions every 30 s. */
@@ -64,6 +65,8 @@ export class Store {
       const result = await this.tokens.raise(resource, claim.token, stored, session);
       if (result === 'done') return;
       if (result === 'blocked') {
+        if (surroundings('mongodb', [{ resource, bearer: claim }]).some(({ shared }) => shared.length > 0))
+          throw nested(resource);
         await this.#evict(claim.token, stored);
         waitedMs += PATIENCE_MS;
       }

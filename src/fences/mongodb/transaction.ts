@@ -1,5 +1,6 @@
 import { failureOf, type MongoHandle, type MongoSession, revocable } from '../../adapters/mongodb.ts';
 import { FenceUsageError, StaleTokenError, TransactionEndedError, WriteUnknownError } from '../errors.ts';
+import { within } from '../surrounding.ts';
 import type { ResourceClaim, Store } from './store.ts';
 import { checkClaim, DURABLY } from './tokens.ts';
 
@@ -13,6 +14,7 @@ export async function runTransaction<T>(
   work: (session: MongoSession) => T,
 ): Promise<Awaited<T>> {
   const [{ resource }] = claims;
+  const checks = claims.map((each) => ({ resource: each.resource, bearer: each.claim }));
   const session = await begin(store, claims);
   const lent = revocable(session, (why) => {
     throw new FenceUsageError(
@@ -27,7 +29,7 @@ export async function runTransaction<T>(
     let result: Awaited<T>;
     try {
       // A query of Mongoose runs only when it is awaited.
-      result = await mongo.within(lent.session, async () => work(lent.session));
+      result = await within(mongo, checks, () => mongo.within(lent.session, async () => work(lent.session)));
     } finally {
       lent.revoke();
     }

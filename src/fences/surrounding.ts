@@ -1,0 +1,67 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Bearer, Check } from './bearer.ts';
+import { FenceUsageError } from './errors.ts';
+
+interface Client {
+  readonly dialect: string;
+  /** The same object for all transactions of one client. */
+  readonly owner: object;
+}
+
+/** A fenced transaction whose work is running. */
+interface Frame {
+  readonly client: Client;
+  readonly checks: readonly Check[];
+  readonly outer: Frame | undefined;
+  isOpen: boolean;
+}
+
+const frames = new AsyncLocalStorage<Frame>();
+let openTransactions = 0;
+
+/** Runs the work of a transaction, so that {@link surroundings} lists the transaction. */
+export async function within<T>(
+  client: Client,
+  checks: readonly Check[],
+  work: () => Promise<T>,
+): Promise<T> {
+  const own = { client, checks, outer: frames.getStore(), isOpen: true };
+  openTransactions += 1;
+  try {
+    return await frames.run(own, work);
+  } finally {
+    own.isOpen = false;
+    // Before Node 24, an enabled storage slows every `await` of the process.
+    if (--openTransactions === 0) frames.disable();
+  }
+}
+
+/**
+ * The transactions of a dialect whose work the present code is part of. `shared` lists the resources of `checks` that such a
+ * transaction has with the same token. Another holder waits for its turn, wherever it was started.
+ */
+export function surroundings(
+  dialect: string,
+  checks: readonly Check[],
+): { owner: object; shared: string[] }[] {
+  const found = [];
+  for (let each = frames.getStore(); each !== undefined; each = each.outer) {
+    if (!each.isOpen || each.client.dialect !== dialect) continue;
+    const outer = each.checks;
+    const shared = checks.filter((check) => outer.some((other) => isSame(check, other)));
+    found.push({ owner: each.client.owner, shared: shared.map(({ resource }) => resource) });
+  }
+  return found;
+}
+
+function isSame(one: Check, other: Check): boolean {
+  const tokenOf = (bearer: Bearer) => (typeof bearer === 'object' ? bearer?.token : bearer);
+  return one.resource === other.resource && tokenOf(one.bearer) === tokenOf(other.bearer);
+}
+
+export function nested(resource: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The transaction on "${resource}" is inside the work of another fenced transaction, and would wait for it. Pass the outer tx to this code instead.`,
+  );
+}
