@@ -1,4 +1,4 @@
-import type { Adapter, Unsupported } from './adapter.ts';
+import { type Adapter, type Unsupported, unsupported } from './adapter.ts';
 import { type AdaptedClient, custom } from './custom.ts';
 import { type Drizzle, type DrizzleTransaction, drizzle, type SyncDrizzle } from './drizzle.ts';
 import { ioredis } from './ioredis.ts';
@@ -15,7 +15,7 @@ import { type PostgresJs, type PostgresJsTransaction, postgresJs } from './postg
 import { type Prisma, type PrismaTransaction, prisma } from './prisma.ts';
 import type { RedisHandle } from './redis.ts';
 import { type Sequelize, type SequelizeTransaction, sequelize } from './sequelize.ts';
-import type { SqlHandle, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
+import type { ConnectionSource, SqlDialect, SqlHandle, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
 import { sqlite } from './sqlite.ts';
 import { type TypeOrm, type TypeOrmTransaction, typeorm } from './typeorm.ts';
 
@@ -82,6 +82,16 @@ export function handleOf(client: unknown): Handle | Unsupported | undefined {
     if (handle !== undefined) return handle;
   }
   return undefined;
+}
+
+/** How an engine opens connections of its own to the database of a client. */
+export function sourceOf(handle: Handle | Unsupported, dialect: SqlDialect): ConnectionSource | Unsupported {
+  if (handle.dialect === 'unsupported') return handle;
+  if (handle.dialect !== dialect) return unsupported(`This is a client of ${handle.dialect}.`);
+  return (
+    (handle as SqlHandle).source?.() ??
+    unsupported('This library does not show its settings. Pass the address of its database.')
+  );
 }
 
 /** The names of all libraries, for error messages. */

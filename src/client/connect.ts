@@ -1,7 +1,7 @@
-import { handleOf } from '../adapters/list.ts';
+import { handleOf, sourceOf } from '../adapters/list.ts';
 import type { Engine } from '../engines/engine.ts';
-import type { PostgresPool } from '../engines/postgres/connection.ts';
-import type { PostgresJsClient } from '../engines/postgres/postgres-js.ts';
+import type { PostgresPool, PostgresSource } from '../engines/postgres/connection.ts';
+
 import type { RedisEngineClient } from '../engines/redis/connection.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors.ts';
@@ -11,7 +11,15 @@ import type { Pawl } from './pawl.ts';
 import type { ServerOptions } from './remote/connect-to-server.ts';
 
 /** Where the locks are stored: an address, a database client, or an engine. */
-export type Where = string | readonly string[] | PostgresPool | PostgresJsClient | RedisEngineClient | Engine;
+export type Where =
+  | string
+  | readonly string[]
+  | (PostgresPool & { readonly options: object })
+  | PostgresSource
+  | RedisEngineClient
+  | Engine;
+
+const FORMS = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of Postgres or Redis`;
 
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
@@ -24,8 +32,8 @@ export interface ConnectOptions extends OpenOptions, ServerOptions {}
  * - An address: `postgres://…`, `redis://…`, `etcd://HOST:PORT`, `zookeeper://HOST:PORT`, the path of an SQLite file, or
  *   `http://…` for a Pawl server (`pawl serve`). If several Pawl servers share a store, pass a list of addresses. If one server
  *   fails, the client uses the next.
- * - A database client of your program: a `Pool` of `pg`, or a client of `postgres`, `ioredis` or `redis`. With `postgres`,
- *   install `pg` too: Pawl opens its own connections with `pg`.
+ * - A database client of your program: a `Pool` of `pg`, a client of `postgres`, `ioredis` or `redis`, or Prisma, Drizzle, Knex
+ *   or TypeORM on Postgres. For Postgres, install `pg`: Pawl opens its own connections with it.
  * - An engine, such as `await postgresEngine({ pool, schema })` of `pawl/engines/postgres`, if you need the engine's options.
  * - Nothing: then the environment variable `PAWL_SERVER` or `PAWL_DB` must have the address.
  *
@@ -59,22 +67,19 @@ async function storeOf(place: Exclude<Where, readonly string[]>): Promise<Opened
     const engine = await engineOf(place);
     if (engine !== undefined) return { engine, close: () => engine.close() };
   }
-  const forms = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of pg, postgres, ioredis or redis`;
-  throw new InvalidArgumentError('where', forms, place);
+  throw new InvalidArgumentError('where', FORMS, place);
 }
 
 async function engineOf(client: Exclude<Where, string | readonly string[]>): Promise<Engine | undefined> {
   if ('commit' in client && 'guarantees' in client) return client;
-  if ('unsafe' in client && 'options' in client) {
-    const { poolFor } = await import('../engines/postgres/postgres-js.ts');
-    return engineOf(await poolFor(client));
-  }
-  // Only a `Pool` of `pg` has both `query` and `options`. A single `Client` cannot be used: it has only one connection.
-  if ('query' in client && 'options' in client)
-    return (await import('../engines/postgres/index.ts')).postgresEngine({ pool: client });
-  if (handleOf(client)?.dialect === 'redis')
+  const handle = handleOf(client);
+  if (handle === undefined) return undefined;
+  if (handle.dialect === 'redis')
     return (await import('../engines/redis/index.ts')).redisEngine({ client: client as RedisEngineClient });
-  return undefined;
+  const source = sourceOf(handle, 'postgres');
+  if ('reason' in source)
+    throw new InvalidArgumentError('where', `${FORMS} (${source.reason})`, 'another client');
+  return (await import('../engines/postgres/index.ts')).postgresEngine({ pool: client as PostgresSource });
 }
 
 function fromEnvironment(): { place: string | readonly string[]; access: ServerOptions } {

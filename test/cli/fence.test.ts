@@ -74,6 +74,19 @@ describe.each([
 });
 
 describe('pawl fence clean', () => {
+  it('L1: with the wrong store, it still accepts the next holder of the right one', async () => {
+    const wrong = await sqliteEngine({ path: bench.db });
+    await wrong.raiseVersion(1_000_000n);
+    await wrong.close();
+    const path = bench.path('ledger.db');
+    using db = new DatabaseSync(path, { timeout: 5000 });
+    sqliteFence(db).raise('invoice:1', 7n);
+    const clean = await bench.run('fence', 'clean', '--db', path, '--json');
+    expect(JSON.parse(clean.stdout)).toEqual({ removed: 1, below: '8' });
+    expect(() => sqliteFence(db).raise('invoice:1', 6n)).toThrow(/refused token/);
+    sqliteFence(db).raise('invoice:1', 8n);
+  });
+
   it('S7: removes what is older than every lock that is held, and refuses late writers all the same', async () => {
     const engine = await sqliteEngine({ path: bench.db });
     const pawl = open(engine);

@@ -7,7 +7,7 @@ import postgres from 'postgres';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Where } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { poolFor } from '../../src/engines/postgres/postgres-js.ts';
+import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
@@ -67,7 +67,7 @@ describe('connect', () => {
   );
 
   it('connects to where a client of postgres.js does', async () => {
-    const pool = async (address: string, options = {}) => (await poolFor(postgres(address, options))).options;
+    const pool = async (address: string, options = {}) => (await ownPool(postgres(address, options))).options;
     const remote = { host: 'db', port: 5433, user: 'me', password: 'x:y', database: 'app' };
     expect(await pool('postgres://me:x%3Ay@db:5433/app')).toMatchObject({ ...remote, ssl: false });
     const unchecked = { rejectUnauthorized: false };
@@ -75,7 +75,11 @@ describe('connect', () => {
     expect(await pool('postgres://db/app?sslmode=verify-full')).toMatchObject({ ssl: true });
     expect(await pool('postgres://db/app', { ssl: { ca: 'x' } })).toMatchObject({ ssl: { ca: 'x' } });
     expect(await pool('', { host: '/run/pg', port: 5433 })).toMatchObject({ host: '/run/pg', port: 5433 });
-    await expect(pool('postgres://a,b/app')).rejects.toThrow(/^where must be a client with one host/);
+    await expect(pool('postgres://a,b/app')).rejects.toThrow(/a client with one host/);
+    await expect(pool('postgres://db/app', { socket: () => {} })).rejects.toThrow(/"socket"/);
+    expect(await pool('postgres://db/app', { connection: { role: 'a b' } })).toMatchObject({
+      options: '-c role=a\\ b',
+    });
   });
 
   it.skipIf(!havePostgres())(
@@ -88,9 +92,11 @@ describe('connect', () => {
       const expectTls = async (expected: boolean) => {
         for (const ssl of ['prefer', 'allow'] as const) {
           const sql = postgres(address, { ssl });
-          const pool = (await poolFor(sql)) as Pool;
+          const pool = await ownPool(sql);
+          const client = await pool.connect();
           expect([...(await sql.unsafe(usesTls))]).toEqual([{ ssl: expected }]);
-          expect((await pool.query(usesTls)).rows).toEqual([{ ssl: expected }]);
+          expect((await client.query(usesTls)).rows).toEqual([{ ssl: expected }]);
+          client.release();
           await pool.end();
           await sql.end();
         }

@@ -87,7 +87,7 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     const old = await store.open();
     await old.commit([put('x')]);
     const next = (schema: string) => `ALTER TABLE ${schema}.entry ADD COLUMN news text`;
-    const pool = new Connections(ownPool(store.admin), systemClock);
+    const pool = new Connections(await ownPool(store.admin), systemClock);
     await prepareSchema(pool, store.schema, [...STEPS, next]);
     await pool.end();
     const refusal = { code: 'PAWL_STORE_VERSION' };

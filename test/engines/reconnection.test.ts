@@ -16,7 +16,7 @@ it('one attempt at a time opens a lost connection again, however many calls fail
     }
   }
   const pool = new CountingPool({ host: '127.0.0.1', port: await freePort() });
-  const kept = new KeptConnection(new Connections(ownPool(pool), systemClock), systemClock, () => {});
+  const kept = new KeptConnection(new Connections(await ownPool(pool), systemClock), systemClock, () => {});
   await expect(kept.listen('any')).rejects.toThrow('ECONNREFUSED');
   for (let i = 0; i < 30; i += 1) await expect(kept.query('SELECT')).rejects.toThrow('ECONNREFUSED');
   attempts = 0;

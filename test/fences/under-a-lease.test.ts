@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { Client, Pool, type PoolClient } from 'pg';
 import postgres, { type TransactionSql } from 'postgres';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { connect, type Lease, type Pawl } from '../../src/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
@@ -124,7 +124,8 @@ describe.skipIf(!havePostgres())('a transaction under a lease, in Postgres', () 
       (own: Pool) => pawl.transaction('x', own, () => {}),
       async (own: Pool) => {
         await own.query('SELECT 1');
-        await (await connect(own)).close();
+        const connected = await connect(own);
+        onTestFinished(() => connected.close());
       },
     ]) {
       const own = new Pool({ connectionString });

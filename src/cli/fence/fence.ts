@@ -46,7 +46,10 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
     if (locks === undefined && server === undefined)
       throw new UsageError('--locks is missing. Write: pawl fence clean --db DATABASE --locks STORE');
     return async (database) => {
-      const below = await withPawl({ db: locks, server }, (pawl) => pawl.oldestToken());
+      const oldest = await withPawl({ db: locks, server }, (pawl) => pawl.oldestToken());
+      // The tokens of a wrong store may be far higher. Then the fence would refuse every holder of the right store, for ever.
+      const cap = (await database.highest()) + 1n;
+      const below = oldest < cap ? oldest : cap;
       const removed = await database.forget(below);
       return {
         data: { removed, below },

@@ -3,6 +3,9 @@ import { notInstalled } from '../../engines/driver.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
 import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
+import { DEFAULT_SCHEMA } from '../../fences/postgres/schema.ts';
+import { checkFenceTable, DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
+import { hasTable } from '../../fences/sqlite/client.ts';
 import { checkDriverUrl, readAddress, wrongAddress } from '../../input/address.ts';
 import { openSqlite } from '../../sqlite-driver.ts';
 import type { Token } from '../../token.ts';
@@ -19,6 +22,8 @@ export interface GuardedDatabase {
    * @returns how many resources were removed.
    */
   forget(below: Token): Promise<number>;
+  /** The highest token that the fence has accepted for any resource. 0 if it has none. */
+  highest(): Promise<bigint>;
 }
 
 /** The forms of a database address that `pawl fence` accepts. Error messages show this text. */
@@ -52,6 +57,10 @@ export async function withDatabase<T>(
   }
 }
 
+function highestIn(table: string): string {
+  return `SELECT CAST(coalesce(max(token), 0) AS text) AS highest FROM ${table} WHERE resource <> ''`;
+}
+
 async function withSqlite<T>(
   path: string,
   fenceTable: string | undefined,
@@ -63,7 +72,8 @@ async function withSqlite<T>(
   const { guardReport, installGuard, removeGuard, sqliteFence } = await import(
     '../../fences/sqlite/index.ts'
   );
-  const own = fenceTable === undefined ? {} : { fenceTable };
+  const table = fenceTable ?? DEFAULT_TABLE;
+  const own = { fenceTable: table };
   const db = openSqlite(path);
   try {
     db.exec('PRAGMA busy_timeout = 5000');
@@ -71,8 +81,12 @@ async function withSqlite<T>(
       install: async (options) => installGuard(db, { ...options, ...own }),
       remove: async (table) => removeGuard(db, { table, ...own }),
       report: async () => guardReport(db, own),
-      forget: async (below) =>
-        sqliteFence(db, fenceTable === undefined ? {} : { table: fenceTable }).forget(below),
+      forget: async (below) => sqliteFence(db, { table }).forget(below),
+      highest: async () => {
+        checkFenceTable(table);
+        const rows = hasTable(db, table) ? db.prepare(highestIn(table)).all() : [];
+        return firstToken(table, rows) ?? 0n;
+      },
     });
   } finally {
     db.close();
@@ -99,6 +113,11 @@ async function withPostgres<T>(
       remove: (table) => removeGuard(client, { table, ...own }),
       report: () => guardReport(client, own),
       forget: (below) => postgresFence(own).forget(client, below),
+      highest: async () => {
+        await postgresFence(own).migrate(client);
+        const table = `${schema ?? DEFAULT_SCHEMA}.token`;
+        return firstToken(table, (await client.query(highestIn(table))).rows) ?? 0n;
+      },
     });
   } finally {
     await client.end().catch(() => {});

@@ -1,14 +1,21 @@
-import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { has } from '../../adapters/adapter.ts';
+import { handleOf, type OrmClient, sourceOf } from '../../adapters/list.ts';
+import type { ConnectionSource } from '../../adapters/sql.ts';
+import { InvalidArgumentError } from '../../errors.ts';
+import { notInstalled } from '../driver.ts';
+import { ANSWER_LIMIT_MS, messageOf } from '../failures.ts';
+import { borrowedPool, type PostgresClient as LentClient } from './legacy/borrowed-pool.ts';
 
-/**
- * A `Pool` of the package `pg` that the application has created. The interface lists only what Pawl uses, so users do not need
- * the types of `pg`.
- */
+/** A `Pool` of the package `pg`. The interface lists only what Pawl uses, so users do not need the types of `pg`. */
 export interface PostgresPool {
-  readonly options: object;
+  readonly options?: object;
   query(text: string, values?: unknown[]): Promise<{ rows: unknown[] }>;
+  connect?(): Promise<LentClient>;
   on?(event: 'error', listener: (error: Error) => void): unknown;
 }
+
+/** A client whose settings the engine can copy. */
+export type PostgresSource = { readonly options: object; unsafe(query: string): unknown } | OrmClient;
 
 /** A connection of the engine's own pool. */
 export interface PostgresClient {
@@ -21,7 +28,7 @@ export interface PostgresClient {
   on(event: 'error' | 'end', listener: (error?: Error) => void): unknown;
   release(destroy?: boolean): void;
   /** Lets the process exit while the connection is open. */
-  unref(): void;
+  unref?(): void;
 }
 
 export type Query = (text: string, values?: unknown[]) => Promise<unknown[]>;
@@ -30,39 +37,95 @@ export type Query = (text: string, values?: unknown[]) => Promise<unknown[]>;
 export interface OwnPool {
   readonly options: { readonly stream?: unknown };
   connect(): Promise<PostgresClient>;
-  on(event: 'connect', listener: (client: PostgresClient) => void): unknown;
-  on(event: 'error', listener: (error: Error) => void): unknown;
   end(): Promise<void>;
+}
+
+interface DriverPool extends OwnPool {
+  on(event: 'connect' | 'error', listener: (client: DriverClient) => void): unknown;
+}
+
+interface DriverClient extends PostgresClient {
+  readonly connection?: { readonly stream: { unref?(): void } };
+  setTypeParser(oid: number, parse: (text: string) => unknown): void;
 }
 
 /** The maximum number of connections that one engine opens. */
 const MOST_CONNECTIONS = 5;
 
+/** How the engine reads the types that applications often parse in a way of their own, by their ids in Postgres. */
+const PARSERS = new Map<number, (text: string) => unknown>([
+  [16, (text) => text === 't'],
+  [20, String],
+  [21, Number],
+  [23, Number],
+  [114, JSON.parse],
+  [3802, JSON.parse],
+]);
+
 /**
- * Creates the engine's private pool, with the options of the application's pool. The two pools share no connections. Otherwise a
- * slow query of the application could delay the renewal or release of a lock.
+ * Creates the engine's private pool, with the settings of the application's client. The two share no connections. Otherwise a slow
+ * query of the application could delay the renewal or release of a lock. The engine only uses `pg`, whatever the client is.
+ *
+ * @throws InvalidArgumentError if Pawl cannot copy the client's settings; StoreUnusableError if `pg` is not installed
  */
-export function ownPool(pool: PostgresPool): OwnPool {
-  // If an idle connection breaks, the application's pool replaces it. Without a listener, the error event would end the process.
-  pool.on?.('error', ignore);
-  const Pool = pool.constructor as new (options: object) => OwnPool;
-  const options = pool.options as { readonly max?: number; readonly password?: unknown };
+export async function ownPool(client: unknown): Promise<OwnPool> {
+  const handle = handleOf(client);
+  if (handle === undefined && has<Required<PostgresPool>>(client, 'connect', 'query'))
+    return borrowedPool(client);
+  if (handle === undefined) throw new InvalidArgumentError('pool', 'a Pool of pg', client);
+  const source = sourceOf(handle, 'postgres');
+  if ('reason' in source)
+    throw new InvalidArgumentError('pool', `a Pool of pg (${source.reason})`, 'another client');
+  const Pool: new (settings: object) => object = source.Pool ?? (await driver()).Pool;
+  const isPlain = source.isTlsOptional === true && (await refusesTls(source.settings));
+  const { max = MOST_CONNECTIONS } = source.settings as { readonly max?: number };
   const own = new Pool({
-    ...options,
-    // The spread above does not copy the password, because `pg` makes it non-enumerable.
-    password: options.password,
+    ...source.settings,
+    ...(isPlain ? { ssl: false } : {}),
+    types: undefined,
+    binary: false,
     min: 0,
-    max: Math.min(Math.max(options.max ?? MOST_CONNECTIONS, 2), MOST_CONNECTIONS),
+    max: Math.min(Math.max(max, 2), MOST_CONNECTIONS),
     connectionTimeoutMillis: ANSWER_LIMIT_MS,
     query_timeout: ANSWER_LIMIT_MS,
     // An idle connection does not keep the process running, but a running statement does.
     allowExitOnIdle: true,
-  });
+  }) as DriverPool;
   // If a connection breaks, the caller of the running statement gets the error. Without a listener, the error event would also
   // end the process.
   own.on('error', ignore);
-  own.on('connect', (client) => client.on('error', ignore));
-  return own;
+  own.on('connect', (connection) => setUp(connection, source));
+  const unprotect = source.protect?.();
+  return { options: own.options, connect: () => own.connect(), end: () => own.end().finally(unprotect) };
+}
+
+function setUp(client: DriverClient, source: ConnectionSource): void {
+  client.on('error', ignore);
+  source.setUp?.(client);
+  for (const [oid, parse] of PARSERS) client.setTypeParser(oid, parse);
+  // `pg` has this method since 8.7.
+  client.unref ??= () => client.connection?.stream.unref?.();
+}
+
+async function driver(): Promise<Pick<typeof import('pg'), 'Client' | 'Pool'>> {
+  return (await import('pg').catch(notInstalled('pg'))).default;
+}
+
+/**
+ * Opens a connection with TLS to see whether the server supports it. A query could not tell: behind a pooler, Postgres only knows
+ * whether the pooler uses TLS. Ignores other errors, because the engine gets them too.
+ */
+async function refusesTls(settings: object): Promise<boolean> {
+  const client = new (await driver()).Client({ ...settings, connectionTimeoutMillis: ANSWER_LIMIT_MS });
+  client.on('error', ignore);
+  try {
+    await client.connect();
+    return false;
+  } catch (error) {
+    return messageOf(error).includes('does not support SSL');
+  } finally {
+    await client.end();
+  }
 }
 
 function ignore(): void {}

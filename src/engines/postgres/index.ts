@@ -18,7 +18,7 @@ import { type Bounds, boundsOf } from '../key-ranges.ts';
 import { clockFinding } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, type CommitAnswer } from './commit.ts';
-import { ownPool, type PostgresPool } from './connection.ts';
+import { ownPool, type PostgresPool, type PostgresSource } from './connection.ts';
 import { Connections } from './connections.ts';
 import { Database } from './database.ts';
 import { type EntryRow, entriesByPart } from './entries.ts';
@@ -29,6 +29,7 @@ import { shortCommit } from './short-commit.ts';
 
 export { postgresGuarantees } from '../guarantees.ts';
 export type { PostgresPool } from './connection.ts';
+export type { PostgresClient } from './legacy/borrowed-pool.ts';
 
 /** The maximum number of commits that run at the same time. */
 const COMMITS_AT_ONCE = 3;
@@ -39,11 +40,11 @@ const RENEW_AGAIN_MS = 10;
 
 export interface PostgresEngineOptions {
   /**
-   * A pool of the package `pg`. The engine copies its options, and opens its own connections. Their maximum number is the pool's
+   * A pool of `pg`, or a client of another library for Postgres. The engine copies its options, and opens its own connections. Their maximum number is the pool's
    * `max`, but at least 2 and at most 5. One connection stays open. The engine also listens to the pool's `error` event, so that a
    * lost idle connection does not end your process.
    */
-  readonly pool: PostgresPool;
+  readonly pool: PostgresPool | PostgresSource;
   /**
    * The database schema for Pawl's tables. The engine creates the schema if it does not exist. At most 40 lower-case letters,
    * digits and `_`. Default `pawl`.
@@ -61,9 +62,7 @@ export interface PostgresEngineOptions {
 export async function postgresEngine(options: PostgresEngineOptions): Promise<Engine> {
   checkOptions(options, { pool: 1, schema: 1, clock: 1 });
   const { pool, schema = 'pawl', clock = systemClock } = options;
-  if (typeof pool?.query !== 'function' || typeof pool.options !== 'object') {
-    throw new InvalidArgumentError('pool', 'a Pool of pg', pool);
-  }
+
   if (!/^[a-z_][a-z0-9_]{0,39}$/.test(schema)) {
     throw new InvalidArgumentError(
       'schema',
@@ -71,7 +70,7 @@ export async function postgresEngine(options: PostgresEngineOptions): Promise<En
       schema,
     );
   }
-  const own = ownPool(pool);
+  const own = await ownPool(pool);
   const engine = new PostgresEngine(new Connections(own, clock), schema, clock);
   try {
     await engine.start();

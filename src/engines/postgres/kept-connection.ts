@@ -67,7 +67,7 @@ export class KeptConnection {
 
   async #connect(): Promise<Line> {
     const client = await this.#connections.take();
-    client.unref();
+    client.unref?.();
     let last: Promise<unknown> = Promise.resolve();
     let failure: { readonly error: unknown } | undefined;
     const retire = () => {
