@@ -1,0 +1,131 @@
+import { DatabaseSync } from 'node:sqlite';
+import { Pool } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { once, postgresOnceStore, sqliteOnceStore } from '../../src/fences/once/index.ts';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
+import { sqliteFence } from '../../src/fences/sqlite/index.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { PREVIOUS, RELEASES } from '../releases/release.ts';
+
+const stale = { code: 'PAWL_STALE_TOKEN' };
+const newer = { code: 'PAWL_FENCE_VERSION', found: 2 };
+const repeat = { onCrash: 'repeat' } as const;
+
+describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
+  const database = new PostgresDatabase();
+  const role = `${database.name}_app`;
+  let pool: Pool;
+  beforeAll(async () => {
+    await database.create();
+    pool = new Pool({ connectionString: database.url });
+    await pool.query(`CREATE ROLE ${role} LOGIN`);
+  });
+  afterAll(() => pool.end());
+
+  const asApp = () => {
+    const own = new Pool({ connectionString: database.url.replace('postgres@', `${role}@`) });
+    onTestFinished(() => own.end());
+    return own;
+  };
+  const grant = (schema: string) =>
+    pool.query(`GRANT USAGE ON SCHEMA ${schema} TO ${role}; GRANT SELECT ON ${schema}.meta TO ${role};
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ${schema}.token TO ${role}`);
+  const fenceOf = async (release, schema: string) =>
+    (await release.load('pawl/fences/postgres')).postgresFence({ schema });
+  const write = (fence, token: bigint, db = pool) => fence.transaction(db, 'a?', token, () => {});
+
+  it.each(RELEASES)(
+    'S7: forget leaves no gap in a fence that %s made, also not for that release',
+    async (release) => {
+      const schema = `made_${release.name}`;
+      const [old, fence] = [await fenceOf(release, schema), postgresFence({ schema })];
+      await write(old, 5n);
+      expect(await fence.forget(pool, 10n)).toBe(1);
+      for (const each of [old, fence]) await expect(write(each, 4n)).rejects.toMatchObject(stale);
+      await write(old, 10n);
+    },
+  );
+
+  it('S7: the previous release shares a fence that this one made', async () => {
+    const fence = postgresFence({ schema: 'shared' });
+    await write(fence, 5n);
+    const old = await fenceOf(PREVIOUS, 'shared');
+    await expect(write(old, 4n)).rejects.toMatchObject(stale);
+    await write(old, 6n);
+    await expect(write(fence, 5n)).rejects.toMatchObject(stale);
+  });
+
+  it.each(RELEASES)('an account that may not upgrade goes on with the fence of %s', async (release) => {
+    const schema = `kept_${release.name}`;
+    await write(await fenceOf(release, schema), 5n);
+    await grant(schema);
+    const [fence, app] = [postgresFence({ schema }), asApp()];
+    await expect(write(fence, 4n, app)).rejects.toMatchObject(stale);
+    const limit = await fence.transaction(app, 'a?', 6n, (tx) =>
+      tx.query('SHOW idle_in_transaction_session_timeout'),
+    );
+    expect(limit.rows).toEqual([{ idle_in_transaction_session_timeout: '30s' }]);
+    if (release.name === '4c317ed')
+      await expect(fence.forget(app, 7n)).rejects.toThrow(/Nothing was removed.*migrate/);
+    else expect(await fence.forget(app, 7n)).toBe(1);
+    await expect(write(fence, 5n, app)).rejects.toMatchObject(stale);
+  });
+
+  it('a higher revision is accepted, and stays', async () => {
+    await postgresFence({ schema: 'later' }).migrate(pool);
+    await pool.query("COMMENT ON TABLE later.meta IS 'pawl format 1 revision 99'");
+    await write(postgresFence({ schema: 'later' }), 1n);
+    const { rows } = await pool.query("SELECT obj_description('later.meta'::regclass) AS comment");
+    expect(rows).toEqual([{ comment: 'pawl format 1 revision 99' }]);
+  });
+
+  it('needs no right to create what exists, and names a right that is missing', async () => {
+    const app = asApp();
+    await expect(write(postgresFence({ schema: 'own' }), 1n, app)).rejects.toThrow(/may not create.*migrate/);
+    await pool.query(`CREATE SCHEMA own AUTHORIZATION ${role}`);
+    await write(postgresFence({ schema: 'own' }), 1n, app);
+    await once(postgresOnceStore(pool), 'a', () => 1, repeat);
+    await pool.query(`GRANT SELECT, INSERT, UPDATE, DELETE ON pawl_once TO ${role}`);
+    expect(await once(postgresOnceStore(app), 'a', () => 2, repeat)).toBe(1);
+  });
+
+  it('once refuses a table of a higher format', async () => {
+    const run = () => once(postgresOnceStore(pool, { table: 'newer' }), 'a', () => 1, repeat);
+    await run();
+    await pool.query("COMMENT ON TABLE newer IS 'pawl format 2 revision 0'");
+    await expect(run()).rejects.toMatchObject(newer);
+  });
+
+  it('S7: refuses the write if the client hides the rows of an answer', async () => {
+    const counting = { query: async (text: string) => (await pool.query(text)).rowCount };
+    await expect(postgresFence().raise(counting, 'a', 1n)).rejects.toThrow(/cannot read its state/);
+  });
+
+  it('takes the bearer before the resource, as release 4c317ed did', async () => {
+    const [fence, client] = [postgresFence(), await pool.connect()];
+    onTestFinished(() => client.release(true));
+    await fence.begin(client, { token: 5n }, 'order');
+    await expect(fence.fenced(client, 4n, 'order')).rejects.toMatchObject({ ...stale, resource: 'order' });
+  });
+
+  it('maxIdleMs replaces the limit that the lease gives', async () => {
+    const limit = (maxIdleMs: number) =>
+      postgresFence({ maxIdleMs }).transaction(pool, 'idle', { token: 1n, remainingMs: 1000 }, async (tx) =>
+        Object.values((await tx.query('SHOW idle_in_transaction_session_timeout')).rows[0]),
+      );
+    expect([await limit(60_000), await limit(Number.POSITIVE_INFINITY)]).toEqual([
+      ['1min'],
+      ['2147483647ms'],
+    ]);
+    expect(() => limit(5)).toThrow(/at least 1000/);
+  });
+});
+
+it('the fence and once refuse a table of a higher format in SQLite', () => {
+  using db = new DatabaseSync(':memory:');
+  for (const table of ['pawl_fence', 'pawl_once'])
+    db.exec(`CREATE TABLE ${table} (a /* pawl format 2 revision 0 */)`);
+  for (const use of [sqliteFence, sqliteOnceStore])
+    expect(() => use(db)).toThrow(expect.objectContaining(newer));
+});

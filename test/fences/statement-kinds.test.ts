@@ -1,0 +1,60 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { endsTransaction } from '../../src/fences/statement-kinds.ts';
+
+const DIALECTS = ['postgres', 'mysql', 'sqlite'] as const;
+
+it.each([
+  'COMMIT',
+  ' rollback;',
+  'BEGIN',
+  'ROLLBACK AND CHAIN',
+  '/* why */ commit',
+  '-- why\ncommit',
+  "UPDATE a SET b = 'it''s'; COMMIT; UPDATE a SET b = 'c'",
+])('S7: %j ends a transaction in every dialect', (text) => {
+  for (const dialect of DIALECTS) expect(endsTransaction(text, dialect), dialect).toBe(true);
+});
+
+it.each([
+  'SAVEPOINT a',
+  'ROLLBACK TO SAVEPOINT a',
+  'rollback work to a',
+  'RELEASE SAVEPOINT a',
+  'SELECT CASE WHEN a THEN 1 END; SELECT 2',
+  "SELECT '; COMMIT'; SELECT 1 -- ; COMMIT",
+  'UPDATE commits SET rollback = 1',
+  '',
+])('%j ends none', (text) => {
+  for (const dialect of DIALECTS) expect(endsTransaction(text, dialect), dialect).toBe(false);
+});
+
+it.each([
+  ['postgres', 'END', true],
+  ['postgres', "PREPARE TRANSACTION 'a'", true],
+  ['postgres', 'CREATE TABLE a (b int)', false],
+  ['postgres', 'DO $x$ BEGIN PERFORM 1; END $x$', false],
+  ['postgres', "SELECT E'\\'; COMMIT'; SELECT 1", false],
+  ['postgres', "SELECT '\\'; COMMIT", true],
+  ['postgres', 'CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; END', false],
+  ['mysql', 'CREATE TABLE a (b int)', true],
+  ['mysql', 'TRUNCATE a', true],
+  ['mysql', 'SET SESSION autocommit = 1', true],
+  ['mysql', '/*!50000 COMMIT */', true],
+  ['mysql', 'CREATE TEMPORARY TABLE a (b int)', false],
+  ['mysql', "SELECT '\\'; COMMIT'; SELECT 1", false],
+  ['sqlite', 'CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b; END', false],
+  ['sqlite', 'CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b; END; END', true],
+] as const)('in %s, %j ends a transaction: %s', (dialect, text, expected) => {
+  expect(endsTransaction(text, dialect)).toBe(expected);
+});
+
+it('a quoted text never counts, and never hides what follows', () => {
+  const piece = fc.constantFrom(';', ' COMMIT', "''", '"', '`', '--', '/*', '*/', '$$', '#', '\n');
+  fc.assert(
+    fc.property(fc.array(piece), fc.constantFrom(...DIALECTS), (pieces, dialect) => {
+      const text = `UPDATE a SET b = '${pieces.join('')}'`;
+      expect([text, `${text}; COMMIT`].map((each) => endsTransaction(each, dialect))).toEqual([false, true]);
+    }),
+  );
+});

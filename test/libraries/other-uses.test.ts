@@ -1,0 +1,142 @@
+import { MikroORM } from '@mikro-orm/postgresql';
+import { PrismaPg } from '@prisma/adapter-pg';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import knex from 'knex';
+import { Kysely, PostgresDialect } from 'kysely';
+import pg from 'pg';
+import oldestPg from 'pg-oldest';
+import { Sequelize } from 'sequelize';
+import { DataSource } from 'typeorm';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
+import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
+import { connect } from '../../src/index.ts';
+import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
+
+const closing = (client, close) => {
+  onTestFinished(() => close(client));
+  return client;
+};
+const poolOf = (connectionString, more = {}) =>
+  closing(new pg.Pool({ connectionString, ...more }), (pool) => pool.end());
+
+const OPEN = {
+  async Prisma(connectionString) {
+    const { PrismaClient } = await import('./generated/postgresql/client.ts');
+    return closing(new PrismaClient({ adapter: new PrismaPg({ connectionString }) }), (db) =>
+      db.$disconnect(),
+    );
+  },
+  Drizzle: (url) => drizzle(poolOf(url)),
+  Knex: (connection) => closing(knex({ client: 'pg', connection }), (db) => db.destroy()),
+  TypeORM: async (url) =>
+    closing(await new DataSource({ type: 'postgres', url }).initialize(), (db) => db.destroy()),
+  Kysely: (url) => new Kysely({ dialect: new PostgresDialect({ pool: poolOf(url) }) }),
+  Sequelize: (url) => closing(new Sequelize(url, { logging: false }), (db) => db.close()),
+  MikroORM: async (clientUrl) =>
+    closing(
+      await MikroORM.init({ clientUrl, entities: [], discovery: { warnWhenNoEntities: false } }),
+      (orm) => orm.close(),
+    ),
+};
+
+describe.skipIf(!havePostgres())('the clients of Postgres, beside lease.transaction', () => {
+  const server = new PostgresServer();
+  let url: string;
+  let admin: pg.Pool;
+  beforeAll(async () => {
+    await server.start();
+    url = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+    admin = new pg.Pool({ connectionString: url });
+    await admin.query('CREATE TABLE note (id text PRIMARY KEY, body text, version int)');
+  });
+  afterAll(async () => {
+    await admin.end();
+    await server.stop();
+  });
+
+  const sharesLocks = async (client) => {
+    await using pawl = await connect(client);
+    await using other = await connect(url);
+    await using _lease = await pawl.acquire('shared');
+    expect(await other.tryAcquire('shared')).toBeNull();
+  };
+
+  it.each(['Prisma', 'Drizzle', 'Knex', 'TypeORM'])(
+    'S2: connect keeps the locks in the database of %s',
+    async (name) => {
+      await sharesLocks(await OPEN[name](url));
+    },
+  );
+
+  it.each(['Kysely', 'Sequelize', 'MikroORM'])(
+    'connect says that %s does not show its settings',
+    async (name) => {
+      await expect(connect(await OPEN[name](url))).rejects.toThrow(/does not show its settings/);
+    },
+  );
+
+  it('S2: connect works with the oldest pg, with other type parsers, and with a role that the pool sets', async () => {
+    await sharesLocks(closing(new oldestPg.Pool({ connectionString: url }), (pool) => pool.end()));
+    await sharesLocks(poolOf(url, { types: { getTypeParser: () => String } }));
+    await admin.query('CREATE ROLE app LOGIN NOINHERIT; GRANT postgres TO app');
+    await sharesLocks(
+      poolOf(url.replace('postgres@', 'app@')).on('connect', (client) => client.query('SET ROLE postgres')),
+    );
+  });
+
+  it('S2: the engine takes any object that lends connections, and leaves no listener on a pool', async () => {
+    const { postgresEngine } = await import('../../src/engines/postgres/index.ts');
+    const pool = poolOf(url);
+    await sharesLocks(pool);
+    expect(pool.listenerCount('error')).toBe(0);
+    await sharesLocks(
+      await postgresEngine({
+        pool: { connect: () => pool.connect(), query: (...args) => pool.query(...args) },
+      }),
+    );
+  });
+
+  it.each(Object.keys(OPEN))('once, conditional writes and forget work through %s', async (name) => {
+    const db = await OPEN[name](url);
+    const text = `${name} ? $1 :id ' \\ % é`;
+    const store = postgresOnceStore(db, { table: `once_${name}` });
+    for (const result of [text, 'again'])
+      expect(await once(store, text, () => result, { onCrash: 'refuse' })).toBe(text);
+
+    await admin.query("INSERT INTO note VALUES ($1, '', 1)", [text]);
+    const row = sqlRow(db, { table: 'note', key: { id: text } });
+    await Promise.all([1, 2].map(() => updateIfUnchanged(row, ({ body }) => ({ body: `${body}?` }))));
+    expect((await row.read()).value).toMatchObject({ body: '??', version: 3 });
+
+    const fence = postgresFence({ schema: name.toLowerCase() });
+    await fence.raise(db, text, 5n);
+    expect(await fence.forget(db, 6n)).toBe(1);
+    await expect(fence.raise(db, text, 5n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN', highest: 6n });
+  });
+
+  it('S7: a transaction of Drizzle inside the work of a pool is refused, and commits nothing', async () => {
+    const work = postgresFence().transaction(admin, 'nested', 1n, async (tx) => {
+      await tx.query("INSERT INTO note VALUES ('nested')");
+      await drizzle(tx).transaction(async () => {});
+    });
+    await expect(work).rejects.toMatchObject({ cause: { code: 'PAWL_FENCE_USAGE' } });
+    expect((await admin.query("SELECT FROM note WHERE id = 'nested'")).rowCount).toBe(0);
+  });
+
+  it('a nested transaction through another client of the same database is refused at once', async () => {
+    const [fence, db] = [postgresFence(), await OPEN.Knex(url)];
+    const outer = fence.transaction(admin, 'twice', 1n, () => fence.transaction(db, 'twice', 1n, () => {}));
+    await expect(outer).rejects.toThrow(/inside the work of another fenced transaction/);
+  });
+
+  it('S7: Knex does not rewrite a name that comes through a plain query function', async () => {
+    const [fence, db] = [postgresFence({ schema: 'plain' }), await OPEN.Knex(url)];
+    const write = (token) =>
+      db.transaction((tx) => fence.fenced({ query: (text) => tx.raw(text) }, 'a?b', token));
+    await write(1n);
+    await fence.raise(admin, 'a?b', 2n);
+    await expect(write(1n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
+  });
+});
