@@ -80,8 +80,9 @@ function guarded(trx: Database, guard: StatementGuard): Database {
   client.query = (connection, statement: string | { sql: string }) => {
     const text = typeof statement === 'string' ? statement : statement.sql;
     const send = () => Reflect.apply(query, client, [connection, statement]);
-    // Knex gives the connection back after its own COMMIT or ROLLBACK, whether it was sent or not.
-    return statement === 'COMMIT;' || statement === 'ROLLBACK' ? send() : guard.send(text, send);
+    // Knex counts a transaction as ended right after this call, whether the statement was sent or not.
+    const isEnd = typeof statement === 'string' && /^(COMMIT|ROLLBACK|RELEASE)/.test(text);
+    return isEnd ? guard.observe(text, send()) : guard.send(text, send);
   };
   client.transaction = (body, ...rest) =>
     transaction.call(client, (inner) => body(guarded(inner, guard)), ...rest);

@@ -52,12 +52,12 @@ export const kysely: Adapter<SqlHandle> = {
       owner: adapter,
       inTransaction: db.isTransaction,
       ...statements(db, dialect),
+      surviveLoss: () => surviveLoss(db),
       transaction(body, guard) {
         const builder = db.transaction();
         const isPostgres = dialect === 'postgres';
         return (isPostgres ? builder.setIsolationLevel('read committed') : builder).execute(async (tx) => {
-          const connection = await connectionOf(tx);
-          if (isPostgres) await surviveLoss(connection);
+          if (isPostgres) await surviveLoss(tx);
           await guardKysely(tx, guard);
           return body(tx, statements(tx, dialect));
         });
@@ -102,7 +102,8 @@ const surviving = new WeakSet<Connection>();
  * When Postgres ends an idle transaction, the client of `pg` emits `error`. Kysely does not listen, so the process would end, and
  * Kysely hides the client. But `pg` hands its protocol connection to a query with `submit`, and the error is thrown through there.
  */
-async function surviveLoss(connection: Connection): Promise<void> {
+async function surviveLoss(tx: KyselyDatabase): Promise<void> {
+  const connection = await connectionOf(tx);
   if (surviving.has(connection)) return;
   surviving.add(connection);
   const submit = (wire: { emit(event: string, ...args: unknown[]): unknown }) => {

@@ -1,5 +1,5 @@
 import { type Adapter, has, overlay, unsupported } from './adapter.ts';
-import { alone, type Row, type SqlHandle, type SqlStatements, type StatementGuard } from './sql.ts';
+import { inTurn, type Row, type SqlHandle, type SqlStatements, type StatementGuard } from './sql.ts';
 
 /** A connection or pool of `mysql2/promise`, for MySQL and MariaDB. */
 export interface MysqlClient {
@@ -79,7 +79,7 @@ export function mysqlConnection(client: Connection): SqlHandle {
     owner: pool ?? client,
     inTransaction: undefined,
     ...statements(client),
-    transaction: (body, guard) => alone(client, isOpen, () => transact(client, body, guard, ignore)),
+    transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
     ...(pool ? { outside: (text) => pool.promise().query(text) } : {}),
   };
 }

@@ -1,7 +1,7 @@
 import { type Adapter, has, overlay, unsupported } from './adapter.ts';
 import {
-  alone,
   type ConnectionSource,
+  inTurn,
   numbered,
   type SqlHandle,
   type SqlStatements,
@@ -77,8 +77,7 @@ export function pgPool(pool: PostgresPool): SqlHandle {
     inTransaction: false,
     ...statements({ query: (text, values) => borrow((client) => client.query(text, values)) }),
     async transaction(body, guard) {
-      if (!protectedPools.has(pool)) pool.on?.('error', ignore);
-      protectedPools.add(pool);
+      survive(pool);
       const client = await pool.connect();
       let isBroken = false;
       return transact(client, body, guard, () => {
@@ -98,13 +97,19 @@ export function pgConnection(client: PostgresConnection): SqlHandle {
     owner: client,
     inTransaction: undefined,
     ...statements(client),
-    transaction: (body, guard) => alone(client, isOpen, () => transact(client, body, guard, ignore)),
+    transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
+    surviveLoss: () => survive(client),
     source: () => unsupported('A Client of pg has only one connection. Pass a Pool.'),
   };
 }
 
-/** If an idle connection breaks, the pool replaces it. Without a listener, its error event would end the process. */
-const protectedPools = new WeakSet<object>();
+const surviving = new WeakSet<object>();
+
+/** If a connection breaks, its next statement fails, or the pool replaces it. Without a listener, the event would end the process. */
+function survive(emitter: Pick<PostgresPool, 'on'>): void {
+  if (!surviving.has(emitter)) emitter.on?.('error', ignore);
+  surviving.add(emitter);
+}
 
 function ignore(): void {}
 

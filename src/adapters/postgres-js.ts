@@ -6,6 +6,7 @@ import {
   type Row,
   type SqlHandle,
   type SqlStatements,
+  type SqlTransaction,
   type StatementGuard,
 } from './sql.ts';
 
@@ -54,17 +55,36 @@ export const postgresJs: Adapter<SqlHandle> = {
       // The result of `reserve` is a single connection.
       inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
       ...statements(sql),
-      // The result is wrapped, because `begin` would treat an array as a list of queries.
-      transaction: async (body, guard) =>
-        (
-          await sql.begin('ISOLATION LEVEL READ COMMITTED', async (tx) => ({
-            result: await body(guarded(tx, guard), { ...statements(tx), isWatched: true }),
-          }))
-        ).result,
+      transaction: (body, guard) => transact(sql, body, guard),
       ...(options === undefined ? {} : { source: () => sourceOf(options) }),
     };
   },
 };
+
+async function transact<T>(
+  sql: Sql,
+  body: (tx: unknown, inside: SqlTransaction) => Promise<T>,
+  guard: StatementGuard,
+): Promise<T> {
+  // After a failed statement or a lost connection, version 3 would send further statements outside the transaction.
+  let failure: unknown;
+  const fail = (error: unknown) => {
+    failure ??= error;
+  };
+  const checkAlive = () => {
+    if (failure !== undefined) throw failure;
+  };
+  const check = (text: string) => {
+    checkAlive();
+    guard.check(text);
+  };
+  // The result is wrapped, because `begin` would treat an array as a list of queries.
+  const begun = sql.begin('ISOLATION LEVEL READ COMMITTED', async (tx) => ({
+    result: await body(guarded(tx, check, fail), { ...statements(guarded(tx, checkAlive)), isWatched: true }),
+  }));
+  begun.catch(fail);
+  return (await begun).result;
+}
 
 function statements(sql: Sql): SqlStatements {
   const query = async (text: string, values?: readonly unknown[]) =>
@@ -81,25 +101,28 @@ interface Query {
   readonly strings: readonly string[];
   handler(query: Query): void;
   reject(error: unknown): void;
+  catch(listener: (error: unknown) => void): unknown;
 }
 
-function guarded(tx: Sql, guard: StatementGuard): Sql {
+/** @param fail hears of failed statements, except inside a savepoint */
+function guarded(tx: Sql, check: (text: string) => void, fail?: (error: unknown) => void): Sql {
   const watch = (query: unknown) => {
     if (!has<Query>(query, 'handler', 'reject')) return query;
     const send = query.handler;
     const checked = (each: Query) => {
       try {
-        guard.check(each.strings.join('0'));
+        check(each.strings.join('0'));
       } catch (error) {
         return each.reject(error);
       }
+      if (fail !== undefined) each.catch(fail);
       send(each);
     };
     query.handler = Object.assign(checked, send);
     return query;
   };
   const nested = (argument: unknown) =>
-    typeof argument === 'function' ? (inner: Sql) => argument(guarded(inner, guard)) : argument;
+    typeof argument === 'function' ? (inner: Sql) => argument(guarded(inner, check)) : argument;
   return new Proxy(tx, {
     apply: (_, self, args) => watch(Reflect.apply(tx as Sql & (() => unknown), self, args)),
     get(_, name) {
@@ -107,7 +130,7 @@ function guarded(tx: Sql, guard: StatementGuard): Sql {
       if (name === 'unsafe' || name === 'file') return (...args: unknown[]) => watch(member(...args));
       if (member === undefined || (name !== 'savepoint' && name !== 'begin')) return member;
       return async (...args: unknown[]) => {
-        guard.check('SAVEPOINT');
+        check('SAVEPOINT');
         return member(...args.map(nested));
       };
     },

@@ -82,10 +82,13 @@ function watch(db: Database): void {
     let root = transaction;
     while (root?.parent) root = root.parent;
     const guard = root && guards.get(root);
-    // After its own COMMIT or ROLLBACK, Sequelize refuses further statements itself.
-    if (!guard || completesTransaction) return;
+    if (!guard) return;
     const { run } = query;
-    query.run = (...args) => guard.send(args[0], () => run.apply(query, args));
+    query.run = (...args) => {
+      const send = () => run.apply(query, args);
+      // After its own COMMIT or ROLLBACK, Sequelize refuses further statements itself.
+      return completesTransaction ? guard.observe(args[0], send()) : guard.send(args[0], send);
+    };
   });
 }
 

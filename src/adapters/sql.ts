@@ -31,6 +31,8 @@ export interface SqlTransaction extends SqlStatements {
 export interface StatementGuard {
   /** Calls `send` if the statement may run, and learns from its result. Rejects otherwise. */
   send<T>(text: string, send: () => PromiseLike<T>): Promise<T>;
+  /** For a statement with which the library ends a savepoint or the transaction, and which cannot wait. Returns `sent`. */
+  observe<T>(text: string, sent: Promise<T>): Promise<T>;
   /** For statements that give no promise. @throws if the statement may not run */
   check(text: string): void;
   /**
@@ -54,6 +56,8 @@ export interface SqlHandle<Tx = unknown> extends SqlStatements {
   transaction<T>(body: (tx: Tx, inside: SqlTransaction) => Promise<T>, guard: StatementGuard): Promise<T>;
   /** For a transaction: runs a statement on another connection. MySQL needs this to create a table without a commit. */
   outside?(text: string): Promise<unknown>;
+  /** For a transaction: keeps the process alive if the server ends its connection, as Postgres does after the idle limit. */
+  surviveLoss?(): Promise<void> | void;
   /** How an engine opens connections of its own to the same database. */
   source?(): ConnectionSource | Unsupported;
 }
@@ -116,16 +120,21 @@ export function otherDialect(library: string, name: unknown): Unsupported {
 /** The error of an adapter if the client's only connection already has a transaction. */
 export class ConnectionBusy extends Error {}
 
-const busy = new WeakSet<object>();
+const lastOn = new WeakMap<object, Promise<unknown>>();
 
-/** Runs a transaction on a single connection. A second one at the same time would share its BEGIN and COMMIT. */
-export async function alone<T>(connection: object, isOpen: () => Promise<boolean>, run: () => Promise<T>) {
-  if (busy.has(connection)) throw new ConnectionBusy();
-  busy.add(connection);
-  try {
+/** Runs the transactions of a single connection one after the other. At the same time, they would share BEGIN and COMMIT. */
+export function inTurn<T>(
+  connection: object,
+  isOpen: () => Promise<boolean>,
+  run: () => Promise<T>,
+): Promise<T> {
+  const done = Promise.resolve(lastOn.get(connection)).then(async () => {
     if (await isOpen()) throw new ConnectionBusy();
-    return await run();
-  } finally {
-    busy.delete(connection);
-  }
+    return run();
+  });
+  lastOn.set(
+    connection,
+    done.catch(() => {}),
+  );
+  return done;
 }

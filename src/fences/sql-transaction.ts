@@ -97,8 +97,9 @@ export async function sqlTransaction<T>(
  */
 function sharedWithOuter(handle: SqlHandle, checks: Checks): string[] {
   return surroundings(handle.dialect, checks).flatMap(({ owner, shared }) => {
-    // SQLite has one writer at a time.
-    if (owner === handle.owner && (shared.length > 0 || handle.dialect === 'sqlite'))
+    // SQLite, and a single connection, have one transaction at a time.
+    const isSingle = handle.dialect === 'sqlite' || handle.inTransaction === undefined;
+    if (owner === handle.owner && (shared.length > 0 || isSingle))
       throw nested(shared[0] ?? checks[0].resource);
     return shared;
   });

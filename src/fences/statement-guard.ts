@@ -53,8 +53,9 @@ export class Guard implements StatementGuard {
     return Object.create(inside, { change: { value: change } });
   }
 
-  /** Leaves the library's objects as they were. */
+  /** Called when the library has ended the transaction. Leaves its objects as they were. */
   release(): void {
+    this.#phase = 'over';
     for (const unwatch of this.#unwatch.splice(0)) unwatch();
   }
 
@@ -72,6 +73,11 @@ export class Guard implements StatementGuard {
     }
     const sent = this.#last.then(() => this.#sendInTurn(text, send));
     this.#last = sent.catch(() => {});
+    return sent;
+  }
+
+  observe<T>(text: string, sent: Promise<T>): Promise<T> {
+    this.send(text, () => sent).catch(() => {});
     return sent;
   }
 

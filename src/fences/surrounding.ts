@@ -38,7 +38,7 @@ export async function within<T>(
 
 /**
  * The transactions of a dialect whose work the present code is part of. `shared` lists the resources of `checks` that such a
- * transaction has with the same token. Another holder waits for its turn, wherever it was started.
+ * transaction has with the same or a higher token. A later holder waits for its turn, wherever it was started.
  */
 export function surroundings(
   dialect: string,
@@ -48,15 +48,17 @@ export function surroundings(
   for (let each = frames.getStore(); each !== undefined; each = each.outer) {
     if (!each.isOpen || each.client.dialect !== dialect) continue;
     const outer = each.checks;
-    const shared = checks.filter((check) => outer.some((other) => isSame(check, other)));
+    const shared = checks.filter((check) => outer.some((other) => isBehind(check, other)));
     found.push({ owner: each.client.owner, shared: shared.map(({ resource }) => resource) });
   }
   return found;
 }
 
-function isSame(one: Check, other: Check): boolean {
+function isBehind(inner: Check, outer: Check): boolean {
   const tokenOf = (bearer: Bearer) => (typeof bearer === 'object' ? bearer?.token : bearer);
-  return one.resource === other.resource && tokenOf(one.bearer) === tokenOf(other.bearer);
+  const [own, other] = [tokenOf(inner.bearer), tokenOf(outer.bearer)];
+  const isLower = typeof own === 'bigint' && typeof other === 'bigint' && own < other;
+  return inner.resource === outer.resource && (own === other || isLower);
 }
 
 export function nested(resource: string): FenceUsageError {

@@ -167,7 +167,7 @@ export class MysqlTokens {
       check: async (inside) => {
         const seconds = Math.ceil(idleLimitMs(bearer, this.#options) / 1000);
         await inside.change(
-          `SET @pawl_wait_timeout = ${OWN_LIMIT}, wait_timeout = LEAST(${OWN_LIMIT}, ${seconds})`,
+          `SET @pawl_wait_timeout = ${OWN_LIMIT}, wait_timeout = CAST(LEAST(${OWN_LIMIT}, ${seconds}) AS UNSIGNED)`,
         );
         for (const check of checks) await this.raise(inside, check);
         await inside.change(SAVEPOINT);

@@ -59,11 +59,13 @@ export class PostgresTokens {
   /** Checks the tokens in a transaction that is open. */
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
     if (handle.inTransaction === false) throw outsideTransaction(checks[0].resource);
+    await handle.surviveLoss?.();
     await this.#prepare(handle);
     for (const check of checks) await this.#check(handle, check, [SAVEPOINT, `RELEASE ${SAVEPOINT}`]);
   }
 
   async begin(connection: SqlHandle, check: Check): Promise<void> {
+    await connection.surviveLoss?.();
     // Create the tables before the transaction starts, so that a rollback does not remove them.
     await this.#prepare(connection);
     try {
