@@ -77,7 +77,8 @@ export function isUnused(session: MongoSession): boolean {
  * A stand-in for a session that cannot end the session's transaction, and that the driver refuses after `revoke`.
  *
  * Ending the session is not enough. The driver sends operations outside the transaction from the moment that the commit begins,
- * and Mongoose saves a document without its session if that has ended. The driver reads `serverSession` as it builds each command.
+ * and Mongoose saves a document without its session if that has ended. The driver reads `client` when an operation begins. An
+ * operation that has begun needs `serverSession` for its command; there, version 5 would not catch an exception.
  */
 export function revocable(
   session: MongoSession,
@@ -87,13 +88,17 @@ export function revocable(
   const get = (target: MongoSession, name: string | symbol) => {
     if (ENDING.has(name)) return () => refuse(isRevoked ? 'ended' : 'ending');
     if (isRevoked && name === 'hasEnded') return false;
-    if (isRevoked && (name === 'client' || name === 'serverSession')) refuse('ended');
+    if (isRevoked && name === 'client') refuse('ended');
+    if (isRevoked && name === 'serverSession') return undefined;
     return Reflect.get(target, name);
   };
+  // A late write would count up the transaction's number, which a repeated commit still needs.
+  const set = (target: MongoSession, name: string | symbol, value: unknown) =>
+    isRevoked || Reflect.set(target, name, value);
   const revoke = () => {
     isRevoked = true;
   };
-  return { session: new Proxy(session, { get }), revoke };
+  return { session: new Proxy(session, { get, set }), revoke };
 }
 
 const ENDING = new Set<string | symbol>([

@@ -151,7 +151,7 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
         .catch((error) => error);
       return [each, found];
     });
-    expect(await late).toEqual(usage);
+    expect(await late).toBeInstanceOf(Error);
     await expect(Invoice.updateOne({ _id: 42 }, { total: 2 }, { session })).rejects.toThrow(usage);
     invoice.total = 3;
     await expect(invoice.save()).rejects.toThrow(usage);
