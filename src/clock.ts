@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
+import timers from 'node:timers';
 import { withResolvers } from './builtins.ts';
 
 /** A timer that was set. If it has fired or was cancelled, `cancel` does nothing. */
@@ -169,9 +170,25 @@ export function repeat(clock: Clock, everyMs: number, run: () => void): Timer {
   return { cancel: () => timer.cancel() };
 }
 
-/** Waits for one turn of the event loop, so that pending I/O events are handled. This takes no time, so it needs no clock. */
+// The next three functions let no time pass, so they need no clock. The fake timers of jest and vitest replace `setImmediate`,
+// `nextTick` and `queueMicrotask`, and would block them. So they use what was there when Pawl was loaded, or a promise.
+const { setImmediate: immediate } = timers;
+const { nextTick } = process;
+const RESOLVED = Promise.resolve();
+
+/** Waits for one turn of the event loop, so that pending I/O events are handled. */
 export function turn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+  return new Promise((resolve) => immediate(resolve));
+}
+
+/** Calls `run` before the next I/O event. */
+export function beforeNextEvent(run: () => void): void {
+  nextTick(run);
+}
+
+/** Calls `run` in a microtask. */
+export function soon(run: () => void): void {
+  void RESOLVED.then(run);
 }
 
 /** Makes a boot id for a machine whose system has none. @param wallMs when the machine started, in ms since the epoch. */

@@ -1,6 +1,6 @@
 import { withResolvers } from '../builtins.ts';
 import type { Pawl } from '../client/pawl.ts';
-import { OVERTIME_MS } from '../client/settle.ts';
+import { OVERTIME_MS } from '../client/retries.ts';
 import { systemClock, type Timer } from '../clock.ts';
 import { AcquireTimeoutError, EngineUnavailableError } from '../errors.ts';
 import { type Place, storeName, withPawl } from './store.ts';

@@ -1,203 +1,128 @@
-import { type Timer, within } from '../clock.ts';
+import type { Timer } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
   AcquireTimeoutError,
   EngineUnavailableError,
   HeldError,
-  isPawlError,
   OutcomeUnknownError,
   type PawlError,
 } from '../errors.ts';
 import type { AnswerOf } from '../protocol/calls.ts';
 import { refusalOf } from '../protocol/errors.ts';
+import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
-import { type ClientContext, newRequestId, Request } from './request.ts';
-import type { ClientSession } from './session.ts';
-import { isWorthARetry, keepAsking, NEVER_MS, OVERTIME_MS, type Question } from './settle.ts';
+import { LockRequest, type RequestSession } from './request.ts';
+import { isWorthARetry, NEVER_MS, retry } from './retries.ts';
 
 /** How long an acquire waits for its first answer, in ms. If there is none, the acquire fails with an error (L5). */
 const ANSWER_LIMIT_MS = 10_000;
 
-/** One call of `acquire`. Waits until the locks are granted. Fails after a timeout or an abort, or if the session ends. */
-export class Acquisition extends Request implements Question<AnswerOf<'acquire'>> {
-  readonly locks: readonly AskedLock[];
-  /** When the caller stops waiting, in ms of the monotonic clock. `undefined` means never. */
+/** A request that gets its locks by the call `acquire`. */
+export class Acquisition extends LockRequest {
+  readonly #locks: readonly AskedLock[];
   readonly #untilMs: number | undefined;
-  #timer: Timer | undefined;
-  #isAsking = false;
-  /** Whether to ask again after the answer "queued", because the client got a message meanwhile. */
-  #mustAskAgain = false;
-  /** True if an attempt got no answer. That attempt may have succeeded. */
-  #isUnknown = false;
-  /** Whether this acquire was ever in the queue of a lock. */
-  wasQueued = false;
 
   /** @param untilMs when the caller stops waiting, in ms of the monotonic clock. `undefined` means never. */
   constructor(
     context: ClientContext,
-    session: ClientSession,
+    session: RequestSession,
     locks: readonly AskedLock[],
     settings: CheckedSettings,
     untilMs: number | undefined,
   ) {
-    super(context, session, settings.requestId ?? newRequestId(), settings, settings.requestId === undefined);
-    this.locks = locks;
+    super(context, session, settings);
+    this.#locks = locks;
     this.#untilMs = untilMs;
   }
 
   get names(): readonly string[] {
-    return this.locks.map((lock) => lock.name);
+    return this.#locks.map((lock) => lock.name);
   }
 
   get isPermit(): boolean {
-    return this.locks.some((lock) => lock.permits !== null);
+    return this.#locks.some((lock) => lock.permits !== null);
   }
 
   asksFor(locks: readonly AskedLock[]): boolean {
-    return JSON.stringify(locks) === JSON.stringify(this.locks);
+    return JSON.stringify(locks) === JSON.stringify(this.#locks);
   }
 
   /**
-   * Starts the acquire. If it fails, {@link result} rejects with AcquireTimeoutError, AcquireAbortedError, HeldError,
-   * SessionEndedError, EngineUnavailableError, OutcomeUnknownError, QueueFullError, LockShapeError, RequestMismatchError or
-   * RequestFinishedError.
+   * @throws AcquireTimeoutError, AcquireAbortedError, HeldError, SessionEndedError, EngineUnavailableError, OutcomeUnknownError,
+   *   QueueFullError, LockShapeError, RequestMismatchError, RequestFinishedError
    */
-  override start(): void {
+  override start(): Promise<void> {
     const { signal } = this.settings;
-    const limitMs = Math.min(this.#leftMs, ANSWER_LIMIT_MS);
-    this.#timer = this.context.clock.setTimer(limitMs, () => this.#onSilence());
-    signal?.addEventListener('abort', this.#onAbort, { once: true });
-    // If the signal is already aborted, no request is sent. So nothing has to be released.
-    this.leftNothing = signal?.aborted === true;
-    if (this.leftNothing) this.#onAbort();
-    else super.start();
+    if (signal === undefined) return super.start();
+    const onAbort = () =>
+      this.dispatch({ kind: 'giveUp', error: new AcquireAbortedError(this.#name, signal.reason) });
+    signal.addEventListener('abort', onAbort, { once: true });
+    if (signal.aborted) onAbort();
+    return super.start().finally(() => signal.removeEventListener('abort', onAbort));
   }
 
-  protected stopWaiting(): void {
-    this.#timer?.cancel();
-    this.settings.signal?.removeEventListener('abort', this.#onAbort);
-  }
-
-  readonly #onAbort = () => this.fail(new AcquireAbortedError(this.#name, this.settings.signal?.reason));
-
-  /**
-   * Tells the caller that the acquire failed. Before that, waits a short time until the store has cancelled the request. After a
-   * timeout, the error also says who holds the lock.
-   */
-  protected override async reject(error: unknown): Promise<void> {
-    if (this.leaving === undefined) return super.reject(error);
-    const told = this.leaving.then(() =>
-      error instanceof AcquireTimeoutError ? this.#withHolders(error) : error,
-    );
-    super.reject((await within(this.context.clock, OVERTIME_MS, told))?.value ?? error);
-  }
-
-  ask(): void {
-    this.#mustAskAgain = this.#isAsking;
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    this.#isUnknown = this.session.owes(this.id.request);
-    keepAsking(this.context.clock, this);
-  }
-
-  attempt(): Promise<AnswerOf<'acquire'>> {
+  protected ask(): Timer {
+    const { service, clock } = this.context;
     const { session, request } = this.id;
     const { wait, owner, lockDelayMs, barging } = this.settings;
-    const { locks } = this;
-    return this.context.service.ask({
-      method: 'acquire',
-      session,
-      request,
-      locks,
-      wait,
-      owner,
-      lockDelayMs,
-      barging,
+    const locks = this.#locks;
+    const call = { method: 'acquire', session, request, locks, wait, owner, lockDelayMs, barging } as const;
+    // Stays true once an attempt may have succeeded, even if later attempts surely fail.
+    let isUnknown = this.session.mayStillHave(request);
+    const mayRetry = (error: PawlError, tries: number) => {
+      isUnknown ||= error.outcome === 'indefinite';
+      // A request in a queue always retries, to keep its place. Other requests retry only if an attempt may have succeeded (L5).
+      return this.phase === 'queued' || (this.isWaiting && isUnknown && isWorthARetry(tries));
+    };
+    return retry(clock, () => service.ask(call), mayRetry, {
+      answered: (answer) => this.#answered(answer),
+      failed: (cause) => {
+        const what = `the acquire of lock "${this.#name}"`;
+        this.dispatch({
+          kind: 'askFailed',
+          error: isUnknown ? new OutcomeUnknownError(what, { cause }) : cause,
+        });
+      },
     });
   }
 
-  goOn(error: PawlError, tries: number): boolean {
-    // Stays true once an attempt may have succeeded, even if later attempts surely fail.
-    this.#isUnknown ||= error.outcome === 'indefinite';
-    // A request in a queue always retries, to keep its place. Other requests retry only if an attempt may have succeeded (L5).
-    return this.isQueued || (this.isWaiting && this.#isUnknown && isWorthARetry(tries));
+  #answered(answer: AnswerOf<'acquire'>): void {
+    if (answer.kind === 'granted') {
+      this.dispatch({ kind: 'granted', grants: answer.grants, isFresh: this.session.isFresh });
+    } else if (answer.kind === 'queued') {
+      this.dispatch(answer);
+      // An earlier acquire with the same request id has left this place in the queue.
+      if (!this.settings.wait) this.dispatch({ kind: 'giveUp', error: new HeldError(this.#name) });
+    } else if (answer.kind === 'sessionEnded') this.session.end('the engine ended it');
+    else this.dispatch({ kind: 'refused', error: refusalOf(answer, this.id.request) });
   }
 
-  answered(answer: AnswerOf<'acquire'>): void {
-    this.#isAsking = false;
-    if (!this.isWaiting) {
-      if (answer.kind === 'granted' || answer.kind === 'queued') void this.#cancelAgain();
-      return;
-    }
-    if (answer.kind === 'granted') this.granted(answer.grants);
-    else if (answer.kind === 'queued') {
-      this.#onQueued(answer.ahead);
-      if (this.#mustAskAgain && this.isWaiting) this.ask();
-    } else {
-      this.leftNothing = true;
-      if (answer.kind === 'sessionEnded') this.session.end('the engine ended it');
-      this.fail(refusalOf(answer, this.id.request));
-    }
+  protected limitMs(waitsFor: 'answer' | 'grant'): number {
+    const untilMs = this.#untilMs;
+    const leftMs = untilMs === undefined ? NEVER_MS : Math.max(0, untilMs - this.context.clock.monotonicMs());
+    return waitsFor === 'answer' ? Math.min(leftMs, ANSWER_LIMIT_MS) : leftMs;
   }
 
-  failed(error: unknown): void {
-    this.#isAsking = false;
-    const isUnknown = this.#isUnknown;
-    // Only an error with the outcome `definite` proves that this request had no effect in the store.
-    this.leftNothing = !isUnknown && !this.wasQueued && isPawlError(error) && error.outcome === 'definite';
-    const what = `the acquire of lock "${this.#name}"`;
-    this.fail(isUnknown ? new OutcomeUnknownError(what, { cause: error }) : error);
-  }
-
-  /** The cancel may have reached the store before this acquire. Then the store now has a request that nobody wants. */
-  async #cancelAgain(): Promise<void> {
-    const { request } = this.id;
-    await Promise.resolve(this.leaving).catch(() => {});
-    if (this.session.find(request) === undefined) await this.session.giveBack(request, this.names);
-  }
-
-  #onQueued(ahead: number): void {
-    // The steps below are only for the first time that the request joins a queue.
-    if (!this.queue()) return;
-    this.wasQueued = true;
-    const { clock, announcer } = this.context;
-    const { waitMs = 0, onQueued } = this.settings;
-    this.#timer?.cancel();
-    this.#timer = clock.setTimer(this.#leftMs, () => this.fail(new AcquireTimeoutError(this.#name, waitMs)));
-    onQueued?.();
-    if (!this.settings.wait) this.fail(new HeldError(this.#name));
-    const requestId = this.id.request;
-    for (const name of this.names) announcer.emit('queued', { name, requestId, ahead });
-  }
-
-  /** Called if there is no answer in time. This does not mean that another client holds the lock. */
-  #onSilence(): void {
-    if (this.grants.length > 0 && this.#leftMs > 0) {
-      // The locks are granted, and the session must be renewed first. That may take the rest of the wait.
-      this.#timer = this.context.clock.setTimer(this.#leftMs, () => this.#onSilence());
-      return;
-    }
-    const waitedMs = Math.min(this.settings.waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
+  protected timeoutError(): PawlError {
+    const { waitMs = 0 } = this.settings;
+    if (this.wasQueued) return new AcquireTimeoutError(this.#name, waitMs);
+    // Nothing says that another client holds the lock.
+    const waitedMs = Math.min(waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
     const said = `The engine has not answered the acquire of lock "${this.#name}" within ${waitedMs} ms.`;
-    this.fail(new EngineUnavailableError(`${said} It is being cancelled.`, 'indefinite'));
+    return new EngineUnavailableError(`${said} It is being cancelled.`, 'indefinite');
   }
 
-  /** Returns the same error with the current holders of the lock, if the store names them. */
-  async #withHolders({ waitedMs }: AcquireTimeoutError): Promise<AcquireTimeoutError> {
-    const state = await this.context.service
-      .ask({ method: 'inspect', name: this.#name })
-      .catch(() => undefined);
-    return new AcquireTimeoutError(this.#name, waitedMs, state?.holders);
-  }
-
-  get #leftMs(): number {
-    if (this.#untilMs === undefined) return NEVER_MS;
-    return Math.max(0, this.#untilMs - this.context.clock.monotonicMs());
+  /** After a timeout, the error says who holds the lock, if the store names them. */
+  protected override async explain(error: unknown): Promise<unknown> {
+    if (!(error instanceof AcquireTimeoutError)) return error;
+    const name = this.#name;
+    const state = await this.context.service.ask({ method: 'inspect', name }).catch(() => undefined);
+    return new AcquireTimeoutError(name, error.waitedMs, state?.holders);
   }
 
   get #name(): string {
-    return this.locks[0]?.name ?? '';
+    return this.#locks[0]?.name ?? '';
   }
 }
 

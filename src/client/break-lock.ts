@@ -3,8 +3,8 @@ import { InvalidArgumentError, NotHeldError } from '../errors.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { isAuthor } from '../protocol/recorded-author.ts';
 import { isToken } from '../token.ts';
-import type { ClientContext } from './request.ts';
-import { answerOf } from './settle.ts';
+import type { ClientContext } from './context.ts';
+import { answerOf } from './retries.ts';
 
 /** Options of `breakLock`, which takes a lock away from its holder by force. */
 export interface BreakSettings {

@@ -16,6 +16,8 @@ export interface PawlEvents {
   renewFailed: { readonly ttlMs: number; readonly error: unknown };
   /** The client could not become leader, or its work as leader failed after the lease was lost. The client tries again. */
   campaignFailed: { readonly name: string; readonly error: unknown };
+  /** `close()` could not reach the store. These locks, or their places in queues, may stay until `ttlMs` is over. */
+  closeFailed: { readonly names: readonly string[]; readonly ttlMs: number; readonly error: unknown };
   /** No renewal succeeded for half the TTL, so the lease may end soon. Its signal aborts, so that your work stops in time. */
   atRisk: { readonly name: string; readonly token: Token; readonly error: PawlError };
   lost: { readonly name: string; readonly token: Token; readonly error: PawlError };

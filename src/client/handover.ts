@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from '../errors.ts';
 import * as k from '../protocol/kinds.ts';
-import type { Request } from './request.ts';
-import { answerOf, settle } from './settle.ts';
+import type { LockRequest } from './request.ts';
+import { answerOf } from './retries.ts';
 
 /** What the text of an exported lease contains. Nobody renews its `session`, so the lease ends after `ttlMs`. */
 const handover = k.object({
@@ -26,38 +26,16 @@ const REVISION = 1;
  * @returns the text that the other process passes to `resume`
  * @throws LeaseLostError, NotHeldError
  */
-export async function handOver(lease: Request): Promise<string> {
+export async function handOver(lease: LockRequest): Promise<string> {
   lease.assertHeld();
-  const { session, id, grants, first, forget, settings, context } = lease;
-  const { service, clock } = context;
-  const { ttlMs } = session;
-  const heir = await answerOf(clock, () => service.ask({ method: 'openSession', ttlMs }));
+  const { service, clock } = lease.context;
+  const { ttlMs } = lease.session;
+  const session = await answerOf(clock, () => service.ask({ method: 'openSession', ttlMs }));
   // Tells the server that this client does not use the new session.
-  service.listen(heir, () => {})();
-  lease.startRelease();
-  const to = { session: heir, request: id.request };
-  let { token } = first;
-  try {
-    const transfer = () =>
-      service.ask({ method: 'transfer', ...id, grants, to, owner: settings.owner, forget });
-    const answer = await settle(clock, transfer, () => session.ended === undefined);
-    session.remove(lease);
-    if (answer.kind === 'notHeld') lease.lost('the engine says that it is not held');
-    else token = answer.grants[0]?.token ?? token;
-  } catch (error) {
-    lease.lost('its export has an unknown outcome', error);
-    session.takeBack(lease);
-  }
-  if (lease.loss !== undefined) throw lease.loss;
-  lease.ended('exported');
-  return writeHandover({
-    name: first.name,
-    token,
-    permit: lease.isPermit,
-    session: heir,
-    request: id.request,
-    ttlMs,
-  });
+  service.listen(session, () => {})();
+  await lease.leave({ kind: 'export', toSession: session });
+  const { name, token } = lease.successors[0] ?? lease.first;
+  return writeHandover({ name, token, permit: lease.isPermit, session, request: lease.id.request, ttlMs });
 }
 
 export function writeHandover(lease: Handover): string {

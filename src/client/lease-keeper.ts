@@ -1,4 +1,4 @@
-import { within } from '../clock.ts';
+import { soon, within } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
@@ -10,14 +10,16 @@ import {
   SessionEndedError,
 } from '../errors.ts';
 import { Acquisition } from './acquisition.ts';
+import { CLOSE_LIMIT_MS } from './close-session.ts';
+import type { ClientContext } from './context.ts';
 import { now } from './deadline.ts';
 import { readHandover } from './handover.ts';
 import { isSemaphore } from './legacy/exported-permit.ts';
 import { type CheckedSettings, checkSettings } from './options.ts';
-import type { ClientContext, Request } from './request.ts';
+import type { LockRequest } from './request.ts';
 import { Resumption } from './resumption.ts';
-import { CLOSE_PATIENCE_MS, ClientSession } from './session.ts';
-import { answerOf, withinOrAborted } from './settle.ts';
+import { answerOf, withinOrAborted } from './retries.ts';
+import { ClientSession } from './session.ts';
 
 /** How long an acquire waits for a session, or for the end of an earlier request with the same id, in ms. */
 const ENGINE_LIMIT_MS = 10_000;
@@ -38,7 +40,7 @@ export class LeaseKeeper {
     this.#context = context;
   }
 
-  async acquire(locks: readonly AskedLock[], settings: CheckedSettings): Promise<Request> {
+  async acquire(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
     const { announcer, clock } = this.#context;
     const { signal, ttlMs, waitMs, requestId } = settings;
     const name = locks[0]?.name ?? '';
@@ -52,8 +54,7 @@ export class LeaseKeeper {
         return known;
       const request = new Acquisition(this.#context, session, locks, settings, untilMs);
       try {
-        request.start();
-        await request.result;
+        await request.start();
       } catch (error) {
         const isStale = error instanceof SessionEndedError && !request.wasQueued && starts < MOST_STARTS;
         if (isStale) continue;
@@ -68,20 +69,19 @@ export class LeaseKeeper {
     }
   }
 
-  async resume(exported: unknown): Promise<Request> {
+  async resume(exported: unknown): Promise<LockRequest> {
     const handover = readHandover(exported);
     const settings = checkSettings({ ttlMs: handover.ttlMs }, this.#context.service.guarantees);
     const permit = handover.permit ?? (await isSemaphore(this.#context, handover.name));
     const session = await this.#session(settings, handover.name, undefined);
     const request = new Resumption(this.#context, session, { ...handover, permit }, settings);
-    request.start();
-    await request.result;
+    await request.start();
     this.#context.service.ask({ method: 'closeSession', session: handover.session }).catch(leaveToExpiry);
     return request;
   }
 
   /** Finds a request in all open sessions with this TTL. Usually there is one such session. */
-  #find(requestId: string, ttlMs: number): Request | undefined {
+  #find(requestId: string, ttlMs: number): LockRequest | undefined {
     for (const session of this.#live) {
       if (session.ttlMs !== ttlMs) continue;
       session.checkDeadline();
@@ -94,7 +94,7 @@ export class LeaseKeeper {
   async position(name: string, requestId: string): Promise<number | null> {
     for (const session of this.#live) {
       const request = session.find(requestId);
-      if (request?.isQueued && request.names.includes(name))
+      if (request?.phase === 'queued' && request.names.includes(name))
         return this.#context.service.ask({ method: 'position', ...request.id, name });
     }
     return null;
@@ -105,7 +105,7 @@ export class LeaseKeeper {
     const closed = new ClosedError('This Pawl client');
     await Promise.all([...this.#live].map((session) => session.close(closed)));
     // If a session is still opening, it is closed as soon as it is open. Wait for that, since it needs the store.
-    await within(this.#context.clock, CLOSE_PATIENCE_MS, Promise.allSettled(this.#byTtl.values()));
+    await within(this.#context.clock, CLOSE_LIMIT_MS, Promise.allSettled(this.#byTtl.values()));
   }
 
   /**
@@ -118,7 +118,7 @@ export class LeaseKeeper {
    *   OutcomeUnknownError if its release has an unknown outcome
    */
   async #isGone(
-    known: Request,
+    known: LockRequest,
     locks: readonly AskedLock[],
     settings: CheckedSettings,
     untilMs: number | undefined,
@@ -135,8 +135,7 @@ export class LeaseKeeper {
       throw new RequestMismatchError(known.id.request);
     }
     const name = locks[0]?.name ?? '';
-    const left = Promise.resolve(known.leaving).catch(() => {});
-    await this.#whilePatient(left, settings, name, untilMs);
+    await this.#withinWait(known.removal(), settings, name, untilMs);
     if (known.session.find(known.id.request) === undefined) return true;
     throw new OutcomeUnknownError(`an earlier acquire of lock "${name}" with the same request id`);
   }
@@ -160,7 +159,7 @@ export class LeaseKeeper {
   ): Promise<ClientSession> {
     this.#awaiting += 1;
     try {
-      const opened = await this.#whilePatient(this.#open(settings.ttlMs), settings, name, untilMs);
+      const opened = await this.#withinWait(this.#open(settings.ttlMs), settings, name, untilMs);
       if (opened !== undefined) return opened.value;
       const limitMs = Math.min(settings.waitMs || ENGINE_LIMIT_MS, ENGINE_LIMIT_MS);
       throw new EngineUnavailableError(
@@ -169,7 +168,7 @@ export class LeaseKeeper {
       );
     } finally {
       // First let the caller continue. Otherwise a later acquire could overtake this one.
-      queueMicrotask(() => {
+      soon(() => {
         this.#awaiting -= 1;
       });
     }
@@ -218,7 +217,7 @@ export class LeaseKeeper {
   }
 
   /** Waits for `work`, but not longer than the caller of the acquire wants to wait. `undefined` if `work` takes longer. */
-  #whilePatient<T>(
+  #withinWait<T>(
     work: Promise<T>,
     { signal }: CheckedSettings,
     lock: string,

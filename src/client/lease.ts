@@ -15,16 +15,15 @@ import {
 } from '../fences/transaction.ts';
 import type { Token } from '../token.ts';
 import { handOver } from './handover.ts';
-import { release } from './release.ts';
-import type { LeaseState, Request } from './request.ts';
+import type { LeaseState, LockRequest } from './request.ts';
 
 /** Common parts of {@link Lease} and {@link LeaseSet}. */
 abstract class Held implements AsyncDisposable {
-  protected readonly request: Request;
+  protected readonly request: LockRequest;
   readonly #fenced: boolean;
 
   /** @param fenced true if the work may still write after the lease was lost. Then only the resource refuses late writes. */
-  constructor(request: Request, fenced = false) {
+  constructor(request: LockRequest, fenced = false) {
     this.request = request;
     this.#fenced = fenced;
   }
@@ -40,7 +39,7 @@ abstract class Held implements AsyncDisposable {
   }
 
   get state(): LeaseState {
-    return this.request.state;
+    return this.request.leaseState;
   }
 
   /** Whether this client holds the lock, as far as it knows. This can change at any moment, so send the token with each write. */
@@ -120,7 +119,7 @@ abstract class Held implements AsyncDisposable {
    *   the lock during your work; OutcomeUnknownError if the store does not answer. The release then continues in the background.
    */
   release(): Promise<void> {
-    return release(this.request);
+    return this.request.leave({ kind: 'release' });
   }
 
   /**
@@ -128,8 +127,8 @@ abstract class Held implements AsyncDisposable {
    * is running, waits for its end.
    */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.held) await release(this.request);
-    else if (this.state !== 'lost') await this.request.leaving?.catch(() => {});
+    if (this.held) await this.request.leave({ kind: 'release' });
+    else if (this.state !== 'lost') await this.request.removal();
   }
 }
 

@@ -5,7 +5,7 @@ import { LONGEST_PAGE } from '../protocol/calls.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
 import type { Pawl } from './pawl.ts';
-import { answerOf } from './settle.ts';
+import { answerOf } from './retries.ts';
 
 const OWN_LOCK = 'pawl oldest token';
 /** How long a new holder may be missing in the list of locks after it got its token, in ms. */

@@ -12,7 +12,7 @@ import { checkFlag } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
 import { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
-import type { Request } from './request.ts';
+import type { LockRequest } from './request.ts';
 import type { Scopes } from './scope.ts';
 import { isFenced, type LockSettings, runUnder } from './with-lock.ts';
 
@@ -61,7 +61,7 @@ export interface Job<T> {
 
 export interface JobContext {
   readonly clock: Clock;
-  readonly acquire: (settings: AcquireSettings, tick: Tick) => Promise<Request>;
+  readonly acquire: (settings: AcquireSettings, tick: Tick) => Promise<LockRequest>;
   readonly scopes: Scopes;
 }
 
@@ -74,7 +74,7 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
   checkFlag('takeOver', takeOver);
   const atMs = tickOf('tick', tick, context.clock.wallMs());
   const run = { permits: null, fenced: isFenced(settings) };
-  let request: Request;
+  let request: LockRequest;
   try {
     request = await ask(context, job, { atMs, takeOver });
   } catch (error) {
@@ -98,7 +98,11 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
  * Acquires the lock for the job. If the process pauses for too long, its session ends, and it loses its place in the queue. Then
  * this function asks again.
  */
-async function ask({ clock, acquire }: JobContext, { settings }: Job<unknown>, tick: Tick): Promise<Request> {
+async function ask(
+  { clock, acquire }: JobContext,
+  { settings }: Job<unknown>,
+  tick: Tick,
+): Promise<LockRequest> {
   const { takeOver, fenced: _, waitMs = takeOver === true ? undefined : 0, ...rest } = settings;
   const fromMs = clock.monotonicMs();
   let leftMs = waitMs;

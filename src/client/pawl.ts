@@ -25,11 +25,11 @@ import {
   checkSettings,
   type LockAsk,
 } from './options.ts';
-import type { Request } from './request.ts';
+import type { LockRequest } from './request.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
+import { answerOf } from './retries.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
-import { answerOf } from './settle.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { type WatchSettings, watch } from './watching.ts';
 import type { LeaseWork, LockSettings } from './with-lock.ts';
@@ -218,7 +218,7 @@ export class Pawl implements AsyncDisposable {
     const campaign: Campaign<T> = {
       acquire: async (options) => {
         const request = await this.#requestOne(name, null, checkSettings(options, this.guarantees));
-        return { lease: new Lease(request), stop: (reason) => request.stop(reason) };
+        return { lease: new Lease(request), stop: (reason) => request.abortSignal(reason) };
       },
       lead: (lease) => runUnder(this.#scopes, lease, { permits: null, fenced: false }, lead),
       failed: (error) => this.#announcer.emit('campaignFailed', { name, error }),
@@ -332,7 +332,7 @@ export class Pawl implements AsyncDisposable {
     return this.#request([{ name, mode: checked.mode, permits, tick }], checked);
   }
 
-  #request(locks: readonly AskedLock[], settings: CheckedSettings): Promise<Request> {
+  #request(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
     if (this.#tracing === undefined) return this.#keeper.acquire(locks, settings);
     return this.#tracing.acquire(locks, settings, (traced) => this.#keeper.acquire(locks, traced));
   }

@@ -1,71 +1,66 @@
-import { withResolvers } from '../builtins.ts';
-import { isPawlError, OutcomeUnknownError } from '../errors.ts';
-import type { Request } from './request.ts';
-import { answerOf, keepAsking } from './settle.ts';
+/** The two calls that end a lease. Each is retried until the store answers, and dispatches its result to the request. */
 
-/** How long the caller of a release waits for the store, in ms. After that, the release continues in the background. */
-const PATIENCE_MS = 5000;
+import type { Timer } from '../clock.ts';
+import type { RequestId } from '../core/commands.ts';
+import { isPawlError, type PawlError } from '../errors.ts';
+import type { ClientContext } from './context.ts';
+import type { CheckedSettings } from './options.ts';
+import type { Grants, RequestEvent } from './request-state.ts';
+import { answerOf, retry } from './retries.ts';
 
-/**
- * Releases a lease. Retries until the store has confirmed the release, or until the client's session has ended.
- *
- * @throws NotHeldError, LeaseLostError; OutcomeUnknownError if the store does not answer within 5 s. The release then continues
- *   in the background.
- */
-export function release(lease: Request): Promise<void> {
-  try {
-    lease.startRelease();
-  } catch (error) {
-    return Promise.reject(error);
-  }
-  const { session, id, grants, forget, context } = lease;
-  const { request, traceparent } = id;
-  const { clock, service } = context;
-  const { promise, resolve, reject } = withResolvers<void>();
-  lease.leaving = promise;
-  const onUnknown = (cause?: unknown) =>
-    reject(lease.loss ?? new OutcomeUnknownError(`the release of lock "${lease.first.name}"`, { cause }));
-  const timer = clock.setTimer(PATIENCE_MS, onUnknown);
-  const over = (happened: boolean | undefined, cause?: unknown) => {
-    timer.cancel();
-    // If the release failed, the lock becomes free when the session ends. So this lease must not keep the session alive.
-    session.remove(lease);
-    if (happened === true) lease.ended('released');
-    if (happened === false) lease.lost('the engine says that it is not held');
-    if (happened === undefined || lease.loss !== undefined) onUnknown(cause);
-    else resolve();
+interface LeavingRequest {
+  readonly context: ClientContext;
+  readonly session: { readonly ended: PawlError | undefined };
+  readonly id: RequestId & { readonly traceparent: string | undefined };
+  readonly settings: CheckedSettings;
+  readonly grants: Grants;
+  readonly forget: boolean;
+  readonly doneTickMs: number | undefined;
+  dispatch(event: RequestEvent): void;
+}
+
+const RELEASED: RequestEvent = { kind: 'left', successors: [] };
+
+/** @returns stops the retries */
+export function sendRelease(lease: LeavingRequest): Timer {
+  const { context, grants, forget, doneTickMs } = lease;
+  const { session, request, traceparent } = lease.id;
+  const call = { method: 'release', session, request, traceparent, grants, forget, doneTickMs } as const;
+  const finish = (hasLeft: boolean) => lease.dispatch(hasLeft ? RELEASED : { kind: 'notHeld' });
+  const failed = (cause: unknown) => lease.dispatch({ kind: 'leaveFailed', cause });
+  let isRepeated = false;
+  const mayRetry = () => {
+    isRepeated = true;
+    return true;
   };
-  const failed = (error: unknown) => over(undefined, error);
-  let attempts = 0;
-  keepAsking(clock, {
-    attempt: () => {
-      attempts += 1;
-      return service.ask({
-        method: 'release',
-        session: id.session,
-        request,
-        traceparent,
-        grants,
-        forget,
-        doneTickMs: lease.doneTickMs,
-      });
-    },
-    goOn: () => session.ended === undefined,
+  return retry(context.clock, () => context.service.ask(call), mayRetry, {
     answered: ({ kind }) => {
       // The store may have forgotten a released request. So after the answer "not held", an earlier attempt may have succeeded.
-      if (kind === 'notHeld' && attempts > 1) hasHappened(lease).then(over, failed);
-      else over(kind !== 'notHeld');
+      if (kind === 'notHeld' && isRepeated) hasHappened(lease).then(finish, failed);
+      else finish(kind !== 'notHeld');
     },
     failed,
   });
-  return promise;
+}
+
+/** Moves the lease to another session. @returns stops the retries */
+export function sendTransfer(lease: LeavingRequest, toSession: string): Timer {
+  const { context, session, id, grants, forget, settings } = lease;
+  const to = { session: toSession, request: id.request };
+  const call = { method: 'transfer', ...id, grants, to, owner: settings.owner, forget } as const;
+  const mayRetry = () => session.ended === undefined;
+  return retry(context.clock, () => context.service.ask(call), mayRetry, {
+    answered: (answer) =>
+      lease.dispatch(answer.kind === 'notHeld' ? answer : { kind: 'left', successors: answer.grants }),
+    failed: (cause) => lease.dispatch({ kind: 'leaveFailed', cause }),
+  });
 }
 
 /**
  * Finds out whether a release succeeded if its first attempt got no answer and a retry got the answer "not held". If the session
  * is alive and nobody took the lock away by force, the first attempt succeeded.
  */
-async function hasHappened({ context, id, grants }: Request): Promise<boolean> {
+async function hasHappened({ context, id, grants }: LeavingRequest): Promise<boolean> {
   const { service, clock } = context;
   try {
     const looks = grants.map(({ name }) => answerOf(clock, () => service.ask({ method: 'inspect', name })));

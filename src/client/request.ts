@@ -1,13 +1,30 @@
 import { randomBytes } from 'node:crypto';
 import { withResolvers } from '../builtins.ts';
-import type { Clock } from '../clock.ts';
+import { type Timer, within } from '../clock.ts';
 import type { RequestId } from '../core/commands.ts';
-import { LeaseAtRiskError, LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
-import type { GrantedLock, LockService } from '../protocol/service.ts';
+import { type LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
+import type { CallOf } from '../protocol/calls.ts';
+import type { GrantedLock } from '../protocol/service.ts';
 import { TRACEPARENT } from '../protocol/tracer.ts';
-import type { Announcer } from './events.ts';
+import type { ClientContext } from './context.ts';
+import { leaseController } from './lease-signal.ts';
 import type { CheckedSettings } from './options.ts';
-import type { ClientSession } from './session.ts';
+import { sendRelease, sendTransfer } from './release.ts';
+import {
+  type Effect,
+  firstOf,
+  type Grants,
+  NEW,
+  type RequestEvent,
+  type RequestState,
+  transition,
+  unknownRelease,
+  wasQueued,
+} from './request-state.ts';
+import { OVERTIME_MS } from './retries.ts';
+
+/** How long the caller of a release waits for the store, in ms. After that, the release continues in the background. */
+const RELEASE_LIMIT_MS = 5000;
 
 /** The beginning of all request ids that this process makes. A random text, so that users do not choose the same ids. */
 const IDS = randomBytes(6).toString('hex');
@@ -18,271 +35,287 @@ export function newRequestId(): string {
   return `${IDS}-${lastId}`;
 }
 
-export interface ClientContext {
-  readonly service: LockService;
-  readonly clock: Clock;
-  readonly announcer: Announcer;
-}
-
 /**
  * `held`: the lease is valid. `atRisk`: the lease is valid, but was not renewed for half the TTL, so your work must stop.
  * `releasing`: the release has no answer yet. The other states are final.
  */
 export type LeaseState = 'held' | 'atRisk' | 'releasing' | 'released' | 'exported' | 'lost';
 
+/** What a request needs of its session. `ClientSession` documents the members. */
+export interface RequestSession {
+  readonly id: string;
+  readonly ttlMs: number;
+  readonly remainingMs: number;
+  readonly isFresh: boolean;
+  readonly ended: PawlError | undefined;
+  readonly closed: Promise<boolean> | undefined;
+  find(requestId: string): LockRequest | undefined;
+  list(request: LockRequest): void;
+  unlist(request: LockRequest): void;
+  cancel(call: CallOf<'cancel'>): Promise<void>;
+  mayStillHave(requestId: string): boolean;
+  renewNow(): void;
+  checkDeadline(): void;
+  end(reason: string): void;
+}
+
 /**
- * A request for one or more locks. It begins as an acquire. When the locks are granted, it becomes a lease. The client's session
- * lists the request until it is cancelled or its locks are released.
+ * A request for one or more locks. It keeps the state that `transition` computes, and performs the effects. A subclass says how
+ * the request asks for its locks.
  */
-export abstract class Request {
+export abstract class LockRequest {
   readonly context: ClientContext;
-  readonly session: ClientSession;
+  readonly session: RequestSession;
   readonly id: RequestId & { readonly traceparent: string | undefined };
   readonly settings: CheckedSettings;
-  /** True if the user did not choose the request id. Then nobody repeats the request, and the store can forget it. */
-  readonly forget: boolean;
-  grants: readonly GrantedLock[] = [];
   /** For a scheduled job: the time of the run that is now done, in ms since 1970. Sent to the store with the release. */
   doneTickMs: number | undefined;
-  /** Set while the locks are being released. Settles when the release is confirmed, or when the store does not answer in time. */
-  leaving: Promise<unknown> | undefined;
-  #state: 'asked' | 'queued' | 'failed' | LeaseState = 'asked';
-  readonly #result = withResolvers<void>();
+  #state: RequestState = NEW;
+  /** The promise of the latest acquire, release or export. */
+  #result = withResolvers<void>();
+  /** The latest release, export or cancel. */
+  #removal: Promise<unknown> | undefined;
+  #timer: Timer | undefined;
+  #retries: Timer | undefined;
   #grantedAtMs = 0;
   /** Only created when somebody reads `signal`, because most leases do not need it. */
-  #abort: AbortController | undefined;
+  #controller: AbortController | undefined;
   #abortReason: PawlError | undefined;
-  #loss: LeaseLostError | undefined;
 
-  constructor(
-    context: ClientContext,
-    session: ClientSession,
-    request: string,
-    settings: CheckedSettings,
-    forget: boolean,
-  ) {
+  constructor(context: ClientContext, session: RequestSession, settings: CheckedSettings) {
     this.context = context;
     this.session = session;
+    const request = settings.requestId ?? newRequestId();
     this.id = { session: session.id, request, traceparent: settings.owner[TRACEPARENT] };
     this.settings = settings;
-    this.forget = forget;
   }
 
   abstract get names(): readonly string[];
 
   abstract get isPermit(): boolean;
 
-  /** Sends the request to the lock service. A request that is sent again gets the same grant, or keeps its place in the queue. */
-  abstract ask(): void;
+  /** Sends the call that asks for the locks, and dispatches its result. @returns stops the retries */
+  protected abstract ask(): Timer;
 
-  /** Resolves when the client holds the locks and more than half of the TTL is left. */
-  get result(): Promise<void> {
+  /** How long the request may wait from now on, in ms. */
+  protected abstract limitMs(waitsFor: 'answer' | 'grant'): number;
+
+  protected abstract timeoutError(): PawlError;
+
+  /** Adds what the store knows to the error of an acquire that was cancelled. */
+  protected async explain(error: unknown): Promise<unknown> {
+    return error;
+  }
+
+  /** The only way to change the state. */
+  dispatch(event: RequestEvent): void {
+    const step = transition(this.#state, event);
+    this.#state = step[0];
+    for (let i = 1; i < step.length; i += 1) this.#perform(step[i] as Effect);
+  }
+
+  /** Asks for the locks. Resolves when the client holds them and more than half of the TTL is left. */
+  start(): Promise<void> {
+    const error = this.session.ended;
+    this.dispatch(error === undefined ? { kind: 'start' } : { kind: 'giveUp', error });
     return this.#result.promise;
   }
 
-  /** True if the request surely has no lock and no place in a queue. */
-  protected leftNothing = false;
-
-  /** Adds the request to the session first, so that the client knows the request when the grant arrives. */
-  start(): void {
-    const { ended } = this.session;
-    if (ended !== undefined) {
-      this.leftNothing = true;
-      this.fail(ended);
-      return;
-    }
-    this.session.add(this);
-    this.ask();
+  /**
+   * Releases or exports the lease. Retries until the store has confirmed it, or until the session has ended.
+   *
+   * @throws NotHeldError, LeaseLostError; OutcomeUnknownError if the store does not answer a release within 5 s
+   */
+  leave(event: RequestEvent & { kind: 'release' | 'export' }): Promise<void> {
+    const error = this.#whyNotHeld();
+    if (error !== undefined) return Promise.reject(error);
+    this.#result = withResolvers();
+    this.#removal = this.#result.promise;
+    this.dispatch(event);
+    return this.#result.promise;
   }
 
-  /** Called when the locks are granted. Can be called twice, because the answer and an event can report the same grant. */
-  granted(grants: readonly GrantedLock[]): void {
-    if (!this.isWaiting || this.grants.length > 0) return;
-    this.grants = grants;
-    if (this.session.fresh) this.#hold();
-    else
-      this.session.untilFresh().then(
-        () => this.#hold(),
-        (error) => this.fail(error),
-      );
+  /** Resolves when the running release, export, cancel or `close()` has ended or is overdue. Never rejects. */
+  async removal(): Promise<void> {
+    await (this.phase === 'closed' ? this.session.closed : this.#removal)?.catch(() => {});
   }
 
-  /** Sends the request again, because the store lost the grant before the lease began. */
-  forgetGrant(): void {
-    this.grants = [];
-    this.ask();
+  get phase(): RequestState['phase'] {
+    return this.#state.phase;
   }
 
-  #hold(): void {
-    if (!this.isWaiting || this.grants.length === 0) return;
-    this.#state = 'held';
-    this.#grantedAtMs = this.context.clock.monotonicMs();
-    this.stopWaiting();
-    this.#result.resolve();
-  }
-
-  /** Ends the acquire with an error. If the store may have granted the locks, they are released (S6). */
-  fail(error: unknown): void {
-    if (!this.isWaiting) return;
-    this.#state = 'failed';
-    this.stopWaiting();
-    if (this.leftNothing) this.session.remove(this);
-    else this.session.takeBack(this);
-    this.reject(error);
-  }
-
-  /** Ends the acquire with an error, because the store has refused it. */
-  refused(error: PawlError): void {
-    this.leftNothing = true;
-    this.fail(error);
-  }
-
-  /** Stops the timers of the acquire. Called when the locks are granted or the acquire has failed. */
-  protected abstract stopWaiting(): void;
-
-  protected reject(error: unknown): void {
-    this.#result.reject(error);
-  }
-
-  /** Notes that the request waits in a queue. Returns `false` if this was known before. */
-  protected queue(): boolean {
-    if (this.#state !== 'asked') return false;
-    this.#state = 'queued';
-    return true;
+  /** The state that the user sees. Checks first whether the TTL is over, because the timer for this may be late. */
+  get leaseState(): LeaseState {
+    if (this.isHeld || this.phase === 'releasing' || this.phase === 'exporting') this.session.checkDeadline();
+    const { phase } = this;
+    if (phase === 'exporting') return 'releasing';
+    return phase === 'closed' ? 'released' : (phase as LeaseState);
   }
 
   /** Whether the acquire has neither succeeded nor failed yet. */
   get isWaiting(): boolean {
-    return this.#state === 'asked' || this.#state === 'queued';
+    const { phase } = this;
+    return phase === 'asking' || phase === 'queued' || phase === 'granted';
   }
 
-  get isQueued(): boolean {
-    return this.#state === 'queued' && this.grants.length === 0;
-  }
-
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController();
-      makePunctual(this.#abort.signal, () => this.state);
-      if (this.#abortReason !== undefined) this.#abort.abort(this.#abortReason);
-    }
-    return this.#abort.signal;
-  }
-
-  /** Checks first whether the TTL is over, because the timer for this may be late. */
-  get state(): LeaseState {
-    if (this.inForce) this.session.checkDeadline();
-    return this.#state as LeaseState;
-  }
-
-  /** Whether the client still has the lease, also while a release is running. Does not check whether the TTL is over. */
-  get inForce(): boolean {
-    return this.isHeld || this.#state === 'releasing';
-  }
-
-  /** Whether the client has the lease and has not begun to release it. */
+  /** Whether the client has the lease and has not begun to release it. Does not check whether the TTL is over. */
   get isHeld(): boolean {
-    return this.#state === 'held' || this.#state === 'atRisk';
+    return this.phase === 'held' || this.phase === 'atRisk';
   }
 
-  /** Whether the store has granted the locks and the client has not begun to release them. */
-  get isGranted(): boolean {
-    return this.isHeld || (this.isWaiting && this.grants.length > 0);
+  get wasQueued(): boolean {
+    return wasQueued(this.#state);
   }
 
-  /** The first lock of this request. Most requests have only one. */
+  /** True if the user did not choose the request id. Then nobody repeats the request, and the store can forget it. */
+  get forget(): boolean {
+    return this.settings.requestId === undefined;
+  }
+
+  get grants(): Grants {
+    return 'grants' in this.#state ? this.#state.grants : [];
+  }
+
   get first(): GrantedLock {
-    const [first] = this.grants;
-    if (first === undefined) throw new NotHeldError('', 'no lock was granted');
-    return first;
+    return firstOf(this.grants);
+  }
+
+  /** The grants of the lease in its new session, after an export. */
+  get successors(): Grants {
+    return this.#state.phase === 'exported' ? this.#state.successors : [];
   }
 
   get loss(): LeaseLostError | undefined {
-    return this.#loss;
+    return this.#state.phase === 'lost' ? this.#state.error : undefined;
   }
 
-  /**
-   * Throws an error if the client does not hold the locks any more.
-   *
-   * @throws LeaseLostError after the TTL or if the lock was taken away; NotHeldError after the release
-   */
+  get signal(): AbortSignal {
+    this.#controller ??= leaseController(() => this.leaseState, this.#abortReason);
+    return this.#controller.signal;
+  }
+
+  /** The call that takes this request out of its queues and releases its locks. */
+  get cancelCall(): CallOf<'cancel'> {
+    const { session, request } = this.id;
+    return { method: 'cancel', session, request, names: this.names, orphaned: false };
+  }
+
+  /** @throws LeaseLostError after the TTL or if the lock was taken away; NotHeldError after the release */
   assertHeld(): void {
-    const { state } = this;
-    if (state === 'held' || state === 'atRisk') return;
-    const how = state === 'releasing' ? 'released' : state;
-    throw this.#loss ?? new NotHeldError(this.first.name, `the lease was ${how}`);
-  }
-
-  /** Aborts the signal of the lease, because no renewal succeeded for half the TTL (C3). */
-  endangered(sinceMs: number, cause: unknown): void {
-    if (this.#state !== 'held') return;
-    this.#state = 'atRisk';
-    const { name, token } = this.first;
-    const error = new LeaseAtRiskError(name, token, sinceMs, this.session.ttlMs, { cause });
-    this.stop(error);
-    for (const grant of this.grants)
-      this.context.announcer.emit('atRisk', { name: grant.name, token: grant.token, error });
-  }
-
-  /** Ends the lease because it was lost. Changes the state first, so that listeners see the new state. */
-  lost(reason: string, cause?: unknown): void {
-    if (!this.inForce) return;
-    this.#state = 'lost';
-    const { name, token } = this.first;
-    const error = new LeaseLostError(name, token, reason, { cause });
-    this.#loss = error;
-    this.stop(error);
-    for (const grant of this.grants)
-      this.context.announcer.emit('lost', { name: grant.name, token: grant.token, error });
-  }
-
-  /**
-   * Marks the lease as being released.
-   *
-   * @throws LeaseLostError or NotHeldError if the client does not have the lease any more
-   */
-  startRelease(): void {
-    this.assertHeld();
-    this.#state = 'releasing';
-  }
-
-  ended(state: 'released' | 'exported'): void {
-    if (!this.inForce) return;
-    this.#state = state;
-    const { announcer } = this.context;
-    if (state === 'exported' || !announcer.hears('released')) return;
-    const heldMs = this.context.clock.monotonicMs() - this.#grantedAtMs;
-    for (const { name, token } of this.grants) announcer.emit('released', { name, token, heldMs });
+    const error = this.#whyNotHeld();
+    if (error !== undefined) throw error;
   }
 
   /** Aborts the signal of the lease, so that the work stops. This does not release the lock. */
-  stop(reason: PawlError): void {
+  abortSignal(reason: PawlError): void {
     this.#abortReason ??= reason;
-    this.#abort?.abort(reason);
+    this.#controller?.abort(reason);
   }
-}
 
-const readAborted = Object.getOwnPropertyDescriptor(AbortSignal.prototype, 'aborted')?.get;
+  #whyNotHeld(): PawlError | undefined {
+    const state = this.leaseState;
+    if (state === 'held' || state === 'atRisk') return undefined;
+    return (
+      this.loss ??
+      new NotHeldError(this.first.name, `the lease was ${state === 'releasing' ? 'released' : state}`)
+    );
+  }
 
-/**
- * Makes a signal check the TTL when somebody reads the signal. While other code blocks the event loop, no timer can abort the
- * signal.
- *
- * @param look aborts the signal if the TTL is over
- */
-function makePunctual(signal: AbortSignal, look: () => void): AbortSignal {
-  return Object.defineProperties(signal, {
-    aborted: {
-      get: () => {
-        look();
-        return readAborted?.call(signal);
-      },
-    },
-    throwIfAborted: {
-      value: () => {
-        look();
-        AbortSignal.prototype.throwIfAborted.call(signal);
-      },
-    },
-  });
+  #perform(effect: Effect): void {
+    const { session, context } = this;
+    switch (effect.kind) {
+      case 'ask':
+        this.#retries = this.ask();
+        break;
+      case 'sendRelease':
+        this.#setTimer(RELEASE_LIMIT_MS, () => this.dispatch({ kind: 'releaseOverdue' }));
+        this.#retries = sendRelease(this);
+        break;
+      case 'sendTransfer':
+        this.#retries = sendTransfer(this, effect.toSession);
+        break;
+      case 'renewSession':
+        session.renewNow();
+        break;
+      case 'cancel':
+        this.#removal = session.cancel(this.cancelCall).then(() => session.unlist(this));
+        break;
+      case 'cancelStray':
+        void this.#cancelStray();
+        break;
+      case 'list':
+        session.list(this);
+        break;
+      case 'unlist':
+        session.unlist(this);
+        break;
+      case 'waitForAnswer':
+      case 'waitForGrant': {
+        const limitMs = this.limitMs(effect.kind === 'waitForAnswer' ? 'answer' : 'grant');
+        this.#setTimer(limitMs, () => this.dispatch({ kind: 'giveUp', error: this.timeoutError() }));
+        break;
+      }
+      case 'stopWaiting':
+        this.#timer?.cancel();
+        this.#retries?.cancel();
+        break;
+      case 'resolve':
+        if (this.isHeld) this.#grantedAtMs = context.clock.monotonicMs();
+        this.#result.resolve();
+        break;
+      case 'settleAfterClose': {
+        const { resolve, reject } = this.#result;
+        void session.closed?.then((isFree) => (isFree ? resolve() : reject(unknownRelease(this.grants))));
+        break;
+      }
+      case 'reject':
+        this.#result.reject(effect.error);
+        break;
+      case 'rejectAfterCancel':
+        void this.#rejectAfterCancel(effect.error);
+        break;
+      case 'abortSignal':
+        this.abortSignal(effect.error);
+        break;
+      case 'emitQueued':
+        this.settings.onQueued?.();
+        for (const name of this.names)
+          context.announcer.emit('queued', { name, requestId: this.id.request, ahead: effect.ahead });
+        break;
+      case 'emitReleased':
+        if (context.announcer.hears('released')) this.#emitReleased();
+        break;
+      case 'emitAtRisk':
+      case 'emitLost':
+        for (const { name, token } of this.grants)
+          context.announcer.emit(effect.kind === 'emitLost' ? 'lost' : 'atRisk', {
+            name,
+            token,
+            error: effect.error,
+          });
+    }
+  }
+
+  #setTimer(delayMs: number, fire: () => void): void {
+    this.#timer?.cancel();
+    this.#timer = this.context.clock.setTimer(delayMs, fire);
+  }
+
+  async #cancelStray(): Promise<void> {
+    await this.removal();
+    // If the session lists the id, a running release or a new acquire with the same id owns what the store has.
+    if (this.session.find(this.id.request) === undefined) await this.session.cancel(this.cancelCall);
+  }
+
+  /** Waits a short time for the cancel, so that the lock is usually free when the caller sees the error. */
+  async #rejectAfterCancel(error: unknown): Promise<void> {
+    const explained = this.removal().then(() => this.explain(error));
+    this.#result.reject((await within(this.context.clock, OVERTIME_MS, explained))?.value ?? error);
+  }
+
+  #emitReleased(): void {
+    const { clock, announcer } = this.context;
+    const heldMs = clock.monotonicMs() - this.#grantedAtMs;
+    for (const { name, token } of this.grants) announcer.emit('released', { name, token, heldMs });
+  }
 }

@@ -1,19 +1,26 @@
 import type { Timer } from '../clock.ts';
-import { LeaseLostError, NotHeldError } from '../errors.ts';
+import { LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
+import type { ClientContext } from './context.ts';
 import type { Handover } from './handover.ts';
 import type { CheckedSettings } from './options.ts';
-import { type ClientContext, newRequestId, Request } from './request.ts';
-import type { ClientSession } from './session.ts';
-import { keepAsking } from './settle.ts';
+import { LockRequest, type RequestSession } from './request.ts';
+import { retry } from './retries.ts';
 
-/** Takes over a lease that another process exported. The client's own session renews the lease from then on. */
-export class Resumption extends Request {
+/** A request that takes over a lease that another process exported. The client's own session renews the lease from then on. */
+export class Resumption extends LockRequest {
   readonly #handover: Handover;
-  #timer: Timer | undefined;
+  /** When the exported lease has surely ended, in ms of the monotonic clock. */
+  readonly #untilMs: number;
 
-  constructor(context: ClientContext, session: ClientSession, handover: Handover, settings: CheckedSettings) {
-    super(context, session, newRequestId(), settings, true);
+  constructor(
+    context: ClientContext,
+    session: RequestSession,
+    handover: Handover,
+    settings: CheckedSettings,
+  ) {
+    super(context, session, settings);
     this.#handover = handover;
+    this.#untilMs = context.clock.monotonicMs() + handover.ttlMs;
   }
 
   get names(): readonly string[] {
@@ -24,52 +31,52 @@ export class Resumption extends Request {
     return this.#handover.permit === true;
   }
 
-  /**
-   * Starts to take over the lease. If this fails, {@link result} rejects with NotHeldError, with LeaseLostError if the TTL or the
-   * new session ended first, or with another error from the store.
-   */
-  override start(): void {
-    const { ttlMs } = this.#handover;
-    const tooLate = () => this.fail(this.#lost(`no engine answered within its TTL of ${ttlMs} ms`));
-    this.#timer = this.context.clock.setTimer(ttlMs, tooLate);
-    super.start();
+  /** @throws NotHeldError; LeaseLostError if the TTL or the new session ended first; another error from the store */
+  override start(): Promise<void> {
+    return super.start().catch((error: unknown) => {
+      throw error === this.session.ended ? this.#lost('its session ended', error) : error;
+    });
   }
 
-  protected stopWaiting(): void {
-    this.#timer?.cancel();
-  }
-
-  protected override reject(error: unknown): void {
-    super.reject(error === this.session.ended ? this.#lost('its session ended', error) : error);
-  }
-
-  #lost(reason: string, cause?: unknown): LeaseLostError {
-    return new LeaseLostError(this.#handover.name, this.#handover.token, reason, { cause });
-  }
-
-  ask(): void {
+  protected ask(): Timer {
     const { name, token, session, request } = this.#handover;
     const { service, clock } = this.context;
     const { owner } = this.settings;
     const grants = [{ name, token }];
-    keepAsking(clock, {
-      attempt: () =>
-        service.ask({
-          method: 'transfer',
-          session,
-          request,
-          grants,
-          to: this.id,
-          owner,
-          forget: this.forget,
-        }),
-      goOn: () => this.isWaiting,
-      answered: (answer) => {
-        this.leftNothing = answer.kind === 'notHeld';
-        if (answer.kind === 'transferred') this.granted(answer.grants);
-        else this.fail(new NotHeldError(name, 'the exported lease has expired or was already resumed'));
-      },
-      failed: (error) => this.fail(error),
+    const call = {
+      method: 'transfer',
+      session,
+      request,
+      grants,
+      to: this.id,
+      owner,
+      forget: this.forget,
+    } as const;
+    const mayRetry = () => this.isWaiting;
+    return retry(clock, () => service.ask(call), mayRetry, {
+      answered: (answer) =>
+        this.dispatch(
+          answer.kind === 'transferred'
+            ? { kind: 'granted', grants: answer.grants, isFresh: this.session.isFresh }
+            : {
+                kind: 'refused',
+                error: new NotHeldError(name, 'the exported lease has expired or was already resumed'),
+              },
+        ),
+      // An earlier attempt may have succeeded, whatever this error says.
+      failed: (error) => this.dispatch({ kind: 'giveUp', error }),
     });
+  }
+
+  protected limitMs(): number {
+    return Math.max(0, this.#untilMs - this.context.clock.monotonicMs());
+  }
+
+  protected timeoutError(): PawlError {
+    return this.#lost(`no engine answered within its TTL of ${this.#handover.ttlMs} ms`);
+  }
+
+  #lost(reason: string, cause?: unknown): LeaseLostError {
+    return new LeaseLostError(this.#handover.name, this.#handover.token, reason, { cause });
   }
 }

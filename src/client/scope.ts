@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { withResolvers } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 import type { Lease } from './lease.ts';
-import { NEVER_MS } from './settle.ts';
+import { NEVER_MS } from './retries.ts';
 
 /** The work of one `withLock` call. Nested calls for the same lock can use the same lease, one after another. */
 export class Scope {

@@ -1,13 +1,15 @@
-import { type Timer, within } from '../clock.ts';
+import type { Timer } from '../clock.ts';
 import { highestToken } from '../core/holders.ts';
 import { type PawlError, RequestFinishedError, SessionEndedError } from '../errors.ts';
-import type { StoredRequest } from '../protocol/calls.ts';
+import type { CallOf, StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import { tickErrorOf } from '../protocol/ticks.ts';
 import { TransientMap } from '../transient-map.ts';
+import { closeSession } from './close-session.ts';
+import type { ClientContext } from './context.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
-import type { ClientContext, Request } from './request.ts';
-import { answerOf } from './settle.ts';
+import type { LockRequest, RequestSession } from './request.ts';
+import type { RequestEvent } from './request-state.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const LONGEST_TICK_MS = 1000;
@@ -17,23 +19,21 @@ const MOST_RENEWALS = 3;
  * The maximum number of finished requests with ids of the user that the store remembers for one session. Each renewal reads them.
  */
 const MOST_REMEMBERED = 1000;
-/** How long closing a session waits for the store, in ms. */
-export const CLOSE_PATIENCE_MS = 5000;
 
 /**
  * A session shows the store that this client is alive. All leases with the same TTL share a session, so one renewal is enough for
  * all of them (C2). The TTL counts from the moment when the client sent the last successful renewal, not from the answer (C1).
+ * The session tells its requests what it learns from renewals and messages, and their `transition` decides what follows.
  */
-export class ClientSession {
+export class ClientSession implements RequestSession {
   readonly id: string;
   readonly ttlMs: number;
   readonly #context: ClientContext;
   readonly #onOver: () => void;
   /** All requests that wait for a lock, hold a lock or release a lock. */
-  readonly #requests = new TransientMap<string, Request>();
+  readonly #requests = new TransientMap<string, LockRequest>();
   /** Requests that the client could not cancel. The next renewal comes soon and shows whether they are still in the store. */
-  readonly #owed = new Set<string>();
-  readonly #freshWaits = new Set<() => void>();
+  readonly #uncancelled = new Set<string>();
   readonly #unlisten: () => void;
   /** When the client sent the last successful renewal. The TTL counts from then. */
   #renewedAt: Moment;
@@ -43,6 +43,7 @@ export class ClientSession {
   #timer: Timer | undefined;
   #lastFailure: unknown;
   #ended: PawlError | undefined;
+  #closed: Promise<boolean> | undefined;
 
   /**
    * @param openedAt a moment before the client asked the store to open the session
@@ -73,22 +74,27 @@ export class ClientSession {
     return this.#ended;
   }
 
+  /** After {@link close}: whether the store has confirmed that the locks are free. */
+  get closed(): Promise<boolean> | undefined {
+    return this.#closed;
+  }
+
   /** Whether more than half of the TTL is left, so that a new lease can start. */
-  get fresh(): boolean {
+  get isFresh(): boolean {
     return this.remainingMs > this.ttlMs / 2;
   }
 
   /** Whether a new lease can begin in this session. Otherwise the client opens another session. */
   get hasRoom(): boolean {
-    return this.fresh && this.#remembered < MOST_REMEMBERED;
+    return this.isFresh && this.#remembered < MOST_REMEMBERED;
   }
 
-  find(requestId: string): Request | undefined {
+  find(requestId: string): LockRequest | undefined {
     return this.#requests.get(requestId);
   }
 
   /** Adds a request. If the last renewal is too old, renews the session, so that the new lease has nearly its whole TTL. */
-  add(request: Request): void {
+  list(request: LockRequest): void {
     this.#requests.set(request.id.request, request);
     const nowMs = this.#context.clock.monotonicMs();
     const { ttlMs } = this;
@@ -97,23 +103,14 @@ export class ClientSession {
   }
 
   /** Removes a request from the client's list. If it is still in the store, the client cancels it after the next renewal. */
-  remove(request: Request): void {
+  unlist(request: LockRequest): void {
     if (this.#requests.delete(request.id.request) && !request.forget) this.#remembered += 1;
   }
 
-  /**
-   * Waits until more than half of the TTL is left. Renews the session if necessary.
-   *
-   * @throws the reason why the session ended, if it did
-   */
-  async untilFresh(): Promise<void> {
-    while (!this.fresh) {
-      this.checkDeadline();
-      if (this.#ended !== undefined) throw this.#ended;
-      const renewed = new Promise<void>((resolve) => this.#freshWaits.add(resolve));
-      void this.#renew();
-      await renewed;
-    }
+  /** Renews the session for a request that cannot become a lease before that. */
+  renewNow(): void {
+    this.checkDeadline();
+    if (this.#ended === undefined) void this.#renew();
   }
 
   checkDeadline(): void {
@@ -124,47 +121,38 @@ export class ClientSession {
   /** Ends the session: all its leases are lost, and its waiting requests fail. */
   end(reason: string, cause?: unknown): void {
     if (this.#ended !== undefined) return;
-    const requests = this.#stop(new SessionEndedError(reason));
-    for (const request of requests) request.lost(`its session ended: ${reason}`, cause);
+    const error = new SessionEndedError(reason);
+    this.#stop(error);
+    this.#tellAll({ kind: 'sessionEnded', error, reason: `its session ended: ${reason}`, cause });
   }
 
   /**
-   * Releases all locks of the session and ends it. Waits up to 5 s for the store. If there is no answer, the session expires by
-   * itself.
+   * Releases all locks of the session and ends it. Never rejects.
    *
-   * @param reason why the session is closed. Waiting requests fail with this error, and the signals of the leases abort with it.
+   * @param error why the session is closed. Waiting requests fail with this error, and the signals of the leases abort with it.
    */
-  async close(reason: PawlError): Promise<void> {
+  async close(error: PawlError): Promise<void> {
     if (this.#ended !== undefined) return;
-    const requests = this.#stop(reason);
-    const { clock, service } = this.#context;
-    const closed = answerOf(clock, () => service.ask({ method: 'closeSession', session: this.id }));
-    const closing = within(clock, CLOSE_PATIENCE_MS, closed).catch(leaveToExpiry);
-    for (const request of requests) {
-      if (!request.inForce) continue;
-      request.leaving = closing;
-      request.ended('released');
-      request.stop(reason);
-    }
-    await closing;
+    this.#stop(error);
+    const cancels = [...this.#requests.values()].map((request) => request.cancelCall);
+    this.#closed = closeSession(this.#context, this, cancels);
+    this.#tellAll({ kind: 'sessionClosed', error });
+    await this.#closed;
   }
 
-  /** Stops the renewals and lets all waiting requests fail. Returns all requests of the session. */
-  #stop(reason: PawlError): Request[] {
+  #stop(reason: PawlError): void {
     this.#ended = reason;
     this.#timer?.cancel();
     this.#unlisten();
     this.#onOver();
-    const requests = [...this.#requests.values()];
-    this.#requests.clear();
-    for (const request of requests) request.fail(reason);
-    this.#wakeFreshWaits();
-    return requests;
   }
 
-  #wakeFreshWaits(): void {
-    for (const wake of this.#freshWaits) wake();
-    this.#freshWaits.clear();
+  #tellAll(event: RequestEvent): void {
+    for (const request of [...this.#requests.values()]) request.dispatch(event);
+  }
+
+  #inPhase(phase: LockRequest['phase']): LockRequest[] {
+    return [...this.#requests.values()].filter((request) => request.phase === phase);
   }
 
   /** Sets the timer for the next renewal or the next check of the clocks. */
@@ -186,8 +174,8 @@ export class ClientSession {
    */
   #renewalDueInMs(): number {
     const { clock } = this.#context;
-    const isAwaited = [...this.#requests.values()].some((request) => request.isQueued);
-    const afterMs = this.#owed.size > 0 ? 0 : this.ttlMs / (isAwaited ? 6 : 3);
+    const isAwaited = this.#inPhase('queued').length > 0;
+    const afterMs = this.#uncancelled.size > 0 ? 0 : this.ttlMs / (isAwaited ? 6 : 3);
     const dueInMs = afterMs - elapsedMs(clock, this.#renewedAt);
     return Math.max(dueInMs, this.ttlMs / 12 - elapsedMs(clock, this.#triedAt));
   }
@@ -197,7 +185,7 @@ export class ClientSession {
     if (this.#ended !== undefined) return;
     const sinceMs = elapsedMs(this.#context.clock, this.#renewedAt);
     if (sinceMs >= this.ttlMs / 2)
-      for (const request of this.#requests.values()) request.endangered(sinceMs, this.#lastFailure);
+      this.#tellAll({ kind: 'renewalOverdue', sinceMs, ttlMs: this.ttlMs, cause: this.#lastFailure });
     if (this.#renewalDueInMs() <= 0) {
       if (this.#requests.size === 0) {
         void this.close(new SessionEndedError('no request used it'));
@@ -215,8 +203,8 @@ export class ClientSession {
     if (this.#underWay >= MOST_RENEWALS) return;
     this.#underWay += 1;
     try {
-      const all = [...this.#requests.values()];
-      const [granted, queued] = [all.filter((each) => each.isGranted), all.filter((each) => each.isQueued)];
+      const granted = [...this.#requests.values()].filter((each) => each.isHeld || each.phase === 'granted');
+      const queued = this.#inPhase('queued');
       const { alive, requests } = await service.ask({ method: 'keepAlive', session: this.id });
       if (this.#ended !== undefined) return;
       if (!alive) {
@@ -226,10 +214,11 @@ export class ClientSession {
       if (sentAt.monotonicMs >= this.#renewedAt.monotonicMs) this.#renewedAt = sentAt;
       this.checkDeadline();
       if (this.#ended !== undefined) return;
-      this.#owed.clear();
+      this.#uncancelled.clear();
       this.#arm();
-      this.#wakeFreshWaits();
       this.#reconcile(granted, queued, requests);
+      for (const request of this.#inPhase('granted'))
+        request.dispatch({ kind: 'renewed', isFresh: this.isFresh });
     } catch (error) {
       this.#lastFailure = error;
       if (this.#ended === undefined) announcer.emit('renewFailed', { ttlMs: this.ttlMs, error });
@@ -247,80 +236,68 @@ export class ClientSession {
    * @param queued the requests that waited before the store was asked
    */
   #reconcile(
-    granted: readonly Request[],
-    queued: readonly Request[],
+    granted: readonly LockRequest[],
+    queued: readonly LockRequest[],
     requests: readonly StoredRequest[],
   ): void {
     const stored = new Map(requests.map((each) => [each.request, each]));
     for (const request of granted) {
-      const { state, locks, token } = stored.get(request.id.request) ?? { state: 'missing', locks: [] };
-      const gone = request.grants.find(({ name }) => state !== 'held' || !locks.includes(name));
-      if (gone !== undefined) this.#loseAlone(request, `the engine says that "${gone.name}" is not held`);
-      else if (token !== highestToken(request.grants))
-        this.#loseAlone(request, 'the engine granted it again, so another client may have held it meanwhile');
+      const reason = whyMissing(request, stored.get(request.id.request));
+      if (reason !== undefined) request.dispatch({ kind: 'grantMissing', reason });
     }
-    // The store does not list these requests as waiting. They lost their place, or a message was lost. Send them again.
     for (const request of queued)
-      if (request.isQueued && stored.get(request.id.request)?.state !== 'waiting') request.ask();
-    for (const { request, locks } of requests)
-      if (!this.#requests.has(request)) void this.giveBack(request, locks, true);
+      if (stored.get(request.id.request)?.state !== 'waiting') request.dispatch({ kind: 'outOfSync' });
+    for (const { request, locks: names } of requests)
+      if (!this.#requests.has(request))
+        void this.cancel({ method: 'cancel', session: this.id, request, names, orphaned: true });
   }
 
-  /** Cancels a request in the store, then removes it from the client's list. */
-  takeBack(request: Request): void {
-    request.leaving = this.giveBack(request.id.request, request.names).finally(() => this.remove(request));
-  }
-
-  /**
-   * Cancels a request in the store: the request leaves the queue or releases its locks. If this fails, the client tries again
-   * after the next renewal.
-   *
-   * @param isOrphaned true if the client did not know the request
-   */
-  async giveBack(requestId: string, names: readonly string[], isOrphaned = false): Promise<void> {
+  /** Sends a cancel. Never rejects: if it fails, the client tries again after the next renewal. */
+  async cancel(call: CallOf<'cancel'>): Promise<void> {
     if (this.#ended !== undefined) return;
     const { service, announcer } = this.#context;
+    const { request: requestId, names, orphaned } = call;
     try {
-      const id = { session: this.id, request: requestId };
-      const { was } = await service.ask({ method: 'cancel', ...id, names, orphaned: isOrphaned });
-      if (isOrphaned && was !== 'nothing') announcer.emit('orphaned', { names, requestId });
+      const { was } = await service.ask(call);
+      if (orphaned && was !== 'nothing') announcer.emit('orphaned', { names, requestId });
     } catch {
-      this.#owed.add(requestId);
+      this.#uncancelled.add(requestId);
       if (this.#ended === undefined) this.#arm();
     }
   }
 
   /** Whether the store may still have this request, because the client could not cancel it. */
-  owes(requestId: string): boolean {
-    return this.#owed.has(requestId);
+  mayStillHave(requestId: string): boolean {
+    return this.#uncancelled.has(requestId);
   }
 
   /** Sends all waiting requests again, because a message about a grant may have been lost with the connection. */
   #askAgain(): void {
-    for (const request of this.#requests.values()) if (request.isQueued) request.ask();
+    for (const request of this.#inPhase('queued')) request.dispatch({ kind: 'outOfSync' });
   }
 
-  #hear(event: SessionEvent): void {
-    const request = this.#requests.get(event.request);
-    if (event.kind === 'granted') {
-      // If the user has used this request id before, the event may be about the earlier request. So ask for the present state.
-      if (request?.forget === true) request.granted(event.grants);
-      else if (request?.isWaiting) request.ask();
-    } else if (event.kind === 'tickDone') request?.refused(tickErrorOf(request.names[0] ?? '', event));
-    else if (request !== undefined) {
-      request.fail(new RequestFinishedError(event.request, 'broken'));
-      this.#loseAlone(request, `it was broken (${event.reason})`);
+  #hear(message: SessionEvent): void {
+    const request = this.#requests.get(message.request);
+    request?.dispatch(this.#eventOf(message, request));
+  }
+
+  #eventOf(message: SessionEvent, request: LockRequest): RequestEvent {
+    if (message.kind === 'tickDone')
+      return { kind: 'refused', error: tickErrorOf(request.names[0] ?? '', message) };
+    if (message.kind === 'broken') {
+      const error = new RequestFinishedError(message.request, 'broken');
+      return { kind: 'broken', error, reason: `it was broken (${message.reason})` };
     }
-  }
-
-  /** Ends one lease that was lost. The session and its other leases continue. */
-  #loseAlone(request: Request, reason: string): void {
-    if (request.isGranted && !request.isHeld) request.forgetGrant();
-    // If a release is running, its answer will show whether the lock was lost.
-    if (!request.isHeld) return;
-    request.lost(reason);
-    this.takeBack(request);
+    // If the user has used this request id before, the message may be about the earlier request.
+    if (!request.forget) return { kind: 'outOfSync' };
+    return { kind: 'grantMessage', grants: message.grants, isFresh: this.isFresh };
   }
 }
 
-function leaveToExpiry(): void {}
+/** Why the store does not have the grants of a request. `undefined` if it has them. */
+function whyMissing({ grants }: LockRequest, stored: StoredRequest | undefined): string | undefined {
+  const gone = grants.find(({ name }) => stored?.state !== 'held' || !stored.locks.includes(name));
+  if (gone !== undefined) return `the engine says that "${gone.name}" is not held`;
+  if (stored?.token === highestToken(grants)) return undefined;
+  return 'the engine granted it again, so another client may have held it meanwhile';
+}

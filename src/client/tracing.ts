@@ -12,7 +12,7 @@ import {
   writeTraceparent,
 } from '../protocol/tracer.ts';
 import type { CheckedSettings } from './options.ts';
-import type { Request } from './request.ts';
+import type { LockRequest } from './request.ts';
 
 export type { PawlSpan, PawlTracer } from '../protocol/tracer.ts';
 
@@ -30,8 +30,8 @@ export class Tracing {
   async acquire(
     locks: readonly AskedLock[],
     settings: CheckedSettings,
-    run: (settings: CheckedSettings) => Promise<Request>,
-  ): Promise<Request> {
+    run: (settings: CheckedSettings) => Promise<LockRequest>,
+  ): Promise<LockRequest> {
     const names = locks.map(({ name }) => name);
     const attributes = {
       'pawl.locks': names.join(' '),

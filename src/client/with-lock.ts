@@ -10,8 +10,8 @@ import {
 import { checkFlag } from '../protocol/arguments.ts';
 import type { Lease } from './lease.ts';
 import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
+import { NEVER_MS, withinOrAborted } from './retries.ts';
 import type { Scope, Scopes } from './scope.ts';
-import { NEVER_MS, withinOrAborted } from './settle.ts';
 
 export interface LockSettings extends AcquireSettings {
   /**

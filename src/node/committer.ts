@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { dropOldest } from '../caches.ts';
-import { type Clock, sleep } from '../clock.ts';
+import { type Clock, sleep, soon } from '../clock.ts';
 import type { Command, OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
@@ -96,7 +96,7 @@ export class Committer {
   #pumpSoon(): void {
     if (this.#pumping) return;
     this.#pumping = true;
-    queueMicrotask(() => {
+    soon(() => {
       this.#pumping = false;
       this.#pump();
     });

@@ -50,6 +50,12 @@ export interface LockState {
   readonly doneTickMs?: number | undefined;
 }
 
+/** Receives the result of a call, where a promise would cost too much. One of the two methods is called, once. */
+export interface Reply<T> {
+  answered(answer: T): void;
+  failed(error: unknown): void;
+}
+
 /** Answers calls about locks: in this process, or by asking a server. */
 export interface LockService {
   readonly guarantees: EngineGuarantees;

@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws';
-import { turn } from '../clock.ts';
+import { beforeNextEvent, turn } from '../clock.ts';
 import { Arrivals, type Transport } from './transport.ts';
 
 export class SocketTransport extends Arrivals implements Transport {
@@ -37,8 +37,8 @@ export class SocketTransport extends Arrivals implements Transport {
   }
 
   defer(run: () => void): void {
-    // `nextTick` runs before the next network event. Until then, further messages can join the same frame.
-    process.nextTick(run);
+    // Until the next network event, further messages can join the same frame.
+    beforeNextEvent(run);
   }
 
   yieldTo(run: () => void): void {

@@ -5,7 +5,7 @@ import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/client/open.ts';
-import { settle } from '../../src/client/settle.ts';
+import { settle } from '../../src/client/retries.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';

@@ -111,14 +111,14 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'assertHeld trusts a timer to notice the deadline',
     file: 'client/request.ts',
-    from: 'if (this.inForce) this.session.checkDeadline();',
-    to: '',
+    from: 'this.session.checkDeadline();',
+    to: '{}',
   },
   {
     defect: 'an acquire that failed leaves behind what it asked for',
-    file: 'client/request.ts',
-    from: 'else this.session.takeBack(this);',
-    to: '',
+    file: 'client/request-state.ts',
+    from: "CANCEL,\n    { kind: 'rejectAfterCancel', error },",
+    to: "{ kind: 'rejectAfterCancel', error },",
   },
   {
     defect: 'a release does not let the next in, and nobody looks',
@@ -129,13 +129,13 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'a renewal gives back nothing that its client does not know',
     file: 'client/session.ts',
-    from: 'if (!this.#requests.has(request)) void this.giveBack(request, locks, true);',
-    to: '{}',
+    from: 'if (!this.#requests.has(request))',
+    to: 'if (false)',
   },
   {
     defect: 'a place in a queue that the store lost is not asked for again',
     file: 'client/session.ts',
-    from: "stored.get(request.id.request)?.state !== 'waiting') request.ask();",
+    from: "stored.get(request.id.request)?.state !== 'waiting') request.dispatch({ kind: 'outOfSync' });",
     to: "stored.get(request.id.request)?.state !== 'waiting') {}",
   },
   {

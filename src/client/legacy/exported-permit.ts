@@ -1,5 +1,5 @@
-import type { ClientContext } from '../request.ts';
-import { answerOf } from '../settle.ts';
+import type { ClientContext } from '../context.ts';
+import { answerOf } from '../retries.ts';
 
 /** Whether the lock is a semaphore. A lease that the release 4c317ed exported does not say, and its resource depends on it. */
 export async function isSemaphore({ service, clock }: ClientContext, name: string): Promise<boolean> {

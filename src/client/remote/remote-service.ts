@@ -21,7 +21,7 @@ import {
 } from '../../protocol/messages.ts';
 import type { LockService } from '../../protocol/service.ts';
 import { CLOSE_CODES, type Closing, type Transport } from '../../protocol/transport.ts';
-import { settle } from '../settle.ts';
+import { settle } from '../retries.ts';
 import { Requests } from './requests.ts';
 
 /** How long the client waits for the server's first message on a new connection, in ms. */

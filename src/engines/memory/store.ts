@@ -1,3 +1,4 @@
+import { soon } from '../../clock.ts';
 import { TransientMap } from '../../transient-map.ts';
 import {
   type CommitResult,
@@ -94,7 +95,7 @@ export class MemoryStore {
     for (const key of write.deletes) this.#delete(key);
     const version = this.#version;
     for (const { inbox, text } of write.messages) {
-      for (const listener of this.#inboxes.of(inbox)) queueMicrotask(() => listener(text, version));
+      for (const listener of this.#inboxes.of(inbox)) soon(() => listener(text, version));
     }
     return { kind: 'committed', version };
   }
@@ -150,7 +151,7 @@ export class MemoryStore {
   onEnded(listener: (ids: readonly string[]) => void): () => void {
     this.#endingListeners.add(listener);
     const before = listener.length > 0 ? this.endedSessions() : [];
-    if (before.length > 0) queueMicrotask(() => listener(before));
+    if (before.length > 0) soon(() => listener(before));
     return () => this.#endingListeners.delete(listener);
   }
 
@@ -223,7 +224,7 @@ export class MemoryStore {
 
   #announce(ids: readonly string[]): void {
     for (const id of ids) this.#ended.set(id, Number.NEGATIVE_INFINITY);
-    for (const listener of this.#endingListeners) queueMicrotask(() => listener(ids));
+    for (const listener of this.#endingListeners) soon(() => listener(ids));
   }
 
   #put(entry: Entry): void {

@@ -1,5 +1,5 @@
 import type { StatementSync } from 'node:sqlite';
-import type { Clock, Timer } from '../../clock.ts';
+import { type Clock, soon, type Timer } from '../../clock.ts';
 import type { Message, Version } from '../engine.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
 import type { SqliteConnection } from './connection.ts';
@@ -159,7 +159,7 @@ export class Inboxes {
 
   /** Calls the listener in a separate microtask. So an error of the listener does not interrupt the engine. */
   #deliver(subscription: Subscription, message: string, version: Version): void {
-    queueMicrotask(() => {
+    soon(() => {
       if (this.#subscriptions.of(subscription.inbox).has(subscription))
         subscription.listener(message, version);
     });

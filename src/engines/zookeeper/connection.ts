@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { withResolvers } from '../../builtins.ts';
-import type { Clock, Timer } from '../../clock.ts';
+import { type Clock, soon, type Timer } from '../../clock.ts';
 import type { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { unavailable } from './failures.ts';
@@ -149,7 +149,7 @@ export class ZooKeeperConnection {
 
   #send(xid: number, type: number, body: Uint8Array): Promise<Reply> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#outbox.length === 0) queueMicrotask(() => this.#flush());
+    if (this.#outbox.length === 0) soon(() => this.#flush());
     this.#outbox.push(frame(new JuteWriter().int(xid).int(type).bytes(), body));
     const { promise, resolve, reject } = withResolvers<Reply>();
     const isPing = xid === XID.ping;

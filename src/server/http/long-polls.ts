@@ -1,5 +1,5 @@
 import { withResolvers } from '../../builtins.ts';
-import { OVERTIME_MS } from '../../client/settle.ts';
+import { OVERTIME_MS } from '../../client/retries.ts';
 import { repeat, within } from '../../clock.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
