@@ -13,7 +13,7 @@ import { refusalOf } from '../protocol/errors.ts';
 import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
 import { LockRequest, type RequestSession } from './request.ts';
-import { isWorthARetry, NEVER_MS, retry } from './retries.ts';
+import { isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from './retries.ts';
 
 /** How long an acquire waits for its first answer, in ms. If there is none, the acquire fails with an error (L5). */
 const ANSWER_LIMIT_MS = 10_000;
@@ -96,6 +96,10 @@ export class Acquisition extends LockRequest {
       if (!this.settings.wait) this.dispatch({ kind: 'giveUp', error: new HeldError(this.#name) });
     } else if (answer.kind === 'sessionEnded') this.session.end('the engine ended it');
     else this.dispatch({ kind: 'refused', error: refusalOf(answer, this.id.request) });
+  }
+
+  protected get overtimeMs(): number {
+    return OVERTIME_MS;
   }
 
   protected limitMs(waitsFor: 'answer' | 'grant'): number {

@@ -1,6 +1,12 @@
 import { loggable } from '../as-json.ts';
 import type { Owner } from '../core/records.ts';
-import { AcquireAbortedError, isPawlError, LeaseAtRiskError, type PawlError } from '../errors.ts';
+import {
+  AcquireAbortedError,
+  isPawlError,
+  LeaseAtRiskError,
+  LeaseLostError,
+  type PawlError,
+} from '../errors.ts';
 import type { LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
 import type { Lease } from './lease.ts';
@@ -12,16 +18,16 @@ import type { AcquireSettings } from './options.ts';
  */
 export type ElectSettings = Omit<AcquireSettings, 'waitMs' | 'mode' | 'requestId'>;
 
-export interface Term {
+export interface Term<T> {
   readonly lease: Lease;
   /** Aborts the signal of the lease, so that the leader stops its work. This does not release the lease. */
   readonly stop: (reason: PawlError) => void;
+  /** Runs the leader's work, then releases the lease. */
+  readonly lead: () => Promise<Awaited<T>>;
 }
 
 export interface Campaign<T> {
-  acquire(settings: AcquireSettings): Promise<Term>;
-  /** Runs the leader's work, then releases the lease. */
-  lead(lease: Lease): Promise<Awaited<T>>;
+  acquire(settings: AcquireSettings): Promise<Term<T>>;
   /** Reports a failure after which the client tries again to become leader. */
   failed(error: unknown): void;
   /** Waits before the next attempt to become leader. The wait ends early if `signal` aborts. */
@@ -41,7 +47,7 @@ export interface Leader {
 export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Awaited<T>> {
   const { signal } = settings;
   for (;;) {
-    const { lease, stop } = await standForElection(campaign, settings);
+    const { lease, stop, lead } = await standForElection(campaign, settings);
     const onAbort = () => stop(abortOf(lease, signal));
     signal?.addEventListener('abort', onAbort, { once: true });
     try {
@@ -50,11 +56,19 @@ export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): 
         await lease.release().catch(leaveToBackground);
         throw abortOf(lease, signal);
       }
-      const value = await campaign.lead(lease);
+      const value = await lead();
       if (!wasDeposed(lease)) return value;
     } catch (error) {
-      if (!wasDeposed(lease)) throw error;
-      campaign.failed(error);
+      if (wasDeposed(lease)) campaign.failed(error);
+      // Closing the client is a normal way to end a term, so the result of the leader counts.
+      else if (
+        error instanceof LeaseLostError &&
+        error.finished &&
+        error.token === lease.token &&
+        error.lock === lease.name
+      )
+        return error.value as Awaited<T>;
+      else throw error;
     } finally {
       signal?.removeEventListener('abort', onAbort);
     }
@@ -75,7 +89,7 @@ function wasDeposed(lease: Lease): boolean {
   return lease.state === 'lost' || lease.signal.reason instanceof LeaseAtRiskError;
 }
 
-async function standForElection<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Term> {
+async function standForElection<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Term<T>> {
   // Removes options of `acquire` that a caller may pass by mistake. With a shared lock, there could be several leaders.
   const alone = { ...settings, mode: 'exclusive', waitMs: undefined, requestId: undefined } as const;
   for (;;) {

@@ -10,7 +10,7 @@ import {
 } from '../errors.ts';
 import { checkFlag } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
-import { Lease } from './lease.ts';
+import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { LockRequest } from './request.ts';
 import type { Scopes } from './scope.ts';
@@ -86,7 +86,7 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
       return { ran: false, because: 'busy' };
     throw error;
   }
-  const value = await runUnder(context.scopes, new Lease(request, run.fenced), run, async (lease) => {
+  const value = await runUnder(context.scopes, request, run, async (lease) => {
     const worked = await work(lease);
     if (takeOver) request.doneTickMs = atMs;
     return worked;

@@ -96,9 +96,9 @@ export class Pawl implements AsyncDisposable {
    *
    * @param settings as for {@link acquire}. Nested calls must ask for the same permits, and not for `exclusive` in a shared lock.
    * @returns what `work` returns
-   * @throws what `work` throws, even if the lease was lost. If `work` succeeded but the lease was lost before its end:
-   *   LeaseLostError with `finished: true` and the result as `value`. With `fenced: true`, the result is returned instead. If the
-   *   lock cannot be acquired: the errors of {@link acquire}.
+   * @throws what `work` throws, even if the lease was lost. If `work` succeeded but the lease was lost or the client was
+   *   closed before its end: LeaseLostError with `finished: true` and the result as `value`. With `fenced: true`, the result is
+   *   returned instead. If the lock cannot be acquired: the errors of {@link acquire}.
    */
   withLock<T>(name: string, work: LeaseWork<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, settings: LockSettings, work: LeaseWork<T>): Promise<Awaited<T>>;
@@ -218,9 +218,12 @@ export class Pawl implements AsyncDisposable {
     const campaign: Campaign<T> = {
       acquire: async (options) => {
         const request = await this.#requestOne(name, null, checkSettings(options, this.guarantees));
-        return { lease: new Lease(request), stop: (reason) => request.abortSignal(reason) };
+        return {
+          lease: new Lease(request),
+          stop: (reason) => request.abortSignal(reason),
+          lead: () => runUnder(this.#scopes, request, { permits: null, fenced: false }, lead),
+        };
       },
-      lead: (lease) => runUnder(this.#scopes, lease, { permits: null, fenced: false }, lead),
       failed: (error) => this.#announcer.emit('campaignFailed', { name, error }),
       // A random pause, so that not all clients try again at the same time after an outage.
       pause: (signal) => pause(this.#clock, randomInt(CAMPAIGN_PAUSE_MS, 2 * CAMPAIGN_PAUSE_MS), signal),
@@ -300,7 +303,10 @@ export class Pawl implements AsyncDisposable {
     return this.#announcer.on(event, listener);
   }
 
-  /** Releases all leases, rejects waiting calls, and closes what `connect` opened or the engine that you passed. */
+  /**
+   * Releases all leases, rejects waiting calls, and closes what `connect` opened or the engine that you passed. It does not wait
+   * for running work. If the store does not answer for 5 s, the event `closeFailed` names the locks that may stay held.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -311,6 +317,7 @@ export class Pawl implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
+    this.#scopes.close();
     await this.#keeper.close();
     await this.#service.close();
     await this.#closeStore?.();
@@ -353,8 +360,8 @@ export class Pawl implements AsyncDisposable {
       const call = { permits, fenced, settings: checked, clock: this.#clock };
       return runWithin(this.#scopes, surrounding, call, work);
     }
-    const lease = new Lease(await this.#requestOne(name, permits, checked), fenced);
-    return runUnder(this.#scopes, lease, { permits, fenced }, work);
+    const request = await this.#requestOne(name, permits, checked);
+    return await runUnder(this.#scopes, request, { permits, fenced }, work);
   }
 
   #checkLock(name: unknown): asserts name is string {

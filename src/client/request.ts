@@ -21,7 +21,6 @@ import {
   unknownRelease,
   wasQueued,
 } from './request-state.ts';
-import { OVERTIME_MS } from './retries.ts';
 
 /** How long the caller of a release waits for the store, in ms. After that, the release continues in the background. */
 const RELEASE_LIMIT_MS = 5000;
@@ -89,6 +88,9 @@ export abstract class LockRequest {
     this.id = { session: session.id, request, traceparent: settings.owner[TRACEPARENT] };
     this.settings = settings;
   }
+
+  /** How long a failed request waits for its cancel before it rejects, in ms. */
+  protected abstract get overtimeMs(): number;
 
   abstract get names(): readonly string[];
 
@@ -310,7 +312,7 @@ export abstract class LockRequest {
   /** Waits a short time for the cancel, so that the lock is usually free when the caller sees the error. */
   async #rejectAfterCancel(error: unknown): Promise<void> {
     const explained = this.removal().then(() => this.explain(error));
-    this.#result.reject((await within(this.context.clock, OVERTIME_MS, explained))?.value ?? error);
+    this.#result.reject((await within(this.context.clock, this.overtimeMs, explained))?.value ?? error);
   }
 
   #emitReleased(): void {

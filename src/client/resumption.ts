@@ -68,6 +68,10 @@ export class Resumption extends LockRequest {
     });
   }
 
+  protected get overtimeMs(): number {
+    return 0;
+  }
+
   protected limitMs(): number {
     return Math.max(0, this.#untilMs - this.context.clock.monotonicMs());
   }

@@ -1,28 +1,30 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { withResolvers } from '../builtins.ts';
-import type { Clock } from '../clock.ts';
+import type { Clock, Timer } from '../clock.ts';
 import type { Lease } from './lease.ts';
 import { NEVER_MS } from './retries.ts';
 
 /** The work of one `withLock` call. Nested calls for the same lock can use the same lease, one after another. */
 export class Scope {
-  readonly lease: Lease;
   /** The number of permits of a semaphore, or `null` for a lock. */
   readonly permits: number | null;
   readonly outer: Scope | undefined;
-  #over = false;
+  #lease: Lease | undefined;
   /** Resolves when all nested calls have ended. `undefined` if there are none. */
   #busy: Promise<void> | undefined;
 
   constructor(lease: Lease, permits: number | null, outer: Scope | undefined) {
-    this.lease = lease;
+    this.#lease = lease;
     this.permits = permits;
-    this.outer = outer;
+    // Skips ended scopes, or work that schedules its own next run would build an endless chain.
+    let running = outer;
+    while (running !== undefined && running.lease === undefined) running = running.outer;
+    this.outer = running;
   }
 
-  /** Whether the work has ended. A nested call that the work did not await may still begin after that. */
-  get over(): boolean {
-    return this.#over;
+  /** `undefined` after the work has ended. Timers and sockets that the work made still refer to the scope, but not to the lease. */
+  get lease(): Lease | undefined {
+    return this.#lease;
   }
 
   /**
@@ -41,41 +43,70 @@ export class Scope {
     return { before, leave };
   }
 
-  /** Called when the work has ended. Waits for the nested calls that are still running. */
-  async end(): Promise<void> {
-    this.#over = true;
-    await this.#busy;
+  /** Called when the work has ended. @returns resolves when the nested calls have ended; `undefined` if there are none */
+  end(): Promise<void> | undefined {
+    this.#lease = undefined;
+    return this.#busy;
   }
 }
+
+/** A `withLock` call whose work is running. */
+export interface Surrounding {
+  readonly scope: Scope;
+  readonly lease: Lease;
+}
+
+export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: unknown };
 
 /** Finds the `withLock` calls that the current code is part of. */
 export class Scopes {
   readonly #clock: Clock;
   readonly #current = new AsyncLocalStorage<Scope>();
+  #running = 0;
+  /** Work may only wait for the signal of its lease. That does not keep the process running, so this timer does. */
+  #keepProcess: Timer | undefined;
+  #isClosed = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Runs `work` with this lease. Then waits for nested calls that `work` did not await, and keeps the process running. */
-  async run<T>(lease: Lease, permits: number | null, work: () => Promise<T>): Promise<T> {
+  /** Runs `work` with this lease. Then waits for nested calls that `work` did not await. */
+  async run<T>(lease: Lease, permits: number | null, work: (lease: Lease) => T): Promise<WorkResult<T>> {
     const scope = new Scope(lease, permits, this.#current.getStore());
-    // `work` may only wait for the signal of the lease. That does not keep the process running, so this timer does.
-    const running = this.#clock.setTimer(NEVER_MS, () => {});
+    this.#running += 1;
+    this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, () => {});
     try {
-      return await this.#current.run(scope, work);
+      return { value: await this.#current.run(scope, work, lease) };
+    } catch (error) {
+      return { error };
     } finally {
-      await scope.end();
-      running.cancel();
+      const nested = scope.end();
+      if (nested !== undefined) await nested;
+      this.#running -= 1;
+      this.#tidyUp();
     }
   }
 
   /** Finds the innermost `withLock` call for this lock around the current code. Ignores calls that have ended. */
-  find(name: string): Scope | undefined {
+  find(name: string): Surrounding | undefined {
     for (let scope = this.#current.getStore(); scope !== undefined; scope = scope.outer) {
-      const { lease, over } = scope;
-      if (lease.name === name && !over && (lease.held || lease.state === 'lost')) return scope;
+      const { lease } = scope;
+      if (lease?.name === name && (lease.held || lease.state === 'lost')) return { scope, lease };
     }
     return undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#tidyUp();
+  }
+
+  #tidyUp(): void {
+    if (this.#running > 0) return;
+    this.#keepProcess?.cancel();
+    this.#keepProcess = undefined;
+    // Before Node 24, each AsyncLocalStorage that is enabled slows every `await` of the process.
+    if (this.#isClosed) this.#current.disable();
   }
 }

@@ -8,10 +8,11 @@ import {
   ReentrantAcquireError,
 } from '../errors.ts';
 import { checkFlag } from '../protocol/arguments.ts';
-import type { Lease } from './lease.ts';
+import { Lease } from './lease.ts';
 import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
+import type { LockRequest } from './request.ts';
 import { NEVER_MS, withinOrAborted } from './retries.ts';
-import type { Scope, Scopes } from './scope.ts';
+import type { Scopes, Surrounding } from './scope.ts';
 
 export interface LockSettings extends AcquireSettings {
   /**
@@ -32,8 +33,6 @@ export const LOCK_OPTIONS: Readonly<Record<keyof LockSettings, 1>> = {
   fenced: 1,
 };
 
-type Result<T> = { readonly value: Awaited<T> } | { readonly error: unknown };
-
 /**
  * Reads the option `fenced`.
  *
@@ -52,19 +51,21 @@ export interface RunSettings {
 }
 
 /**
- * Runs `work` with this lease, then releases the lease.
+ * Runs `work` with the lease of this request, then releases the lease.
  *
- * @throws what `work` throws. If `work` succeeded but the lease was lost before its end: LeaseLostError with the result as
- *   `value`, unless `fenced` is true.
+ * @throws what `work` throws. If `work` succeeded but the lease was lost or the client was closed before its end:
+ *   LeaseLostError with the result as `value`, unless `fenced` is true.
  */
 export async function runUnder<T>(
   scopes: Scopes,
-  lease: Lease,
+  request: LockRequest,
   { permits, fenced }: RunSettings,
   work: (lease: Lease) => T,
 ): Promise<Awaited<T>> {
-  const result = await attempt(scopes, lease, permits, work);
-  let isLost = lease.state === 'lost';
+  const lease = new Lease(request, fenced);
+  const result = await scopes.run(lease, permits, work);
+  const wasClosed = request.phase === 'closed';
+  let isLost = wasClosed || lease.state === 'lost';
   try {
     await lease[Symbol.asyncDispose]();
   } catch (error) {
@@ -76,7 +77,7 @@ export async function runUnder<T>(
   const { value } = result;
   if (!isLost || fenced) return value;
   const cause = lease.signal.reason;
-  const reason = 'it ended during the work';
+  const reason = wasClosed ? 'its client was closed during the work' : 'it ended during the work';
   throw new LeaseLostError(lease.name, lease.token, reason, { cause, finished: true, value });
 }
 
@@ -93,11 +94,10 @@ export interface NestedCall extends RunSettings {
  */
 export async function runWithin<T>(
   scopes: Scopes,
-  scope: Scope,
+  { scope, lease }: Surrounding,
   { permits, fenced, settings, clock }: NestedCall,
   work: (lease: Lease) => T,
 ): Promise<Awaited<T>> {
-  const { lease } = scope;
   const { mode, signal } = settings;
   if (signal?.aborted === true) throw new AcquireAbortedError(lease.name, signal.reason);
   if (permits !== scope.permits || (mode === 'exclusive' && lease.mode === 'shared')) {
@@ -105,10 +105,10 @@ export async function runWithin<T>(
   }
   const { before, leave } = scope.enter();
   try {
-    if (before !== undefined) await turn(before, lease.name, settings, clock);
+    if (before !== undefined) await waitForTurn(before, lease.name, settings, clock);
     lease.assertHeld();
     lease.signal.throwIfAborted();
-    const result = await attempt(scopes, lease, permits, work);
+    const result = await scopes.run(lease, permits, work);
     if ('error' in result) throw result.error;
     // If the lease was lost, this nested call fails. The outer call reports the loss for its own work.
     if (lease.state === 'lost' && !fenced) lease.assertHeld();
@@ -119,7 +119,7 @@ export async function runWithin<T>(
 }
 
 /** Waits for the earlier nested calls. `waitMs` and `signal` limit this wait, as for an acquire. */
-async function turn(
+async function waitForTurn(
   before: Promise<void>,
   name: string,
   { waitMs, signal }: CheckedSettings,
@@ -129,22 +129,6 @@ async function turn(
   const limitMs = waitMs ?? NEVER_MS;
   if ((await withinOrAborted(clock, limitMs, before, { lock: name, signal })) === undefined)
     throw new AcquireTimeoutError(name, limitMs);
-}
-
-/** Runs `work` and waits for its nested calls. Returns the result or the error of `work`. */
-function attempt<T>(
-  scopes: Scopes,
-  lease: Lease,
-  permits: number | null,
-  work: (lease: Lease) => T,
-): Promise<Result<T>> {
-  return scopes.run(lease, permits, async (): Promise<Result<T>> => {
-    try {
-      return { value: await work(lease) };
-    } catch (error) {
-      return { error };
-    }
-  });
 }
 
 export type LeaseWork<T> = (lease: Lease) => T;

@@ -41,7 +41,7 @@ describe('whatever ends a client or a lease, the lock is free when it resolves',
     const { world, one, other, slow } = worldWithSlowEnd();
     slow();
     const ends: Promise<void>[] = [];
-    await world.settle(one.pawl.withLock('x', (lease) => void ends.push(end(one, lease))));
+    await world.settle(one.pawl.withLock('x', { fenced: true }, (lease) => void ends.push(end(one, lease))));
     expect(await holders(other, 'x')).toEqual([]);
     await world.settle(Promise.all(ends));
 
