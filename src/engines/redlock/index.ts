@@ -27,8 +27,8 @@ const DEFAULT_INSTANCE_TIMEOUT_MS = 50;
 export interface RedlockOptions {
   /**
    * Your connections, of ioredis or node-redis: one for each Redis server. Use an odd number of independent servers,
-   * without replicas. In ioredis, set `maxRetriesPerRequest: 1`, so that calls to a stopped server fail at once. Pawl does not close these
-   * connections.
+   * without replicas. In ioredis, set `maxRetriesPerRequest: 1`, so that calls to a stopped server fail at once. Pawl does
+   * not close these connections.
    */
   readonly clients: readonly (RedlockClient | NodeRedis)[];
   /**
