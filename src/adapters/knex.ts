@@ -59,7 +59,9 @@ export const knex: Adapter<SqlHandle> = {
         ),
       async outside(text) {
         const connection = await client.acquireRawConnection();
-        return client.query(connection, text).finally(() => client.destroyRawConnection(connection));
+        // The client of a transaction takes only its own connection.
+        const { query } = Object.getPrototypeOf(client) as Client;
+        return query.call(client, connection, text).finally(() => client.destroyRawConnection(connection));
       },
       source() {
         const { config, connectionSettings: settings } = client;

@@ -12,6 +12,9 @@ import type { MysqlFenceOptions } from './fence.ts';
 
 const NO_SUCH_TABLE = 1146;
 const NO_SUCH_SAVEPOINT = 1305;
+const NOT_PREPARABLE = 1295;
+/** Error number: the transaction has read before the table was created. */
+const TABLE_TOO_NEW = 1412;
 /** Error numbers: the account lacks a right. */
 const NOT_ALLOWED = [1044, 1142];
 /** Error number: `NOWAIT` found the row locked. */
@@ -38,6 +41,8 @@ export class MysqlTokens {
   readonly #options: MysqlFenceOptions;
   /** The errors that roll back a transaction on this server. Known after the first look at the table. */
   #fatal: readonly number[] | undefined;
+  /** False for a client that prepares every statement, because MySQL cannot prepare SAVEPOINT. */
+  #hasSavepoints = true;
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: MysqlFenceOptions) {
@@ -73,8 +78,10 @@ export class MysqlTokens {
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
     const [{ resource }] = checks;
     if (handle.inTransaction === false) throw outsideTransaction(resource);
-    await handle.change(SAVEPOINT);
-    await release(handle, () => outsideTransaction(resource));
+    if (handle.inTransaction === undefined) {
+      await handle.change(SAVEPOINT);
+      await release(handle, () => outsideTransaction(resource));
+    }
     const { outside } = handle;
     for (const check of checks) {
       await this.raise(handle, check).catch(async (error) => {
@@ -107,7 +114,7 @@ export class MysqlTokens {
         ON DUPLICATE KEY UPDATE token = IF(${table}.token BETWEEN ${floor} AND ${token}, ${token}, ${table}.token)`)
       .catch(async (error) => {
         const { errno } = databaseError(error);
-        if (errno === NO_SUCH_TABLE) throw notMigrated(resource, table, error);
+        if (errno === NO_SUCH_TABLE || errno === TABLE_TOO_NEW) throw notMigrated(resource, table, error);
         if (NOT_ALLOWED.includes(errno)) throw lacksRights(table, error);
         if (this.#fatal === undefined) await this.checkFormat(client);
         throw error;
@@ -170,11 +177,18 @@ export class MysqlTokens {
           `SET @pawl_wait_timeout = ${OWN_LIMIT}, wait_timeout = CAST(LEAST(${OWN_LIMIT}, ${seconds}) AS UNSIGNED)`,
         );
         for (const check of checks) await this.raise(inside, check);
-        await inside.change(SAVEPOINT);
+        if (!this.#hasSavepoints) return;
+        await inside.change(SAVEPOINT).catch((error) => {
+          if (databaseError(error).errno !== NOT_PREPARABLE) throw error;
+          this.#hasSavepoints = false;
+        });
       },
       isFatal: (error) => (this.#fatal ?? ROLLED_BACK).includes(databaseError(error).errno),
       finish: async (inside, commit) => {
-        await release(inside, (cause) => endedEarly(resource, cause));
+        // Either statement shows whether the connection has ended before the commit.
+        await (this.#hasSavepoints
+          ? release(inside, (cause) => endedEarly(resource, cause))
+          : inside.change('DO 0'));
         await commit(inside.change('COMMIT'));
         // If this fails, the connection is broken, and the transaction is still committed.
         await inside.change(RESET_IDLE_LIMIT).catch(() => {});
