@@ -16,6 +16,8 @@ export type { PawlSpan, PawlTracer } from './client/tracing.ts';
 export type { WatchSettings } from './client/watching.ts';
 export type { LockSettings } from './client/with-lock.ts';
 export { type Clock, systemClock, type Timer } from './clock.ts';
+export type { EndedRun, RunOutcome, StartedRun } from './core/job-record.ts';
+export type { JobState } from './core/jobs.ts';
 export type { BreakRecord, Mode, Owner } from './core/records.ts';
 export type { Engine, EngineGuarantees } from './engines/engine.ts';
 export { UnknownOptionError } from './errors/unknown-option.ts';

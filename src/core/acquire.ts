@@ -40,7 +40,7 @@ export function acquire(draft: Draft, command: AcquireCommand): AcquireOutcome {
 
 function refusedTick(draft: Draft, { locks }: AcquireCommand): TickRefusal | undefined {
   for (const { name, tick } of locks) {
-    const refusal = tickRefusal(draft.lock(name), tick?.atMs);
+    const refusal = tickRefusal(draft.lock(name), tick);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -200,8 +200,22 @@ function waiterOf(
   sinceMs: number,
 ): Waiter {
   const { session, request, owner, inbox, delaySession, barging } = command;
-  const several = command.locks.length > 1;
-  return { ticket, session, request, mode, owner, inbox, delaySession, barging, several, tick, sinceMs };
+  const isRun = tick !== undefined && command.locks.length === 1 ? true : undefined;
+  const several = isRun ?? command.locks.length > 1;
+  return {
+    ticket,
+    session,
+    request,
+    mode,
+    owner,
+    inbox,
+    delaySession,
+    barging,
+    several,
+    isRun,
+    tick,
+    sinceMs,
+  };
 }
 
 function asksTheSame(command: AcquireCommand, known: RequestRecord): boolean {

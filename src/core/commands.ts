@@ -49,6 +49,13 @@ export interface ReleaseCommand extends KeyedRequest {
   readonly forget: boolean;
   /** For a scheduled job: the time of the run that is now done, in ms since 1970. */
   readonly doneTickMs?: number | undefined;
+  readonly result?: RunResult | undefined;
+}
+
+/** How the run of a scheduled job ended, as its holder says. */
+export interface RunResult {
+  readonly outcome: 'succeeded' | 'failed';
+  readonly error?: string | undefined;
 }
 
 /** Ends a request whose caller no longer waits. The request leaves the queue. If it already has the lock, it loses it (S6). */

@@ -2,9 +2,9 @@ import { acquire } from './acquire.ts';
 import type { Command, Outcome } from './commands.ts';
 import { Draft, type Known, type Loaded, type Surroundings } from './draft.ts';
 import { admit, removeExpired } from './holders.ts';
+import { resetJob } from './jobs.ts';
 import { breakHold, cancel, cleanUp, release } from './leave.ts';
 import type { Version } from './records.ts';
-import { resetJob } from './ticks.ts';
 import { transfer } from './transfer.ts';
 import type { ConditionalWrite } from './write.ts';
 

@@ -1,5 +1,6 @@
 import { type KeyedRequest, keyOf, type Notification } from './commands.ts';
-import { lockKey, waitKey } from './names.ts';
+import { encodeJob, type JobRecord } from './job-record.ts';
+import { jobKey, lockKey, waitKey } from './names.ts';
 import { encodeNotification } from './notifications.ts';
 import {
   encodeLock,
@@ -18,6 +19,12 @@ export interface LoadedLock {
   readonly version: Version | null;
   readonly record: LockRecord | null;
   readonly head: readonly Waiter[];
+  readonly job?: LoadedJob | undefined;
+}
+
+export interface LoadedJob {
+  readonly version: Version;
+  readonly record: JobRecord;
 }
 
 export interface LoadedRequest {
@@ -60,6 +67,8 @@ export interface DraftLock {
   waiting: number;
   nextShared: number;
   doneTickMs: number | undefined;
+  /** Set `changed` too when you replace it. */
+  job: JobRecord | undefined;
   changed: boolean;
 }
 
@@ -99,7 +108,7 @@ export class Draft {
     if (lock === undefined) {
       const loaded = this.#loaded.locks.get(name);
       if (loaded === undefined) this.missing.push(name);
-      const { version, record, head } = loaded ?? NO_LOCK;
+      const { version, record, head, job } = loaded ?? NO_LOCK;
       const { permits, holders, nextTicket, waiting, nextShared, doneTickMs } = record ?? IDLE;
       lock = {
         name,
@@ -112,6 +121,7 @@ export class Draft {
         waiting,
         nextShared,
         doneTickMs,
+        job: job?.record,
         changed: false,
       };
       this.#locks.set(name, lock);
@@ -205,7 +215,11 @@ export class Draft {
     };
     for (const [key, value] of this.#entries ?? []) write(key, value);
     for (const [key, record] of this.#requests) write(key, record === null ? null : encodeRequest(record));
-    for (const lock of this.#locks.values()) if (lock.changed) write(lock.key, encodeDraftLock(lock));
+    for (const lock of this.#locks.values()) {
+      if (lock.changed) write(lock.key, encodeDraftLock(lock));
+      if (this.#hasNewJob(lock))
+        write(jobKey(lock.name), lock.job === undefined ? null : encodeJob(lock.job));
+    }
     const changes = puts.length + deletes.length + this.#messages.length > 0;
     if (!changes && !this.#needsCheck) return null;
     return {
@@ -225,7 +239,10 @@ export class Draft {
   after(version: Version): Known {
     const locks: [string, LoadedLock][] = [];
     for (const [name, lock] of this.#locks)
-      locks.push([name, lock.changed ? stateAt(lock, version) : this.#loadedLock(name)]);
+      locks.push([
+        name,
+        lock.changed ? stateAt(lock, version, this.#jobAt(lock, version)) : this.#loadedLock(name),
+      ]);
     const requests: [string, LoadedRequest][] = [];
     for (const each of this.#loaded.requests) if (!this.#requests.has(each[0])) requests.push(each);
     for (const [key, record] of this.#requests) {
@@ -245,9 +262,25 @@ export class Draft {
     return this.#loaded.locks.get(name) ?? NO_LOCK;
   }
 
+  #hasNewJob({ name, job }: DraftLock): boolean {
+    return job !== this.#loadedLock(name).job?.record;
+  }
+
+  #jobAt(lock: DraftLock, version: Version): LoadedJob | undefined {
+    return this.#hasNewJob(lock)
+      ? lock.job && { version, record: lock.job }
+      : this.#loadedLock(lock.name).job;
+  }
+
   #conditions(): Condition[] {
     const conditions: Condition[] = [];
-    for (const { key, version } of this.#locks.values()) conditions.push({ key, version });
+    for (const lock of this.#locks.values()) {
+      const { name, key, version } = lock;
+      conditions.push({ key, version });
+      // A job can have a record while its lock has none.
+      if (this.#hasNewJob(lock))
+        conditions.push({ key: jobKey(name), version: this.#loadedLock(name).job?.version ?? null });
+    }
     for (const [key, { version }] of this.#loaded.requests) conditions.push({ key, version });
     return conditions;
   }
@@ -265,10 +298,10 @@ function encodeDraftLock(lock: DraftLock): string | null {
   return record === null ? null : encodeLock(record);
 }
 
-function stateAt(lock: DraftLock, version: Version): LoadedLock {
+function stateAt(lock: DraftLock, version: Version, job: LoadedJob | undefined): LoadedLock {
   const holders = lock.holders.map((holder) =>
     holder.token === undefined ? { ...holder, token: version } : holder,
   );
   const record = recordOf(lock, holders);
-  return record === null ? NO_LOCK : { version, record, head: lock.queue };
+  return record === null ? NO_LOCK : { version, record, head: lock.queue, job };
 }

@@ -1,6 +1,7 @@
 import type { Token } from '../token.ts';
 import type { AskedLock, Grant, RequestId } from './commands.ts';
 import { type Draft, type DraftLock, MAX_OTHER_SESSIONS } from './draft.ts';
+import { startRun } from './jobs.ts';
 import { lostKey } from './names.ts';
 import { encodeLost, type Holder, type Mode, type RequestedLock } from './records.ts';
 import { finishTick, tickRefusal } from './ticks.ts';
@@ -32,12 +33,15 @@ export type Entrant = Pick<
  *
  * A resource refuses each token that is lower than the highest it has seen. So all clients that share a lock get the same token.
  * In a semaphore, each permit has its own sequence of tokens.
+ *
+ * @param isRecorded false for a waiter of the release e9f8702, whose node would not record the end of its run
  */
 export function enter(
   draft: Draft,
   lock: DraftLock,
   entrant: Entrant,
   { mode, tick }: Pick<AskedLock, 'mode' | 'tick'>,
+  isRecorded = true,
 ): Grant {
   const { session, request, owner, inbox, delaySession, lockDelayMs } = entrant;
   const first = lock.holders[0];
@@ -59,7 +63,8 @@ export function enter(
   };
   lock.holders = [...lock.holders, holder];
   if (mode === 'shared') lock.nextShared += 1;
-  if (tick?.takeOver === false) finishTick(lock, tick.atMs);
+  if (tick !== undefined && isRecorded) startRun(lock, tick);
+  if (tick?.takeOver === false) finishTick(lock, tick);
   lock.changed = true;
   return { name: lock.name, mode, slot, token };
 }
@@ -123,12 +128,13 @@ export function admit(draft: Draft, lock: DraftLock): void {
     }
     const to = { session: first.session, request: first.request };
     const hasEnded = draft.surroundings.ended.has(first.session);
-    if (hasEnded && !first.several) {
+    const several = first.several && first.isRun !== true;
+    if (hasEnded && !several) {
       draft.dequeue(lock, first.ticket);
       draft.deleteRequest(to);
       continue;
     }
-    if (!first.several && tickRefusal(lock, first.tick?.atMs) !== undefined) {
+    if (!several && tickRefusal(lock, first.tick) !== undefined) {
       draft.dequeue(lock, first.ticket);
       draft.deleteRequest(to);
       draft.tell(first.inbox, { kind: 'claim', to });
@@ -139,7 +145,7 @@ export function admit(draft: Draft, lock: DraftLock): void {
       draft.cleanUpLater(first.session);
       return;
     }
-    if (first.barging || first.several) {
+    if (first.barging || several) {
       draft.tell(first.inbox, { kind: 'claim', to });
       return;
     }
@@ -149,7 +155,7 @@ export function admit(draft: Draft, lock: DraftLock): void {
     }
     draft.otherSessions += 1;
     draft.dequeue(lock, first.ticket);
-    const grant = enter(draft, lock, first, first);
+    const grant = enter(draft, lock, first, first, first.isRun === true);
     const requested: RequestedLock = {
       name: lock.name,
       mode: first.mode,

@@ -11,9 +11,10 @@ import type {
 } from './commands.ts';
 import type { Draft } from './draft.ts';
 import { admit, holderOf, replaceHolder } from './holders.ts';
+import { endRun } from './jobs.ts';
 import { breakKey, lostKey } from './names.ts';
 import { encodeBreak, encodeLost, type RequestRecord } from './records.ts';
-import { finishTick, tickRefusal } from './ticks.ts';
+import { tickRefusal } from './ticks.ts';
 
 /** Releases the named locks that the request holds with exactly these tokens (S4). Then gives the locks to the next waiters. */
 export function release(draft: Draft, command: ReleaseCommand): ReleaseOutcome {
@@ -26,11 +27,16 @@ export function release(draft: Draft, command: ReleaseCommand): ReleaseOutcome {
   if (known === null || held.length === 0) return { kind: 'notHeld' };
   const { doneTickMs } = command;
   for (const name of held) {
-    const refusal = tickRefusal(draft.lock(name), doneTickMs);
+    const refusal =
+      doneTickMs === undefined ? undefined : tickRefusal(draft.lock(name), { atMs: doneTickMs });
     if (refusal?.kind === 'otherUnit') return refusal;
   }
-  for (const name of held) replaceHolder(draft.lock(name), command);
-  if (doneTickMs !== undefined) for (const name of held) finishTick(draft.lock(name), doneTickMs);
+  for (const name of held) {
+    const lock = draft.lock(name);
+    const holder = holderOf(lock, command);
+    if (holder !== undefined) endRun(lock, holder, command, draft.surroundings.wallMs);
+    replaceHolder(lock, command);
+  }
   draft.requireAlive(command.session);
   const rest = known.locks.filter(
     ({ name }) => !held.includes(name) && holderOf(draft.lock(name), command) !== undefined,

@@ -54,10 +54,16 @@ export function decodeName(encoded: string): string {
 export const LOCK_PREFIX = 'lock/';
 export const BREAK_PREFIX = 'break/';
 export const LOST_PREFIX = 'lost/';
+export const JOB_PREFIX = 'job/';
 
 /** The key of a lock's record. The record says who holds the lock and how many requests wait. */
 export function lockKey(name: string): string {
   return LOCK_PREFIX + encodeName(name);
+}
+
+/** The key of a job's record. The record says how the job's last run ended. */
+export function jobKey(name: string): string {
+  return JOB_PREFIX + encodeName(name);
 }
 
 /** Holders that lost the lock have records whose keys begin with this text. The newest grant comes first. */
@@ -106,7 +112,7 @@ export function requestKey(session: string, request: string): string {
   return requestPrefix(session) + encodeName(request);
 }
 
-/** Reads the name of the lock from a key that {@link lockKey} made. */
+/** Reads the name of the lock from a key that {@link lockKey} or {@link jobKey} made. */
 export function nameOfKey(key: string): string {
   return decodeName(key.slice(key.indexOf('/') + 1));
 }

@@ -23,6 +23,7 @@ export function isWaiter(value: Fields): boolean {
     isCount(value.ticket) &&
     typeof value.barging === 'boolean' &&
     typeof value.several === 'boolean' &&
+    (value.isRun === undefined || typeof value.isRun === 'boolean') &&
     (value.tick === undefined || isTick(value.tick)) &&
     typeof value.sinceMs === 'number'
   );
@@ -63,6 +64,18 @@ export function isLostGrant(value: Fields): boolean {
   );
 }
 
+export function isJobRecord(value: Fields): boolean {
+  const { running, lastRun, covered } = value;
+  return (
+    typeof value.firstMs === 'number' &&
+    hasJobSettings(value) &&
+    (running === undefined || (isRun(running) && isCount(running.slot))) &&
+    (lastRun === undefined || (isRun(lastRun) && hasEnded(lastRun))) &&
+    (value.lastSuccessMs === undefined || typeof value.lastSuccessMs === 'number') &&
+    (covered === undefined || (isObject(covered) && isCount(covered.tickMs) && isCount(covered.untilMs)))
+  );
+}
+
 /** Checks a message between nodes. Its tokens are still text here, not bigint. */
 export function isNotification(value: unknown): value is Notification {
   if (!isObject(value) || !isObject(value.to)) return false;
@@ -81,6 +94,7 @@ export function isNotification(value: unknown): value is Notification {
 }
 
 const MODES = ['exclusive', 'shared'];
+const OUTCOMES = ['succeeded', 'failed', 'lost', 'unknown'];
 const STATES = ['waiting', 'held', 'done'];
 const ENDINGS = ['released', 'cancelled', 'broken', 'transferred'];
 
@@ -108,7 +122,25 @@ function isApplicant(value: Fields): boolean {
 }
 
 function isTick(value: unknown): boolean {
-  return isObject(value) && isCount(value.atMs) && typeof value.takeOver === 'boolean';
+  return isObject(value) && isCount(value.atMs) && hasJobSettings(value);
+}
+
+function hasJobSettings({ takeOver, everyMs = 0, overdueAfterMs = 0 }: Fields): boolean {
+  return typeof takeOver === 'boolean' && isCount(everyMs) && isCount(overdueAfterMs);
+}
+
+function isRun(value: unknown): value is Fields {
+  return (
+    isObject(value) && isCount(value.tickMs) && isOwner(value.owner) && typeof value.startMs === 'number'
+  );
+}
+
+function hasEnded({ outcome, durationMs, error = '' }: Fields): boolean {
+  return (
+    isOneOf(outcome, OUTCOMES) &&
+    (durationMs === null || typeof durationMs === 'number') &&
+    typeof error === 'string'
+  );
 }
 
 function isRequestedLock(value: Fields): boolean {

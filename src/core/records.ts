@@ -53,8 +53,12 @@ export interface Holder {
 
 /** One run of a scheduled job, such as the backup of 03:00. When a run is done, that run and earlier ones cannot start (J1). */
 export interface Tick {
-  /** The scheduled time of the run, in ms since 1970. */
+  /** The scheduled time of the run, in ms since 1970. With `everyMs`: when the replica first asked, by its own clock. */
   readonly atMs: number;
+  /** The shortest gap between two scheduled times, if the caller does not know the scheduled time. */
+  readonly everyMs?: number | undefined;
+  /** The job is overdue if no run succeeds for this long. */
+  readonly overdueAfterMs?: number | undefined;
   /**
    * If true, the run is done when its holder has finished the work and releases the lock. If the holder fails before that,
    * another client starts the run again. If false, the run counts as done as soon as a client gets the lock.
@@ -83,6 +87,11 @@ export interface Waiter {
    * free, and then tries to take all of them.
    */
   readonly several: boolean;
+  /**
+   * True if the request is for the run of one job. Then `several` is true only for nodes of the release e9f8702. They know neither
+   * `everyMs` nor the record of a job, so they must leave the grant to the waiter's node.
+   */
+  readonly isRun?: boolean | undefined;
   readonly tick?: Tick | undefined;
   readonly sinceMs: number;
 }
@@ -96,7 +105,7 @@ export interface LockRecord {
   readonly waiting: number;
   /** The number that the next shared holder gets as its {@link Holder.slot}. */
   readonly nextShared: number;
-  /** For a scheduled job: the time of the last run that is done, in ms since 1970. */
+  /** For a scheduled job: ticks up to this time are done, in ms since 1970. `lastDoneTick` gives the last tick. */
   readonly doneTickMs?: number | undefined;
 }
 
@@ -221,12 +230,12 @@ export function decodeRequest(key: string, text: string, version: Version): Requ
   return record.state === 'held' ? { ...record, token: version } : record;
 }
 
-function stringify(record: object): string {
+export function stringify(record: object): string {
   return JSON.stringify({ format: FORMAT, ...record });
 }
 
 /** @param upgrade converts a record without a format number, if it has an older layout. */
-function parse<T>(
+export function parse<T>(
   key: string,
   text: string,
   fits: (value: Fields) => boolean,

@@ -1,10 +1,15 @@
-import type { ResetJobCommand, ResetJobOutcome, TickRefusal } from './commands.ts';
-import type { Draft, DraftLock } from './draft.ts';
+import type { TickRefusal } from './commands.ts';
+import type { DraftLock } from './draft.ts';
+import type { Tick } from './records.ts';
 
 /** Lower ticks are counters or seconds. As ms, they would be before March 1973. */
 const FIRST_IN_MS = 1e11;
 /** Ticks from here on are in µs or ns. As ms, they would be after the year 5000. */
 const FIRST_IN_MICROS = 1e14;
+/** How much too early a replica may call for the period after a rounded tick. Less than a minute, the step of cron. */
+const MOST_EARLY_MS = 30_000;
+
+type TickTime = Pick<Tick, 'atMs' | 'everyMs'>;
 
 /** The unit of a tick, as its size shows it. */
 export function unitOf(tick: number): 'seconds or a counter' | 'ms' | 'µs or ns' {
@@ -17,28 +22,38 @@ export function tickText(tick: number): string {
   return unitOf(tick) === 'ms' ? new Date(tick).toISOString() : String(tick);
 }
 
+/** The last tick of a job that is done. */
+export function lastDoneTick({ doneTickMs, job }: Pick<DraftLock, 'doneTickMs' | 'job'>): number | undefined {
+  const covered = job?.covered;
+  return covered !== undefined && covered.untilMs === doneTickMs ? covered.tickMs : doneTickMs;
+}
+
 /** Why a job may not run for this tick (J1); `undefined` if it may. Ticks in different units cannot be compared. */
-export function tickRefusal(
-  { name, doneTickMs }: DraftLock,
-  atMs: number | undefined,
-): TickRefusal | undefined {
-  if (atMs === undefined || doneTickMs === undefined) return undefined;
+export function tickRefusal(lock: DraftLock, tick: TickTime | undefined): TickRefusal | undefined {
+  const { name, doneTickMs: untilMs } = lock;
+  const doneTickMs = lastDoneTick(lock);
+  if (tick === undefined || doneTickMs === undefined || untilMs === undefined) return undefined;
+  const { atMs, everyMs } = tick;
   if (unitOf(atMs) !== unitOf(doneTickMs)) return { kind: 'otherUnit', name, atMs, doneTickMs };
-  if (atMs < doneTickMs) return { kind: 'tickDone', name, laterTickMs: doneTickMs };
-  return atMs === doneTickMs ? { kind: 'tickDone', name } : undefined;
+  const marginMs = everyMs === undefined ? untilMs - doneTickMs : marginOf(everyMs);
+  if (atMs < doneTickMs - marginMs) return { kind: 'tickDone', name, laterTickMs: doneTickMs };
+  // A caller's tick may be rounded down, as the output of `date -I` is. Then its run was at any time of that period.
+  const mayBeRounded = everyMs !== undefined && untilMs === doneTickMs && doneTickMs % everyMs === 0;
+  const reachMs = mayBeRounded ? Math.max(marginMs, everyMs - MOST_EARLY_MS) : marginMs;
+  return atMs <= doneTickMs + reachMs ? { kind: 'tickDone', name } : undefined;
 }
 
 /** Marks a run of a scheduled job as done, together with all earlier runs. */
-export function finishTick(lock: DraftLock, atMs: number): void {
-  lock.doneTickMs = Math.max(atMs, lock.doneTickMs ?? 0);
+export function finishTick(lock: DraftLock, { atMs, everyMs }: TickTime): void {
   lock.changed = true;
+  if (everyMs === undefined || lock.job === undefined) lock.doneTickMs = Math.max(atMs, lock.doneTickMs ?? 0);
+  else if (atMs > (lastDoneTick(lock) ?? -1)) {
+    lock.doneTickMs = atMs + marginOf(everyMs);
+    lock.job = { ...lock.job, covered: { tickMs: atMs, untilMs: lock.doneTickMs } };
+  }
 }
 
-/** Replaces the last done tick of a job. Its holders and waiters stay. */
-export function resetJob(draft: Draft, { name, doneTickMs }: ResetJobCommand): ResetJobOutcome {
-  const lock = draft.lock(name);
-  const previousTickMs = lock.doneTickMs;
-  lock.doneTickMs = doneTickMs;
-  lock.changed ||= doneTickMs !== previousTickMs;
-  return { kind: 'reset', previousTickMs };
+/** Calls are for the same tick if they are less than half an interval apart. */
+function marginOf(everyMs: number): number {
+  return Math.ceil(everyMs / 2) - 1;
 }

@@ -1,9 +1,11 @@
 import type { RequestId } from '../core/commands.ts';
 import { withoutExpired } from '../core/holders.ts';
+import { jobState } from '../core/jobs.ts';
 import { lastBreakKey } from '../core/legacy/records.ts';
 import {
   breakPrefix,
   encodeName,
+  jobKey,
   LOCK_PREFIX,
   lockKey,
   lostPrefix,
@@ -25,11 +27,12 @@ import {
   type RequestRecord,
   type Version,
 } from '../core/records.ts';
+import { lastDoneTick } from '../core/ticks.ts';
 import type { ConditionalWrite, Engine, Entry } from '../engines/engine.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import type { CallOf } from '../protocol/calls.ts';
 import type { HolderState, LockState } from '../protocol/service.ts';
-import { inHalves, listAll, PAGE } from './reading.ts';
+import { inHalves, jobIn, listAll, PAGE } from './reading.ts';
 import { ttlOf } from './session-ids.ts';
 
 /** The maximum number of waiters that the state of a lock shows. */
@@ -39,22 +42,21 @@ const LOST_READ = 5;
 /** The maximum number of sessions that one write checks. */
 const CHECKED = 64;
 
-export async function inspectLock(engine: Engine, name: string): Promise<LockState> {
-  const [state] = await stateOf(engine, [name]);
+export async function inspectLock(engine: Engine, name: string, nowMs: number): Promise<LockState> {
+  const [state] = await stateOf(engine, [name], nowMs);
   return state ?? { name, permits: null, holders: [], waiting: 0, waiters: [], lastBreak: null };
 }
 
 /** Lists up to `limit` locks whose names start with `prefix`. The list begins after the lock `after`. */
 export async function listLocks(
   engine: Engine,
-  prefix: string,
-  limit: number,
-  after?: string,
+  { prefix, limit, after }: CallOf<'list'>,
+  nowMs: number,
 ): Promise<LockState[]> {
   const from = after === undefined ? undefined : lockKey(after);
   const entries = await engine.list(LOCK_PREFIX + encodeName(prefix), limit, from);
   const names = entries.map((entry) => nameOfKey(entry.key));
-  return [...(await inHalves(names, (some) => stateOf(engine, some)))];
+  return [...(await inHalves(names, (some) => stateOf(engine, some, nowMs)))];
 }
 
 /** Finds the holder whose lock somebody wants to take away by force. Returns `undefined` if no holder has the given token. */
@@ -121,9 +123,9 @@ export function holderState(holder: Holder, version: Version): HolderState {
   return { token, slot, mode, owner, sinceMs, ttlMs: ttlOf(holder.session), lockDelay: lost };
 }
 
-async function stateOf(engine: Engine, names: readonly string[]): Promise<LockState[]> {
+async function stateOf(engine: Engine, names: readonly string[], nowMs: number): Promise<LockState[]> {
   const read = await engine.read({
-    keys: [...names.map(lockKey), ...names.map(lastBreakKey)],
+    keys: [...names.map(lockKey), ...names.map(jobKey), ...names.map(lastBreakKey)],
     ranges: [
       ...names.map((name) => ({ prefix: waitPrefix(name), limit: WAITERS_SHOWN })),
       ...names.map((name) => ({ prefix: breakPrefix(name), limit: 1 })),
@@ -144,17 +146,21 @@ async function stateOf(engine: Engine, names: readonly string[]): Promise<LockSt
     );
     const record = records[i];
     const oldBreak = read.entries.get(lastBreakKey(name)) ?? [];
+    const holders = withoutExpired(name, record?.holders ?? [], ended);
+    const doneTickMs = record?.doneTickMs;
+    const job = jobIn(read.entries, name)?.record;
     return {
       name,
       permits: record?.permits ?? null,
-      holders: withoutExpired(name, record?.holders ?? [], ended).map((holder) => holderState(holder, 0n)),
+      holders: holders.map((holder) => holderState(holder, 0n)),
       waiting: record?.waiting ?? 0,
       waiters: waiters.map(({ key, value }) => {
         const { mode, owner } = decodeWaiter(key, value);
         return { mode, owner };
       }),
       lastBreak: newestOf([...breaks.concat(oldBreak).map(toBreak), ...lost.flatMap(forcedRelease)]),
-      doneTickMs: record?.doneTickMs,
+      doneTickMs: lastDoneTick({ doneTickMs, job }),
+      job: job && jobState({ name, holders, doneTickMs }, job, nowMs),
     };
   });
 }

@@ -29,6 +29,7 @@ import {
   positionOf,
   requestsOfSession,
 } from './inspection.ts';
+import { listJobs } from './jobs.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
 import { type Answering, type Asker, Submission } from './submission.ts';
@@ -131,10 +132,10 @@ export class LockNode implements LockService {
       if (call.lockDelayMs === 0) this.#acquire(call, null, asker);
       else this.#acquireWithDelay(call, asker).catch((error) => asker.failed(error));
     } else if (call.method === 'release') {
-      const { session, request, grants, forget, doneTickMs } = call;
+      const { session, request, grants, forget, doneTickMs, result } = call;
       const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
       const id = { kind: 'release', session, request, key: requestKey(session, request) } as const;
-      const command: ReleaseCommand = { ...id, names, tokens, forget, doneTickMs };
+      const command: ReleaseCommand = { ...id, names, tokens, forget, doneTickMs, result };
       this.#committer.add(new Submission(command, this.#releases, asker));
     } else {
       this.#perform(call)
@@ -185,11 +186,13 @@ export class LockNode implements LockService {
       case 'resetJob':
         return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
       case 'inspect':
-        return inspectLock(engine, call.name);
+        return inspectLock(engine, call.name, this.#clock.wallMs());
       case 'list': {
-        const locks = await listLocks(engine, call.prefix, call.limit, call.after);
+        const locks = await listLocks(engine, call, this.#clock.wallMs());
         return { locks, more: locks.length === call.limit };
       }
+      case 'jobs':
+        return listJobs(engine, call, this.#clock.wallMs());
       case 'position':
         return positionOf(engine, call, call.name);
     }

@@ -1,5 +1,6 @@
-import type { Loaded, LoadedLock, LoadedRequest } from '../core/draft.ts';
-import { lockKey, waitPrefix } from '../core/names.ts';
+import type { Loaded, LoadedJob, LoadedLock, LoadedRequest } from '../core/draft.ts';
+import { decodeJob } from '../core/job-record.ts';
+import { jobKey, lockKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import { InvalidArgumentError } from '../errors.ts';
@@ -33,6 +34,12 @@ export async function inHalves<T, R>(
   return [...(await inHalves(items.slice(0, half), read)), ...(await inHalves(items.slice(half), read))];
 }
 
+/** The record of the job `name`, if a read of its key has found one. */
+export function jobIn(entries: ReadonlyMap<string, Entry>, name: string): LoadedJob | undefined {
+  const entry = entries.get(jobKey(name));
+  return entry && { version: entry.version, record: decodeJob(entry.key, entry.value) };
+}
+
 /** The records that were read. Corrupt records are missing in `locks` and `requests`. */
 export interface Reading extends Loaded {
   /** The error of each corrupt record. The keys of this map are the keys of the records. */
@@ -53,7 +60,7 @@ export async function load(
   const names = [...new Set(pending.flatMap(({ touch }) => touch.names))];
   const requestKeys = new Set(pending.flatMap(({ touch }) => touch.requestKeys));
   const { entries, ranges } = await engine.read({
-    keys: [...names.map(lockKey), ...requestKeys],
+    keys: [...names.map(lockKey), ...names.map(jobKey), ...requestKeys],
     ranges: names.map((name) => ({ prefix: waitPrefix(name), limit: headWindow })),
   });
   const locks = new Map<string, LoadedLock>();
@@ -65,6 +72,7 @@ export async function load(
         version: entry?.version ?? null,
         record: entry === undefined ? null : decodeLock(entry.key, entry.value, entry.version),
         head: (ranges[i] ?? []).map(({ key, value }) => decodeWaiter(key, value)),
+        job: jobIn(entries, name),
       });
     } catch (error) {
       unreadable.set(lockKey(name), error);

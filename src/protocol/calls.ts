@@ -1,7 +1,8 @@
 import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
-import { LAST_DATE_MS, MOST_LOCKS } from './arguments.ts';
+import { MOST_LOCKS } from './arguments.ts';
+import { jobState, result, tick, time } from './jobs.ts';
 import * as k from './kinds.ts';
 import type { HolderState, LockState } from './service.ts';
 
@@ -10,8 +11,6 @@ export const LONGEST_PAGE = 100;
 
 export const mode = k.oneOf('exclusive', 'shared');
 const whole = k.integer(0);
-/** A time in ms since 1970. */
-export const time = k.integer(0, LAST_DATE_MS);
 /**
  * A tick is one scheduled time of a job. In the state of a lock, this is the last tick whose work is done. In a release, it is
  * the tick whose work the client has just done.
@@ -58,6 +57,7 @@ export const lockState: k.Kind<LockState> = k.named(
       k.object({ token: k.token, slot: whole, by: k.text, reason: k.text, atMs: k.number, owner: k.labels }),
     ),
     doneTickMs,
+    job: k.optional(jobState),
   }),
 );
 
@@ -92,10 +92,6 @@ export type StoredRequest = k.ValueOf<typeof storedRequest>;
 export const shape = {
   mode: k.optional(mode, 'exclusive'),
   permits: k.described('The size of a semaphore.', k.optional(k.nullable(k.integer(1, MAX_HOLDERS)), null)),
-  tick: k.described(
-    'The run of a scheduled job. atMs is its scheduled time: at most two days ahead, and in the unit of the last tick. The grant marks the tick as done. With takeOver, the release does.',
-    k.optional(k.object({ atMs: time, takeOver: k.optional(k.flag, false) })),
-  ),
 };
 /** The options of an acquire that apply to all its locks. */
 export const manner = {
@@ -107,7 +103,7 @@ export const manner = {
   barging: k.optional(k.flag, false),
 };
 export const askedLock = k.checked(
-  k.object({ name: k.name, ...shape }),
+  k.object({ name: k.name, ...shape, tick: k.optional(tick) }),
   'exclusive if it has permits',
   ({ mode, permits }) => permits === null || mode === 'exclusive',
 );
@@ -124,6 +120,14 @@ export const prefix = k.checked(
   'the beginning of a name',
   (each) => each === '' || nameProblem(each) === undefined,
 );
+export const page = {
+  prefix: k.described('The start of the names.', k.optional(prefix, '')),
+  limit: k.described(
+    'The number of entries in the answer; at most 100.',
+    k.optional(k.integer(1), LONGEST_PAGE),
+  ),
+  after: k.described('`next` of the previous page.', k.optional(k.name)),
+};
 const grants = locks(k.object({ name: k.name, token: k.token }));
 const forget = k.optional(k.flag, false);
 
@@ -169,7 +173,7 @@ export const CALLS = {
    * of the acquire.
    */
   release: call(
-    { ...id, grants, forget, doneTickMs },
+    { ...id, grants, forget, doneTickMs, result },
     k.variants('kind', { released: {}, alreadyReleased: {}, notHeld: {} }),
   ),
   /**
@@ -197,14 +201,9 @@ export const CALLS = {
    * Lists locks in use and scheduled jobs whose names start with `prefix`, sorted by encoded name. The list begins after the name
    * `after`. If `more` is true, there may be further names.
    */
-  list: call(
-    {
-      prefix: k.optional(prefix, ''),
-      limit: k.optional(k.integer(1), LONGEST_PAGE),
-      after: k.optional(k.name),
-    },
-    k.object({ locks: k.list(lockState), more: k.flag }),
-  ),
+  list: call(page, k.object({ locks: k.list(lockState), more: k.flag })),
+  /** Lists the jobs that remember a run, like `list`. `next` is the `after` of the next page, or `null` on the last page. */
+  jobs: call(page, k.object({ jobs: k.list(jobState), next: k.nullable(k.text) })),
   /** How many requests are before this request in the queue; `null` if this request does not wait. */
   position: call({ ...id, name: k.name }, k.nullable(whole)),
   // The calls from here on are about the connection, not about locks.

@@ -1,15 +1,7 @@
 import { isObject } from '../core/record-shapes.ts';
 import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
-import {
-  type AnswerOf,
-  CALLS,
-  type Call,
-  grant,
-  guarantees,
-  laterTickMs,
-  type Method,
-  time,
-} from './calls.ts';
+import { type AnswerOf, CALLS, type Call, grant, guarantees, laterTickMs, type Method } from './calls.ts';
+import { time } from './jobs.ts';
 import * as k from './kinds.ts';
 
 /** The version of the protocol. Raise it if older clients or servers would misunderstand a message. */

@@ -1,3 +1,4 @@
+import type { JobState } from '../core/jobs.ts';
 import type { BreakRecord, Mode, Owner } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import type { Token } from '../token.ts';
@@ -48,6 +49,8 @@ export interface LockState {
   readonly lastBreak: BreakRecord | null;
   /** For a scheduled job: the last scheduled time (tick) whose work is done, in ms since 1970. */
   readonly doneTickMs?: number | undefined;
+  /** For a scheduled job: its run in progress, its last run, and whether it is overdue. */
+  readonly job?: JobState | undefined;
 }
 
 /** Receives the result of a call, where a promise would cost too much. One of the two methods is called, once. */

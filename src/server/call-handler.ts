@@ -195,6 +195,7 @@ export class CallHandler {
         principal.require('read', call.name);
         return call;
       case 'list':
+      case 'jobs':
         principal.requireAll('read', call.prefix);
         return { ...call, limit: Math.min(call.limit, LONGEST_PAGE) };
       case 'position':

@@ -220,10 +220,10 @@ export class Player {
   }
 
   #checkLeft(prefixes: readonly string[]): void {
-    // Two kinds of records may stay: the history of lost grants, and the last tick of each job.
+    // Two kinds of records may stay: the history of lost grants, and the records of each job.
     const left = prefixes
       .flatMap((prefix) => this.#world.store.list(prefix, 100))
-      .filter(({ key }) => !key.startsWith(LOST_PREFIX) && !key.startsWith('lock/job'));
+      .filter(({ key }) => !key.startsWith(LOST_PREFIX) && !/^(lock|job)\/job/.test(key));
     if (left.length > 0) throw new Violation(`S6: ${left.map(({ key }) => key)} was left behind`);
   }
 

@@ -2,7 +2,14 @@ import type { Command, Notification, Outcome, OutcomeOf, RequestId } from '../..
 import { namesOf, requestsOf } from '../../src/core/commands.ts';
 import { type Decision, decide } from '../../src/core/decide.ts';
 import type { Loaded } from '../../src/core/draft.ts';
-import { lockKey, requestKey, requestOfKey, requestPrefix, waitPrefix } from '../../src/core/names.ts';
+import {
+  jobKey,
+  lockKey,
+  requestKey,
+  requestOfKey,
+  requestPrefix,
+  waitPrefix,
+} from '../../src/core/names.ts';
 import { decodeNotification } from '../../src/core/notifications.ts';
 import {
   decodeLock,
@@ -13,6 +20,7 @@ import {
 } from '../../src/core/records.ts';
 import type { ConditionalWrite } from '../../src/core/write.ts';
 import { MemoryStore } from '../../src/engines/memory/index.ts';
+import { jobIn } from '../../src/node/reading.ts';
 
 export interface WorldOptions {
   /** How many waiters of a queue a command reads. With a small number, a command sees only the start of a long queue. */
@@ -94,7 +102,7 @@ export class World {
       const entry = this.store.read({ keys: [lockKey(name)], ranges: [] }).entries.get(lockKey(name));
       const head = this.queue(name, this.#options.headWindow ?? 16);
       const record = entry === undefined ? null : decodeLock(entry.key, entry.value, entry.version);
-      return [name, { version: entry?.version ?? null, record, head }] as const;
+      return [name, { version: entry?.version ?? null, record, head, job: this.#job(name) }] as const;
     });
     const keys = commands.flatMap(requestsOf).map((id) => requestKey(id.session, id.request));
     const requests = keys.map((key) => {
@@ -151,6 +159,10 @@ export class World {
     const key = requestKey(id.session, id.request);
     const entry = this.store.read({ keys: [key], ranges: [] }).entries.get(key);
     return entry === undefined ? undefined : decodeRequest(key, entry.value, entry.version);
+  }
+
+  #job(name: string) {
+    return jobIn(this.store.read({ keys: [jobKey(name)], ranges: [] }).entries, name);
   }
 
   #waits(session: string): boolean {

@@ -52,6 +52,7 @@ const PARAMS: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   resetJob: fc.record({ name, doneTickMs: fc.nat(9) }, { requiredKeys: ['name'] }),
   inspect: fc.record({ name }),
   list: fc.record({ prefix: fc.constantFrom('', 'a'), limit: fc.integer({ min: 1, max: 9 }) }),
+  jobs: fc.record({ prefix: fc.constantFrom('', 'a'), limit: fc.integer({ min: 1, max: 9 }) }),
   position: fc.record({ ...id, name }),
   ping: fc.constant({}),
   authenticate: fc.record({ token: fc.string() }),

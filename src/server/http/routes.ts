@@ -3,6 +3,7 @@ import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../err
 import {
   type AnswerOf,
   askedLock,
+  CALLS,
   doneTickMs,
   grantFields,
   guarantees,
@@ -11,12 +12,12 @@ import {
   type LockCall,
   lockState,
   manner,
-  prefix,
+  page,
   resetJobAnswer,
   shape,
   storedRequest,
-  time,
 } from '../../protocol/calls.ts';
+import { askedTick, result, tickOfAsked, time } from '../../protocol/jobs.ts';
 import * as k from '../../protocol/kinds.ts';
 import type { ServerContext } from '../context.ts';
 import { activityView, lockPage, overviewPage } from '../overview/answers.ts';
@@ -167,14 +168,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
       },
     }),
     route('GET /v1/locks', 'List the locks in use', {
-      fields: {
-        prefix: k.described('The start of the names.', k.optional(prefix, '')),
-        limit: k.described(
-          'The number of locks in the answer; at most 100.',
-          k.optional(k.integer(1), LONGEST_PAGE),
-        ),
-        after: k.described('`next` of the previous page.', k.optional(k.name)),
-      },
+      fields: page,
       answer: k.object({ locks: k.list(lockState), next: k.nullable(k.text) }),
       serve: async ({ fields, ask }) => {
         const { locks, more } = await ask({ method: 'list', ...fields });
@@ -206,12 +200,16 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         ttlMs: k.described('How long the lease lasts, without a session.', k.optional(k.duration(1))),
         waitMs: k.described('0 for one attempt.', k.optional(k.duration(0, limits.longPollMs), 0)),
         ...shape,
+        tick: k.optional(askedTick),
         ...manner,
       },
       answer: lease,
       serve: async ({ fields, principal, exchange }) => {
         const { name, mode, permits, tick, waitMs, session, request, ttlMs, ...rest } = fields;
-        const locks = [askedLock.read({ name, mode, permits, tick }, 'lock')];
+        const nowMs = request !== undefined && waitMs > 0 ? undefined : Math.floor(context.clock.wallMs());
+        const locks = [
+          { ...askedLock.read({ name, mode, permits }, 'lock'), tick: tick && tickOfAsked(tick, nowMs) },
+        ];
         const call = { method: 'acquire', ...rest, locks, wait: waitMs > 0 } as const;
         const caller = { principal, exchange, waitMs, untilMs: context.clock.monotonicMs() + waitMs };
         if (session === undefined)
@@ -225,9 +223,9 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
     route('POST /v1/locks/{name}/release', 'Release a lock', {
       description:
         'You can send the answer of the acquire unchanged. If the acquire had no session, this also ends the session of the lease.',
-      fields: { name: k.name, ...id, token: k.token, doneTickMs, ...unusedInRelease },
+      fields: { name: k.name, ...id, token: k.token, doneTickMs, result, ...unusedInRelease },
       answer: k.object({ released: yes }),
-      serve: async ({ fields: { name, session, request, token, doneTickMs }, ask }) => {
+      serve: async ({ fields: { name, session, request, token, doneTickMs, result }, ask }) => {
         const grants = [{ name, token }];
         const { kind } = await ask({
           method: 'release',
@@ -236,6 +234,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
           grants,
           forget: false,
           doneTickMs,
+          result,
         });
         if (kind === 'notHeld') throw new NotHeldError(name, `no holder has token ${token}`);
         if (kind === 'released') fixedLeases.released(session);
@@ -266,6 +265,12 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
       fields: { name: k.name, doneTickMs },
       answer: resetJobAnswer,
       serve: ({ fields, ask }) => ask({ method: 'resetJob', ...fields }),
+    }),
+    route('GET /v1/jobs', 'List the scheduled jobs, with their last runs', {
+      description: 'Needs the right read for the prefix.',
+      fields: page,
+      answer: CALLS.jobs.answer,
+      serve: ({ fields, ask }) => ask({ method: 'jobs', ...fields }),
     }),
     route('GET /v1/overview', 'An overview of the store. Locks that need attention come first', {
       description: 'All servers of a store give the same answer. It has only locks that you may read.',

@@ -19,7 +19,7 @@ function limitMs({ guarantees }: Engine): number {
 
 /** Locks that are held although all clients have released them, with their state in words. */
 async function closedLocks(engine: Engine): Promise<string[]> {
-  const states = await listLocks(engine, '', 1000);
+  const states = await listLocks(engine, { method: 'list', prefix: '', limit: 1000 }, Date.now());
   return states
     .filter(({ name, holders }) => !name.startsWith(OWN) && holders.length > 0)
     .map(({ name, holders, waiters }) => `${name}: ${JSON.stringify({ holders, waiters }, withText)}`);

@@ -1,0 +1,51 @@
+import { turn } from '../clock.ts';
+import { withoutExpired } from '../core/holders.ts';
+import { type JobState, jobState } from '../core/jobs.ts';
+import { encodeName, JOB_PREFIX, jobKey, lockKey, nameOfKey } from '../core/names.ts';
+import { decodeLock } from '../core/records.ts';
+import type { Engine } from '../engines/engine.ts';
+import { type AnswerOf, type CallOf, LONGEST_PAGE } from '../protocol/calls.ts';
+import { endedOf } from './inspection.ts';
+import { inHalves, jobIn } from './reading.ts';
+
+/** Reads one page of jobs. The cost does not depend on the number of other locks. */
+export async function listJobs(
+  engine: Engine,
+  { prefix, limit, after }: Omit<CallOf<'jobs'>, 'method'>,
+  nowMs: number,
+): Promise<AnswerOf<'jobs'>> {
+  const from = after === undefined ? undefined : jobKey(after);
+  const entries = await engine.list(JOB_PREFIX + encodeName(prefix), limit, from);
+  const names = entries.map(({ key }) => nameOfKey(key));
+  const jobs = names.length === 0 ? [] : await inHalves(names, (some) => statesOf(engine, some, nowMs));
+  return { jobs, next: names.length === limit ? (names.at(-1) ?? null) : null };
+}
+
+/** Reads all jobs of the store, sorted by encoded name. */
+export async function allJobs(engine: Engine, nowMs: number): Promise<JobState[]> {
+  const found: JobState[] = [];
+  for (let after: string | undefined; ; await turn()) {
+    const { jobs, next } = await listJobs(engine, { prefix: '', limit: LONGEST_PAGE, after }, nowMs);
+    found.push(...jobs);
+    if (next === null) return found;
+    after = next;
+  }
+}
+
+/** Reads each job again together with its lock. Otherwise a run that ends between two reads would look lost. */
+async function statesOf(engine: Engine, names: readonly string[], nowMs: number): Promise<JobState[]> {
+  const { entries } = await engine.read({ keys: [...names.map(jobKey), ...names.map(lockKey)], ranges: [] });
+  const found = names.flatMap((name) => {
+    const job = jobIn(entries, name)?.record;
+    const entry = entries.get(lockKey(name));
+    const { holders = [], doneTickMs } = entry ? decodeLock(entry.key, entry.value, entry.version) : {};
+    return job === undefined ? [] : [{ name, job, holders, doneTickMs }];
+  });
+  const ended = await endedOf(
+    engine,
+    found.flatMap(({ holders }) => holders),
+  );
+  return found.map(({ name, job, holders, doneTickMs }) =>
+    jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
+  );
+}

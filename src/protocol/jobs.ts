@@ -1,0 +1,103 @@
+/** The parts of calls that are about scheduled jobs. */
+
+import { type JobState, MOST_ERROR_LENGTH } from '../core/jobs.ts';
+import type { Tick } from '../core/records.ts';
+import { InvalidArgumentError } from '../errors.ts';
+import { LAST_DATE_MS } from './arguments.ts';
+import * as k from './kinds.ts';
+
+/** The longest `everyMs` and `overdueAfterMs`: 1,000 days. */
+export const LONGEST_INTERVAL_MS = 1000 * 24 * 3_600_000;
+
+/** A time in ms since 1970. */
+export const time = k.integer(0, LAST_DATE_MS);
+const interval = k.optional(k.duration(1, LONGEST_INTERVAL_MS));
+
+/** A tick with `everyMs` has no `atMs`. So a server that would ignore `everyMs` refuses the call. */
+export const askedTick = k.described(
+  'The run of a scheduled job. Send either atMs or everyMs. The grant marks the tick as done. With takeOver, a release after success does.',
+  k.object({
+    atMs: k.described(
+      'The scheduled time: at most two days ahead, and in the unit of the last tick.',
+      k.optional(time),
+    ),
+    everyMs: k.described(
+      'The shortest gap between two scheduled times. Calls less than half of it apart are one tick.',
+      interval,
+    ),
+    calledAtMs: k.described(
+      'With everyMs: when your scheduler fired, by your clock. Default: now, by the clock of the server. Required with request and waitMs, so that each repeat has the same time.',
+      k.optional(time),
+    ),
+    takeOver: k.optional(k.flag, false),
+    overdueAfterMs: k.described('The job is overdue if no run succeeds for this long.', interval),
+  }),
+);
+
+/** @param nowMs the default of `calledAtMs`. @throws InvalidArgumentError */
+export function tickOfAsked(
+  { atMs, calledAtMs, ...rest }: k.ValueOf<typeof askedTick>,
+  nowMs?: number,
+): Tick {
+  if (rest.everyMs === undefined) {
+    if (calledAtMs !== undefined)
+      throw new InvalidArgumentError('calledAtMs', 'omitted without everyMs', calledAtMs);
+    return { ...rest, atMs: time.read(atMs, 'atMs') };
+  }
+  if (atMs !== undefined) throw new InvalidArgumentError('atMs', 'omitted with everyMs', atMs);
+  const calledMs = calledAtMs ?? nowMs;
+  if (calledMs !== undefined) return { ...rest, atMs: calledMs };
+  throw new InvalidArgumentError(
+    'calledAtMs',
+    'the present time, the same in each repeat of the call',
+    calledAtMs,
+  );
+}
+
+export const tick: k.Kind<Tick> = {
+  read: (value, field) => tickOfAsked(askedTick.read(value, field)),
+  write: ({ atMs, ...rest }) =>
+    askedTick.write(rest.everyMs === undefined ? { ...rest, atMs } : { ...rest, calledAtMs: atMs }),
+  schema: askedTick.schema,
+};
+
+export const result = k.described(
+  'How the run of a scheduled job ended. With takeOver, success marks its tick as done.',
+  k.optional(
+    k.object({
+      outcome: k.oneOf('succeeded', 'failed'),
+      error: k.described(
+        `Every reader of the lock sees it. It is cut to ${MOST_ERROR_LENGTH} characters.`,
+        k.optional(k.text),
+      ),
+    }),
+  ),
+);
+
+const startedRun = { tickMs: time, owner: k.labels, startMs: k.number };
+
+export const jobState: k.Kind<JobState> = k.named(
+  'JobState',
+  k.object({
+    name: k.text,
+    running: k.described('The run in progress.', k.nullable(k.object(startedRun))),
+    lastRun: k.described(
+      'The last run that is over. Its outcome is unknown if the release had no result.',
+      k.nullable(
+        k.object({
+          ...startedRun,
+          outcome: k.oneOf('succeeded', 'failed', 'lost', 'unknown'),
+          durationMs: k.nullable(k.number),
+          error: k.optional(k.text),
+        }),
+      ),
+    ),
+    lastSuccessMs: k.described(
+      'When the last run ended that neither failed nor was lost.',
+      k.nullable(k.number),
+    ),
+    everyMs: k.nullable(k.number),
+    overdueAfterMs: k.nullable(k.number),
+    overdue: k.described('No run has succeeded for overdueAfterMs.', k.flag),
+  }),
+);
