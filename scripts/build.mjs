@@ -31,7 +31,7 @@ for (const path of filesIn('dist-cjs', '.d.ts')) {
   const text = readFileSync(path, 'utf8');
   const code = text.replace(/\/\*[\s\S]*?\*\//g, '');
   const needs = ['lib="es2022"', 'lib="esnext.disposable"'];
-  if (/\bBuffer\b|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
+  if (/\bBuffer\b(?!['"])|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
   writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
 }
 

@@ -7,7 +7,8 @@ import {
   StaleTokenError,
   TokenJumpError,
 } from './errors.ts';
-import { checkKeys, type Sequencer, type SequencerKeys, verifySequencer } from './sequencer.ts';
+import { checkKeys, verifySequencer } from './sequencer.ts';
+import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
 import { checkOptions } from './unknown-option.ts';
 
 /** A signed token, as `signSequencer` returns it. */

@@ -1,28 +1,10 @@
 import { createHmac, createPublicKey, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
-import { isToken, parseToken, type Token } from '../token.ts';
+import { isToken, parseToken } from '../token.ts';
 import type { SignedToken } from './bearer.ts';
 import { FenceUsageError, InvalidSequencerError } from './errors.ts';
+import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
 
-/**
- * A signed token. It also contains the name of its lock. A resource can verify it without asking the lock service. So nobody can
- * forge a very high token, which would block all other holders. The name and the idea come from Chubby (Burrows, OSDI 2006,
- * §2.4).
- */
-export interface Sequencer {
-  readonly lock: string;
-  readonly mode: 'exclusive' | 'shared';
-  /** The number of the semaphore's permit, or of the shared holder. 0 for an exclusive lock. */
-  readonly slot: number;
-  readonly token: Token;
-  /**
-   * Fences refuse the signed token from this time on, in ms since 1970. Default: never. This limits the use of a stolen token. It
-   * is not needed against late writes, because the fence refuses lower tokens.
-   */
-  readonly expiresAt?: number | undefined;
-}
-
-/** To replace a key, give the old key and the new key for a while. */
-export type SequencerKeys = KeyObject | readonly KeyObject[];
+export type { Sequencer, SequencerKeys };
 
 /** The version of the format, at the start of each signed token. */
 const PREFIX = 'pawl1';

@@ -15,8 +15,12 @@ export interface FileFenceOptions extends BearerRules {
   readonly busyMs?: number | undefined;
 }
 
+/** A `Buffer`. In a project without the types of Node, its type is `Uint8Array`. */
+type Bytes =
+  typeof globalThis extends Record<'Buffer', { isBuffer(value: unknown): value is infer B }> ? B : Uint8Array;
+
 /** Returns the new content of the file. It gets the present content, or `undefined` if the file does not exist. */
-export type FileChange = (present: Buffer | undefined) => FileData | Promise<FileData>;
+export type FileChange = (present: Bytes | undefined) => FileData | Promise<FileData>;
 
 /** A fence for one file. */
 export interface FileFence {
