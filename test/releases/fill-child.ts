@@ -26,7 +26,7 @@ tokens.pool = (await pawl.semaphore('pool', 2).acquire(settings)).token;
 const handedOver = await pawl.acquire('exported', settings);
 tokens.exported = handedOver.token;
 const exported = await handedOver.export();
-tokens.expiring = (await pawl.acquire('expiring', { ...settings, ttlMs: 4000, lockDelayMs: 1000 })).token;
+tokens.expiring = (await pawl.acquire('expiring', { ...settings, ttlMs: 4000, lockDelayMs: 4000 })).token;
 
 const facts = { tokens, exported, hasJob: pawl.oncePer !== undefined };
 writeSync(

@@ -104,7 +104,7 @@ function* membersOf(prefix: string, declaration: Node): Generator<string> {
     for (const member of property.getDeclarations()) {
       const isBuiltIn = member.getSourceFile().getBaseName().startsWith('lib.');
       const text = textOf(member);
-      if (!isBuiltIn && !/^(#|private |readonly \[brand])/.test(text))
+      if (!isBuiltIn && !/^(#|private |protected |readonly \[brand])/.test(text))
         yield `${prefix}.${member.getName?.()}: ${text}`;
     }
   }
