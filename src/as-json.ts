@@ -1,3 +1,5 @@
+import { isError } from './builtins.ts';
+
 /*
  * Tokens are bigints, and `JSON.stringify` throws an error for a bigint. So every object with a token has a method `toJSON`,
  * which writes the token as a decimal string.
@@ -9,7 +11,7 @@
  * @returns the same record.
  */
 export function loggable<T>(record: T): T {
-  if (typeof record !== 'object' || record === null || record instanceof Error) return record;
+  if (typeof record !== 'object' || record === null || isError(record)) return record;
   const values = Object.values(record);
   values.forEach(loggable);
   if (values.some((value) => typeof value === 'bigint'))
@@ -34,6 +36,6 @@ export function errorAsJson(error: Error): Record<string, unknown> {
     name,
     message,
     ...Object.fromEntries(fields),
-    ...(cause instanceof Error ? { cause: String(cause) } : {}),
+    ...(isError(cause) ? { cause: String(cause) } : {}),
   };
 }

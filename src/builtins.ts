@@ -1,4 +1,4 @@
-/* Functions of ES2024 that Node 20 lacks. A library must not add them to the globals of its user. */
+/* Functions of newer JavaScript that Node 20 lacks. A library must not add them to the globals of its user. */
 
 /** A promise, and the functions that settle it. */
 export interface Resolvers<T> {
@@ -29,4 +29,9 @@ export function groupBy<K, T>(items: Iterable<T>, keyOf: (item: T, index: number
     else group.push(item);
   }
   return groups;
+}
+
+/** `Error.isError`. Unlike `instanceof`, it also knows an error of another realm: in jest, all errors of Node are such. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import {
   type SourceFile,
   wrongCore,
+  wrongErrorCheck,
   wrongImports,
   wrongLockfile,
   wrongShape,
@@ -34,6 +35,7 @@ const rules: [string, (file: SourceFile) => string[], SourceFile][] = [
     { path: 'packages/lab/src/a.ts', text: `import { a } from '../../../src/core/decide.ts';` },
   ],
   ['only the clock reads time', wrongTime, core('const now = Date.now();')],
+  ['errors of another realm are errors', wrongErrorCheck, core('error instanceof Error')],
   ['the core is pure', wrongCore, core(`import { readFileSync } from 'node:fs';`)],
   ['a file is one concept, named by it', wrongShape, { path: 'src/node/utils.ts', text: '' }],
   ['no word that does not belong in the tree', wrongWords, core(`// TO${'DO'}: later`)],

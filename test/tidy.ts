@@ -132,6 +132,12 @@ export function wrongCore({ path, text }: SourceFile): string[] {
   );
 }
 
+/** In jest, the errors of Node come from another realm, and are no `instanceof Error`. */
+export function wrongErrorCheck({ path, text }: SourceFile): string[] {
+  const isChecked = path.startsWith(SRC) && path !== `${SRC}builtins.ts`;
+  return isChecked && /instanceof Error\b/.test(text) ? [`${path}: use isError of builtins.ts`] : [];
+}
+
 /** Finds file names that do not say what the file contains. */
 export function wrongShape({ path }: SourceFile): string[] {
   if (!/\.(ts|js)$/.test(path)) return [];

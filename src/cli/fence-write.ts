@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { fileFence } from '../fences/files/index.ts';
 import { sqliteResultCode } from '../sqlite-driver.ts';
@@ -22,5 +23,5 @@ export async function fenceWrite({ options, positionals }: Parsed<'fence-write'>
  * defect of `pawl`.
  */
 function isOfSystem(error: unknown): error is Error {
-  return error instanceof Error && ('syscall' in error || sqliteResultCode(error) !== undefined);
+  return isError(error) && ('syscall' in error || sqliteResultCode(error) !== undefined);
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { isError } from '../builtins.ts';
 import { isPawlError } from '../errors.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { helpText, noCommand } from './help.ts';
@@ -69,7 +70,7 @@ function run<C extends CommandName>(name: C, args: readonly string[]): Promise<n
 
 function report(error: unknown, command: string, json: boolean): void {
   if (!isPawlError(error)) {
-    const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    const message = isError(error) ? (error.stack ?? error.message) : String(error);
     if (json) process.stderr.write(`${JSON.stringify({ error: { code: 'PAWL_INTERNAL', message } })}\n`);
     else process.stderr.write(`${paintError('pawl:')} ${message}\n`);
     return;

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { withResolvers } from '../builtins.ts';
+import { isError, withResolvers } from '../builtins.ts';
 import { sleep, systemClock } from '../clock.ts';
 import { showable } from '../errors/passwords.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
@@ -114,5 +114,5 @@ function startFailed(file: string, error: unknown): number {
 }
 
 function codeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined;
+  return isError(error) && 'code' in error ? error.code : undefined;
 }

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { isError } from '../builtins.ts';
 import { sleep, systemClock } from '../clock.ts';
 import { messageOf } from '../engines/failures.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
@@ -57,7 +58,7 @@ function refuse(error: unknown, { host, auth }: Pick<ServeConfig, 'host' | 'auth
       `Others can reach ${host}. Say who may connect with --auth FILE, or let everybody do everything with --insecure.`,
     );
   }
-  if (!(error instanceof Error && 'syscall' in error)) throw error;
+  if (!(isError(error) && 'syscall' in error)) throw error;
   const detail = `${error.message}; choose another with --host or --port`;
   throw new StoreUnusableError('The address to listen on', detail, { cause: error });
 }

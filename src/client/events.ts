@@ -1,4 +1,5 @@
 import { loggable } from '../as-json.ts';
+import { isError } from '../builtins.ts';
 import type { PawlError } from '../errors.ts';
 import type { Token } from '../token.ts';
 
@@ -53,7 +54,7 @@ export class Announcer {
       try {
         (listener as Listener<E>)(event);
       } catch (error) {
-        process.emitWarning(error instanceof Error ? error : new Error(String(error)));
+        process.emitWarning(isError(error) ? error : new Error(String(error)));
       }
     }
   }

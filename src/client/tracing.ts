@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import type { AskedLock } from '../core/commands.ts';
 import type { Owner } from '../core/records.ts';
 import { isPawlError } from '../errors.ts';
@@ -53,7 +54,7 @@ export class Tracing {
       return request;
     } catch (error) {
       quietly(() => {
-        if (error instanceof Error) span.recordException(error);
+        if (isError(error)) span.recordException(error);
         span.setStatus({ code: ERROR_STATUS, message: isPawlError(error) ? error.code : String(error) });
       });
       throw error;

@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import { type Clock, within } from '../clock.ts';
 import { EngineUnavailableError, type ErrorOutcome } from '../errors.ts';
 import type { CommitResult } from './engine.ts';
@@ -24,7 +25,7 @@ export async function inTime<T>(
 }
 
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }
 
 /**

@@ -1,4 +1,5 @@
 import { errorAsJson } from '../as-json.ts';
+import { isError } from '../builtins.ts';
 import { shareAcrossCopies } from '../same-class.ts';
 import type { Token } from '../token.ts';
 
@@ -257,7 +258,7 @@ export class WriteUnknownError extends FenceError {
 }
 
 function messageOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   // If a host has several addresses and none of them answers, Node's error has no message.
   return error.message || ('code' in error ? String(error.code) : error.name);
 }

@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import type { Timer } from '../clock.ts';
 import { InvalidArgumentError, isPawlError, type PawlError, UnauthenticatedError } from '../errors.ts';
 import type { Call } from '../protocol/calls.ts';
@@ -173,7 +174,7 @@ export class ClientConnection implements Sender {
     } catch (error) {
       this.#refuse(id, error);
       this.#context.log.note('warn', 'authenticationFailed', { protocol: 'websocket' });
-      this.#dismiss(error instanceof Error ? error.message.slice(0, 100) : '');
+      this.#dismiss(isError(error) ? error.message.slice(0, 100) : '');
     }
   }
 

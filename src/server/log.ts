@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -31,7 +32,7 @@ export class Log {
   }
 
   fault(where: string, error: unknown): void {
-    const stack = error instanceof Error ? error.stack : String(error);
+    const stack = isError(error) ? error.stack : String(error);
     this.note('error', 'fault', { where, stack });
   }
 }

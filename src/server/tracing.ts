@@ -1,3 +1,4 @@
+import { isError } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 import { isPawlError } from '../errors.ts';
 import type { LockCall } from '../protocol/calls.ts';
@@ -100,7 +101,7 @@ export class Tracing {
   #onFailure(error: unknown): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    const problem = error instanceof Error ? error.message : 'it threw a value that is not an Error';
+    const problem = isError(error) ? error.message : 'it threw a value that is not an Error';
     this.#log.note('warn', 'tracerFailed', { problem });
   }
 }
@@ -171,7 +172,7 @@ export class CallSpan {
       if (this.#isHttp) span.setAttribute('http.response.status_code', status);
       if (status < LEAST_SERVER_ERROR) return;
       span.setAttribute('error.type', code);
-      if (error instanceof Error) span.recordException(error);
+      if (isError(error)) span.recordException(error);
       span.setStatus({ code: ERROR_STATUS, message: code });
     });
     // End the span in a call of its own. So it ends even if a call above has failed.

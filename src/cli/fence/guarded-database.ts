@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { isError } from '../../builtins.ts';
 import { notInstalled } from '../../engines/driver.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
@@ -51,7 +52,7 @@ export async function withDatabase<T>(
     return await withPostgres(place.url, fence, work);
   } catch (error) {
     // Errors of Pawl stay as they are. An error with any other code comes from the database.
-    if (error instanceof FenceError || !(error instanceof Error) || !('code' in error)) throw error;
+    if (error instanceof FenceError || !isError(error) || !('code' in error)) throw error;
     if (String(error.code).startsWith('PAWL_')) throw error;
     throw new StoreUnusableError('The database', error.message || String(error.code), { cause: error });
   }

@@ -1,4 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { isError } from '../../builtins.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 
@@ -78,7 +79,7 @@ function checkPair(certificate: X509Certificate, key: Uint8Array | string): void
     fits = certificate.checkPrivateKey(createPrivateKey(Buffer.from(key)));
   } catch (error) {
     // Do not show the value in the error, because it may be a secret key.
-    const said = error instanceof Error ? error.message : 'unreadable';
+    const said = isError(error) ? error.message : 'unreadable';
     throw new InvalidArgumentError('tls.key', 'the text of a key in PEM that needs no passphrase', said);
   }
   if (!fits) throw new InvalidArgumentError('tls.key', 'the key of tls.cert', 'that of another certificate');

@@ -1,4 +1,5 @@
 import type { ServiceError } from '@grpc/grpc-js';
+import { isError } from '../../builtins.ts';
 import type { EngineUnavailableError } from '../../errors.ts';
 import { unavailable } from '../failures.ts';
 
@@ -121,12 +122,12 @@ export function isFromLearner(error: unknown): boolean {
 }
 
 export function detailsOf(error: unknown): string {
-  return error instanceof Error ? ((error as Partial<ServiceError>).details ?? error.message) : String(error);
+  return isError(error) ? ((error as Partial<ServiceError>).details ?? error.message) : String(error);
 }
 
 /** The gRPC status code of an error, or of the error that caused it. */
 export function codeOf(error: unknown): number {
-  if (!(error instanceof Error)) return STATUS.UNKNOWN;
+  if (!isError(error)) return STATUS.UNKNOWN;
   const { code } = error as Partial<ServiceError>;
   if (typeof code === 'number') return code;
   return error.cause === undefined ? STATUS.UNKNOWN : codeOf(error.cause);

@@ -1,3 +1,4 @@
+import { isError } from '../../builtins.ts';
 import { PawlError, StoreUnusableError } from '../../errors.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
@@ -16,7 +17,7 @@ export class NotConnectedError extends Error {}
 
 /** The code of an error: an SQLSTATE such as `40001`, or a system error such as `ECONNREFUSED`. Empty if the error has none. */
 export function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
+  return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : '';
 }
 
 /** Whether Postgres refused the statement. If so, Postgres has changed nothing. */

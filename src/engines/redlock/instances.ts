@@ -1,4 +1,5 @@
 import type { RedisHandle } from '../../adapters/redis.ts';
+import { isError } from '../../builtins.ts';
 import type { Clock } from '../../clock.ts';
 import { EngineUnavailableError, type ErrorOutcome } from '../../errors.ts';
 import type { Keys } from './keys.ts';
@@ -103,9 +104,7 @@ export class Instances {
   }
 
   unavailable({ yes, no, failures }: Votes<unknown>, outcome: ErrorOutcome): EngineUnavailableError {
-    const reasons = new Set(
-      failures.map((e) => (e instanceof Error && e.message !== '' ? e.message : String(e))),
-    );
+    const reasons = new Set(failures.map((e) => (isError(e) && e.message !== '' ? e.message : String(e))));
     return new EngineUnavailableError(
       `A quorum is ${this.quorum} of ${this.count} Redis servers, but ${yes.length} agreed, ${no} refused and ${failures.length} failed (${[...reasons].join('; ')}). ` +
         'Check that they are running and accept writes.',

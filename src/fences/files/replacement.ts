@@ -3,6 +3,7 @@ import { closeSync, fsyncSync, openSync, renameSync, rmSync, type Stats } from '
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { isError } from '../../builtins.ts';
 import { FenceUsageError } from '../errors.ts';
 
 /** The new content of a file. */
@@ -78,7 +79,7 @@ export async function removeLeftovers(target: string): Promise<void> {
 
 /** Handles an error of the file system. Throws it again, unless it says that the file does not exist. */
 export function ignoreMissing(error: unknown): undefined {
-  if (!(error instanceof Error && 'code' in error && error.code === 'ENOENT')) throw error;
+  if (!(isError(error) && 'code' in error && error.code === 'ENOENT')) throw error;
 }
 
 function checkData(target: string, data: unknown): void {
@@ -129,6 +130,6 @@ function isAlive(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    return !(error instanceof Error && 'code' in error && error.code === 'ESRCH');
+    return !(isError(error) && 'code' in error && error.code === 'ESRCH');
   }
 }

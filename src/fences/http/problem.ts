@@ -1,3 +1,4 @@
+import { isError } from '../../builtins.ts';
 import type { Bearer } from '../bearer.ts';
 
 /** Tells the client why a fence refused its request, in the format of RFC 9457. */
@@ -36,7 +37,7 @@ export function problemOf(
   error: unknown,
   request: { readonly resource?: string; readonly bearer?: Bearer } = {},
 ): Problem | undefined {
-  if (!(error instanceof Error) || !('code' in error)) return undefined;
+  if (!isError(error) || !('code' in error)) return undefined;
   const code = String(error.code);
   const [status, name, title] = (Object.hasOwn(KINDS, code) ? KINDS[code] : undefined) ?? [];
   if (status === undefined || title === undefined) return undefined;

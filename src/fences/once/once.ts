@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { isError } from '../../builtins.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
 import { checkOptions as checkNames } from '../unknown-option.ts';
@@ -107,7 +108,7 @@ function toJson(value: unknown): { text: string; problem?: string } {
   try {
     return { text: JSON.stringify(value) ?? '' };
   } catch (error) {
-    return { text: '', problem: error instanceof Error ? error.message : String(error) };
+    return { text: '', problem: isError(error) ? error.message : String(error) };
   }
 }
 

@@ -1,3 +1,4 @@
+import { isError } from '../../builtins.ts';
 import { within } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
 import { newSessionId } from '../../node/session-ids.ts';
@@ -46,7 +47,7 @@ export class Health {
       const answer = await within(clock, limits.readyMs, this.#probe());
       return answer === undefined ? `the engine has not answered within ${limits.readyMs} ms` : undefined;
     } catch (error) {
-      return error instanceof Error ? error.message : 'the engine failed';
+      return isError(error) ? error.message : 'the engine failed';
     }
   }
 
