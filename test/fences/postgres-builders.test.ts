@@ -56,31 +56,34 @@ describe.skipIf(!havePostgres())('the fence in Postgres, by other ways', () => {
     await db.destroy();
   });
 
-  it('S7: with plain SQL, as Prisma and programs in other languages do', async () => {
-    const write = async (token: string, to: number) => {
-      const client = await pool.connect();
-      try {
-        await client.query('BEGIN');
-        await client.query('CALL pawl_fence.honour($1, $2)', ['account:1', token]);
-        await client.query('UPDATE account SET value = $1', [to]);
-        await client.query('COMMIT');
-      } finally {
-        await client.query('ROLLBACK');
-        client.release();
+  it.each(['honour($1, $2)', 'enter($1, $2, 5000)'])(
+    'S7: with %s, as programs in other languages do',
+    async (call) => {
+      const write = async (token: string, to: number) => {
+        const client = await pool.connect();
+        try {
+          await client.query('BEGIN');
+          await client.query(`CALL pawl_fence.${call}`, ['account:1', token]);
+          await client.query('UPDATE account SET value = $1', [to]);
+          await client.query('COMMIT');
+        } finally {
+          await client.query('ROLLBACK');
+          client.release();
+        }
+      };
+      await write('7', 1);
+      await expect(write('6', 2)).rejects.toThrow(
+        expect.objectContaining({
+          code: 'PW001',
+          message: expect.stringContaining('has accepted the higher token 7'),
+        }),
+      );
+      for (const none of [null as unknown as string, '0']) {
+        await expect(write(none, 2)).rejects.toThrow(expect.objectContaining({ code: 'PW002' }));
       }
-    };
-    await write('7', 1);
-    await expect(write('6', 2)).rejects.toThrow(
-      expect.objectContaining({
-        code: 'PW001',
-        message: expect.stringContaining('has accepted the higher token 7'),
-      }),
-    );
-    for (const none of [null as unknown as string, '0']) {
-      await expect(write(none, 2)).rejects.toThrow(expect.objectContaining({ code: 'PW002' }));
-    }
-    expect(await value()).toBe(1);
-  });
+      expect(await value()).toBe(1);
+    },
+  );
 
   describe('the column fence', () => {
     beforeEach(() => pool.query('DROP TRIGGER zzz_pawl_guard ON account'));
