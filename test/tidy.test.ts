@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import {
+  importCircles,
   type SourceFile,
   wrongCore,
   wrongErrorCheck,
@@ -49,6 +50,14 @@ const rules: [string, (file: SourceFile) => string[], SourceFile][] = [
 describe('the tree is tidy', () => {
   it('has files to look at', () => {
     expect(files.length).toBeGreaterThan(50);
+  });
+
+  it('imports form no circle', () => {
+    const other = { path: 'src/core/b.ts', text: `import type { A } from './a.ts';` };
+    expect(importCircles([core(`import { b } from './b.ts';`), other])).toEqual([
+      'src/core/a.ts imports src/core/b.ts imports src/core/a.ts',
+    ]);
+    expect(importCircles(files)).toEqual([]);
   });
 
   it.each(rules)('%s', (_name, rule, bad) => {

@@ -1,4 +1,4 @@
-/** Rules for the files of this project. Each function checks one file, and returns a text for each problem. */
+/** Rules for the files of this project. Each function returns a text for each problem. */
 
 export interface SourceFile {
   /** The path from the root of the project, with `/`. */
@@ -103,6 +103,33 @@ export function wrongImports({ path, text }: SourceFile): string[] {
       wrong.push(`${path}: ${layer} may not import ${target}`);
   }
   return wrong;
+}
+
+/** In these layers, even imports of types may not form a circle. */
+const STRICT_LAYERS = ['core', 'protocol', 'node', 'client', 'cli'];
+
+/** Finds files of the package that import each other, directly or through other files. */
+export function importCircles(files: readonly SourceFile[]): string[] {
+  const graph = new Map<string, string[]>();
+  for (const { path, text } of files.filter((file) => file.path.startsWith(SRC))) {
+    const counted = STRICT_LAYERS.includes(layerOf(path))
+      ? text
+      : text.replace(/^(?:import|export) type [^;]*;/gm, '');
+    graph.set(
+      path,
+      importsOf(counted).map((specifier) => fileAt(specifier, path)),
+    );
+  }
+  const circles: string[] = [];
+  const visited = new Set<string>();
+  const visit = (path: string, trail: readonly string[]) => {
+    if (trail.includes(path)) circles.push([...trail.slice(trail.indexOf(path)), path].join(' imports '));
+    if (visited.has(path)) return;
+    visited.add(path);
+    for (const next of new Set(graph.get(path))) visit(next, [...trail, path]);
+  };
+  for (const path of graph.keys()) visit(path, []);
+  return circles;
 }
 
 /** The paths of all files that a source text imports. */

@@ -23,7 +23,7 @@ import {
   UnauthenticatedError,
 } from '../errors.ts';
 import { FenceBusyError, FenceError, FenceUsageError } from '../fences/errors.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /** The exit codes of `pawl`. `pawl run` usually exits with the exit code of its command instead. */
 export const EXIT = {

@@ -2,7 +2,8 @@ import { EXIT, EXIT_MEANINGS, EXITS } from './exit-codes.ts';
 import { db, json, server } from './option-spec.ts';
 import { COMMANDS, type CommandName, type CommandSpec, isCommandName, type OptionSpec } from './options.ts';
 import { paint, wrap } from './terminal.ts';
-import { UsageError, usage, withValue } from './usage.ts';
+import { usage, withValue } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /** The longest line of the help, in columns. */
 const WIDTH = 80;

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { encodeName } from '../core/names.ts';
 import { isPawlError, type LockHolder } from '../errors.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /**
  * An environment variable. If one `pawl run` starts another, the variable lists the outer ones, the outermost first. Each entry

@@ -5,7 +5,8 @@ import { parseToken } from '../token.ts';
 import { isHarmlesslyEmpty, withUnits } from './legacy/arguments.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec, type Parsed } from './options.ts';
 import { parseDuration, parseTick } from './times.ts';
-import { UsageError, usage, withValue } from './usage.ts';
+import { usage, withValue } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /** Reads the arguments of one command. @throws UsageError if an argument is wrong or missing. */
 export function parseCommand<C extends CommandName>(name: C, args: readonly string[]): Parsed<C> {

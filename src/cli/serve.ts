@@ -12,7 +12,7 @@ import { watchNpmShell } from './npm-shell.ts';
 import type { Parsed } from './options.ts';
 import { parseClients, type ServeConfig, serveConfig } from './serve-config.ts';
 import { defaultPath } from './store.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 const LEVELS = ['debug', 'info', 'warn', 'error', 'none'];
 

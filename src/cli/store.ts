@@ -10,7 +10,7 @@ import { openStore } from '../engines/store-address.ts';
 import { withoutPassword } from '../errors/passwords.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { isServer, readAddress, urlsIn } from '../input/address.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /** Says where a command finds the locks: in a store (`db`), or at a server (`server`). */
 export interface Place {

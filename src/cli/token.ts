@@ -5,7 +5,7 @@ import { RIGHTS } from '../server/principal.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 import { print } from './terminal.ts';
-import { UsageError } from './usage.ts';
+import { UsageError } from './usage-error.ts';
 
 /**
  * Runs `pawl token`: creates an access token for a client, and prints the entry for the server's `--auth` file.

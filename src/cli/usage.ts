@@ -1,10 +1,4 @@
-import { PawlError } from '../errors.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec } from './options.ts';
-
-/** The command line is wrong. The message says what to write. */
-export class UsageError extends PawlError {
-  readonly code = 'PAWL_USAGE';
-}
 
 /** How a command is written, such as `pawl break LOCK --token N --reason TEXT [options]`. */
 export function usage(name: CommandName): string {

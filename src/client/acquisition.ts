@@ -8,7 +8,7 @@ import {
   OutcomeUnknownError,
   type PawlError,
 } from '../errors.ts';
-import type { AnswerOf } from '../protocol/calls.ts';
+import type { AnswerOf, CallOf } from '../protocol/calls.ts';
 import { refusalOf } from '../protocol/errors.ts';
 import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
@@ -42,6 +42,13 @@ export class Acquisition extends LockRequest {
 
   get isPermit(): boolean {
     return this.#locks.some((lock) => lock.permits !== null);
+  }
+
+  /** A grant starts the run of a job, and may mark its tick as done. If the caller never got the grant, the cancel undoes this. */
+  override get cancelCall(): CallOf<'cancel'> {
+    const isJob = this.#locks.some(({ tick }) => tick !== undefined);
+    const isUnused = isJob && (this.isWaiting || this.phase === 'failed');
+    return isUnused ? { ...super.cancelCall, unused: true } : super.cancelCall;
   }
 
   asksFor(locks: readonly AskedLock[]): boolean {

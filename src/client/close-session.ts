@@ -25,11 +25,12 @@ export async function closeSession(
   const { clock, service, announcer } = context;
   let retries: Timer | undefined;
   try {
-    // If a cancel fails, the last step removes its request.
-    for (let from = 0; cancels.length - from > STEP; from += STEP)
+    // The last step removes all requests that are left, but cannot tell which grants were unused.
+    const early = cancels.length > STEP ? cancels : cancels.filter((call) => call.unused);
+    for (let from = 0; from < early.length; from += STEP)
       await inTime(
         clock,
-        Promise.allSettled(cancels.slice(from, from + STEP).map((call) => service.ask(call))),
+        Promise.allSettled(early.slice(from, from + STEP).map((call) => service.ask(call))),
       );
     const close = () => service.ask({ method: 'closeSession', session: id });
     const { promise, resolve, reject } = withResolvers<unknown>();

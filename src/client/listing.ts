@@ -4,8 +4,8 @@ import { checkName } from '../protocol/arguments.ts';
 import { LONGEST_PAGE } from '../protocol/calls.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
-import type { Pawl } from './pawl.ts';
 import { answerOf } from './retries.ts';
+import type { LeaseWork } from './with-lock.ts';
 
 const OWN_LOCK = 'pawl oldest token';
 /** How long a new holder may be missing in the list of locks after it got its token, in ms. */
@@ -30,7 +30,13 @@ export async function* listLocks(
  * Returns a token that is not higher than the token of any present or later holder. Acquires a lock of its own, because all later
  * grants get higher tokens than that lock.
  */
-export function oldestToken(pawl: Pick<Pawl, 'withLock' | 'list'>, clock: Clock): Promise<Token> {
+export function oldestToken(
+  pawl: {
+    withLock(name: string, work: LeaseWork<Promise<Token>>): Promise<Token>;
+    list(): AsyncIterable<LockState>;
+  },
+  clock: Clock,
+): Promise<Token> {
   return pawl.withLock(OWN_LOCK, async (lease) => {
     await sleep(clock, UNSEEN_MS);
     let oldest = lease.token;

@@ -68,6 +68,8 @@ export interface CancelCommand extends KeyedRequest {
   readonly unlessMoved?: boolean;
   /** If true, the command does nothing when the request holds its locks. */
   readonly keepGrant?: boolean;
+  /** True if no work has run under the request's grant. Then a tick that the grant marked as done is open again. */
+  readonly unused?: boolean | undefined;
 }
 
 /** Removes a request whose session has ended or is being closed. */

@@ -1,7 +1,7 @@
 import type { Token } from '../token.ts';
 import type { AskedLock, Grant, RequestId } from './commands.ts';
 import { type Draft, type DraftLock, MAX_OTHER_SESSIONS } from './draft.ts';
-import { startRun } from './jobs.ts';
+import { markOf, startRun } from './jobs.ts';
 import { lostKey } from './names.ts';
 import { encodeLost, type Holder, type Mode, type RequestedLock } from './records.ts';
 import { finishTick, tickRefusal } from './ticks.ts';
@@ -58,6 +58,7 @@ export function enter(
     inbox,
     delaySession,
     lockDelayMs,
+    markedTick: tick?.takeOver === false ? markOf(lock, tick) : undefined,
     lost: false,
     sinceMs: draft.surroundings.wallMs,
   };
@@ -166,6 +167,8 @@ export function admit(draft: Draft, lock: DraftLock): void {
     const { token } = grant;
     draft.putRequest(to, { state: 'held', locks: [requested], delaySession, inbox, how: null, token });
     draft.tell(first.inbox, { kind: 'granted', to, grants: [grant] });
+    // This waiter may be giving up right now. So the other waiters for its tick stay until the lock's next change or their poll.
+    if (first.tick?.takeOver === false && !hasRoom(lock, 'shared')) return;
   }
 }
 

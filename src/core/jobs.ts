@@ -3,7 +3,7 @@
 import type { ReleaseCommand, ResetJobCommand, ResetJobOutcome } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
 import type { EndedRun, JobRecord, StartedRun } from './job-record.ts';
-import type { Holder, Tick } from './records.ts';
+import type { Holder, MarkedTick, Tick } from './records.ts';
 import { finishTick, lastDoneTick, unitOf } from './ticks.ts';
 
 /** How much of an error's text the store keeps, in UTF-16 units. */
@@ -38,6 +38,23 @@ export function startRun(lock: DraftLock, { atMs, takeOver, everyMs, overdueAfte
   const before = lock.job === undefined ? { firstMs: startMs } : settled(lock.job, lock.holders.slice(0, -1));
   const running = { tickMs: atMs, owner, startMs, slot };
   lock.job = { ...before, takeOver, everyMs, overdueAfterMs, running };
+}
+
+/** Call this before a grant marks its tick as done. */
+export function markOf(lock: DraftLock, { atMs }: Tick): MarkedTick {
+  const [tickMs, untilMs] = [lastDoneTick(lock), lock.doneTickMs];
+  return tickMs === undefined || untilMs === undefined ? { atMs } : { atMs, before: { tickMs, untilMs } };
+}
+
+/** Forgets a run whose work never began. Its tick is open again, unless somebody has reset the job since the grant. */
+export function undoRun(lock: DraftLock, holder: Holder | undefined): void {
+  if (holder === undefined) return;
+  if (lock.job?.running !== undefined && isRunOf(lock.job.running, holder))
+    lock.job = { ...lock.job, running: undefined };
+  const { markedTick } = holder;
+  if (markedTick === undefined || markedTick.atMs !== lastDoneTick(lock)) return;
+  lock.doneTickMs = markedTick.before?.untilMs;
+  if (lock.job !== undefined) lock.job = { ...lock.job, covered: markedTick.before };
 }
 
 /** Notes what the release of `holder` says about its run, and marks the tick as done if it says so. */

@@ -11,7 +11,7 @@ import type {
 } from './commands.ts';
 import type { Draft } from './draft.ts';
 import { admit, holderOf, replaceHolder } from './holders.ts';
-import { endRun } from './jobs.ts';
+import { endRun, undoRun } from './jobs.ts';
 import { breakKey, lostKey } from './names.ts';
 import { encodeBreak, encodeLost, type RequestRecord } from './records.ts';
 import { tickRefusal } from './ticks.ts';
@@ -64,6 +64,9 @@ export function cancel(draft: Draft, command: CancelCommand): CancelOutcome {
   const to = { session: command.session, request: command.request };
   if (known.inbox !== undefined && known.inbox !== command.inbox)
     draft.tell(known.inbox, { kind: 'cancelled', to });
+  if (command.unused === true)
+    for (const lock of known.locks.map(({ name }) => draft.lock(name)))
+      undoRun(lock, holderOf(lock, command));
   withdraw(draft, command, known);
   return { kind: 'cancelled', was: known.state };
 }

@@ -1,6 +1,6 @@
 import { parseToken } from '../token.ts';
 import type { Grant, Notification } from './commands.ts';
-import { isNotification } from './record-shapes.ts';
+import { hasNotificationFields } from './record-shapes.ts';
 import type { Version } from './records.ts';
 
 export function encodeNotification(notification: Notification): string {
@@ -30,4 +30,8 @@ export function decodeNotification(message: string, version: Version): Notificat
     token: parseToken(grant.token) ?? version,
   }));
   return { ...notification, grants };
+}
+
+function isNotification(value: unknown): value is Notification {
+  return hasNotificationFields(value);
 }

@@ -1,5 +1,4 @@
 import { parseToken } from '../token.ts';
-import type { Notification } from './commands.ts';
 import { BREAK_PREFIX } from './names.ts';
 
 /** Checks the fields of stored records, so that Pawl does not use data that another program wrote. */
@@ -77,7 +76,7 @@ export function isJobRecord(value: Fields): boolean {
 }
 
 /** Checks a message between nodes. Its tokens are still text here, not bigint. */
-export function isNotification(value: unknown): value is Notification {
+export function hasNotificationFields(value: unknown): boolean {
   if (!isObject(value) || !isObject(value.to)) return false;
   if (typeof value.to.session !== 'string' || typeof value.to.request !== 'string') return false;
   switch (value.kind) {
@@ -104,6 +103,7 @@ function isHolder(value: Fields): boolean {
     isApplicant(value) &&
     isCount(value.slot) &&
     typeof value.lost === 'boolean' &&
+    (value.markedTick === undefined || isMarkedTick(value.markedTick)) &&
     typeof value.sinceMs === 'number'
   );
 }
@@ -119,6 +119,12 @@ function isApplicant(value: Fields): boolean {
     isTextOrNull(value.delaySession) &&
     (value.lockDelayMs === undefined || isCount(value.lockDelayMs))
   );
+}
+
+function isMarkedTick(value: unknown): boolean {
+  if (!isObject(value) || !isCount(value.atMs)) return false;
+  const { before } = value;
+  return before === undefined || (isObject(before) && isCount(before.tickMs) && isCount(before.untilMs));
 }
 
 function isTick(value: unknown): boolean {

@@ -45,6 +45,8 @@ export interface Holder {
   readonly delaySession: string | null;
   /** The lock-delay of a holder from the release 4c317ed. A node replaces it with a `delaySession` when the holder has ended. */
   readonly lockDelayMs?: number | undefined;
+  /** Set if the grant marked a tick as done. */
+  readonly markedTick?: MarkedTick | undefined;
   /** True if the holder's session has ended, but the lock stays closed for a while because of `lockDelayMs`. */
   readonly lost: boolean;
   /** When the holder got the lock, in ms since 1970. Only shown to people, since clocks can be wrong. */
@@ -138,6 +140,13 @@ export interface RequestRecord {
   readonly sinceMs?: number | undefined;
   /** The keys of records that say which locks of this request were taken away by force. */
   readonly breaks?: readonly string[];
+}
+
+/** What it takes to undo a grant that marked the tick `atMs` as done. */
+export interface MarkedTick {
+  readonly atMs: number;
+  /** The tick that was done before, and the lock's `doneTickMs` at that time. Absent for the first run of a job. */
+  readonly before?: { readonly tickMs: number; readonly untilMs: number } | undefined;
 }
 
 /** Says that a lock was taken away from its holder by force: who did it, when, and why. */

@@ -6,10 +6,11 @@ import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
 import type { CommitResult, Engine, Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors.ts';
+import type { Reply } from '../protocol/service.ts';
 import { CommandQueue, groupByTouch } from './command-queue.ts';
 import { LastKnown } from './last-known.ts';
 import { load, type Reading, whyUnreadable } from './reading.ts';
-import { type Answering, Submission, touchOf } from './submission.ts';
+import { type Decided, Submission, touchOf } from './submission.ts';
 
 interface Plan {
   readonly group: Submission[];
@@ -38,7 +39,7 @@ const HEAD_WINDOW = 16;
 const ATTEMPT_LIMIT = 200;
 const TOO_MANY_CONFLICTS = `The engine answered ${ATTEMPT_LIMIT} times with a conflict: too many nodes change the same lock at once. Try again later.`;
 /** After this many conflicts of one command, the node pauses before each retry. */
-const PATIENCE = 3;
+const RETRIES_WITHOUT_PAUSE = 3;
 /** The maximum number of ended sessions that the node remembers. */
 const ENDED_MEMORY = 10_000;
 
@@ -61,7 +62,8 @@ export class Committer {
   }
 
   /** Queues a command. The caller gets the answer after the commit. */
-  add(submission: Submission): void {
+  add<C extends Command>(command: C, reply: Reply<Decided<OutcomeOf<C>>>): void {
+    const submission = new Submission(command, reply);
     if (this.#closed) {
       submission.failed(new ClosedError('The node'));
       return;
@@ -75,9 +77,8 @@ export class Committer {
     command: C,
     answer: (outcome: OutcomeOf<C>, version: Version) => R = (outcome) => outcome as R,
   ): Promise<R> {
-    const answering: Answering<C> = { answer };
     return new Promise((resolve, failed) => {
-      this.add(new Submission(command, answering, { answered: (value) => resolve(value as R), failed }));
+      this.add(command, { answered: ({ outcome, version }) => resolve(answer(outcome, version)), failed });
     });
   }
 
@@ -126,8 +127,8 @@ export class Committer {
   }
 
   async #process(batch: Submission[]): Promise<void> {
-    const impatience = Math.max(...batch.map((item) => item.attempts)) - PATIENCE;
-    if (impatience > 0) await sleep(this.#options.clock, randomInt(1, 4 * Math.min(impatience, 8) + 2));
+    const backoffStep = Math.max(...batch.map((item) => item.attempts)) - RETRIES_WITHOUT_PAUSE;
+    if (backoffStep > 0) await sleep(this.#options.clock, randomInt(1, 4 * Math.min(backoffStep, 8) + 2));
 
     const plans: Plan[] = [];
     const unknown: Submission[][] = [];
@@ -137,12 +138,12 @@ export class Committer {
       else plans.push({ group, decision, together });
     };
     // Commands that will probably succeed share one decision and one write, because this is faster.
-    const calm: Submission[] = [];
+    const uncontended: Submission[] = [];
     for (const group of groupByTouch(batch.filter((item) => !this.#settleEnded(item)))) {
-      if (this.#isCalm(group)) calm.push(...group);
+      if (this.#isUncontended(group)) uncontended.push(...group);
       else plan(group, false);
     }
-    if (calm.length > 0) plan(calm, calm.length > 1);
+    if (uncontended.length > 0) plan(uncontended, uncontended.length > 1);
     if (unknown.length > 0) {
       const { items, loaded } = await this.#load(unknown.flat());
       for (const each of groupByTouch(items)) {
@@ -162,9 +163,9 @@ export class Committer {
     if (plans.length > 0) await this.#commit(plans);
   }
 
-  #isCalm(group: readonly Submission[]): boolean {
+  #isUncontended(group: readonly Submission[]): boolean {
     const isUnlimited = this.#maxConditions === Number.POSITIVE_INFINITY;
-    return isUnlimited && group.every((item) => !item.apart) && this.#lastKnown.isCalm(group);
+    return isUnlimited && group.every((item) => !item.unbatched) && this.#lastKnown.isUncontended(group);
   }
 
   /** Reads the locks and requests that these commands use. If this is too much for one read, half of the commands wait. */
@@ -193,7 +194,7 @@ export class Committer {
       if (!(error instanceof InvalidArgumentError)) throw error;
       const [first] = plans;
       if (plans.length === 1 && first?.together === true) {
-        this.#takeApart(first.group);
+        this.#unbatch(first.group);
         return;
       }
       if (plans.length < 2) throw error;
@@ -214,10 +215,10 @@ export class Committer {
       if (plan.together) {
         // The node now knows which sessions have ended. So the same commands can try again with one write.
         if (result?.kind === 'sessionsEnded') this.#queue.putBack(plan.group);
-        else this.#takeApart(plan.group);
+        else this.#unbatch(plan.group);
         continue;
       }
-      if (result?.kind !== 'sessionsEnded') this.#lastKnown.doubt(plan.decision.after(0n));
+      if (result?.kind !== 'sessionsEnded') this.#lastKnown.invalidate(plan.decision.after(0n));
       this.#again(plan.group);
     }
   }
@@ -288,8 +289,8 @@ export class Committer {
   }
 
   /** One of these commands made their shared write fail. Now each command gets its own write, so that the others succeed. */
-  #takeApart(group: readonly Submission[]): void {
-    for (const item of group) item.apart = true;
+  #unbatch(group: readonly Submission[]): void {
+    for (const item of group) item.unbatched = true;
     this.#queue.putBack(group);
   }
 

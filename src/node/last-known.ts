@@ -13,7 +13,7 @@ import type { Pending } from './submission.ts';
 /** The maximum number of locks in the cache. The number of requests has the same limit. */
 const ENTRIES = 10_000;
 /** If a cached lock was out of date, other nodes use the lock too. Then this many commands on the lock read the store first. */
-const DOUBTS = 16;
+const READS_AFTER_CONFLICT = 16;
 
 /**
  * Remembers what this node last read from the store or wrote. So most commands need no read. An old entry does no harm, because
@@ -22,7 +22,8 @@ const DOUBTS = 16;
 export class LastKnown {
   readonly #locks = new TransientMap<string, LoadedLock>();
   readonly #requests = new TransientMap<string, LoadedRequest>();
-  readonly #doubts = new TransientMap<string, number>();
+  /** For each lock that had a conflict: how many more commands read the store first. */
+  readonly #readsDue = new TransientMap<string, number>();
   readonly #headWindow: number;
 
   constructor(headWindow: number) {
@@ -53,14 +54,14 @@ export class LastKnown {
   }
 
   /** Whether the group is a single acquire or release, and probably nobody else uses the same locks. */
-  isCalm(group: readonly Pending[]): boolean {
+  isUncontended(group: readonly Pending[]): boolean {
     const [first] = group;
     if (first === undefined || group.length > 1) return false;
     const { command, touch } = first;
     if (command.kind !== 'acquire' && command.kind !== 'release') return false;
     return touch.names.every((name) => {
       const record = this.#locks.get(name)?.record ?? null;
-      if (this.#doubts.has(name)) return false;
+      if (this.#readsDue.has(name)) return false;
       if (command.kind === 'acquire') return record === null;
       return record?.waiting === 0 && record.holders.length === 1;
     });
@@ -76,18 +77,18 @@ export class LastKnown {
   }
 
   /** Removes locks and requests from the cache, because a failed write showed that they are out of date. */
-  doubt({ locks, requests }: Known): void {
+  invalidate({ locks, requests }: Known): void {
     for (const [name] of locks) {
       this.#locks.delete(name);
-      update(this.#doubts, name, DOUBTS);
+      update(this.#readsDue, name, READS_AFTER_CONFLICT);
     }
     for (const [key] of requests) this.#requests.delete(key);
   }
 
   #lock(name: string, guess: boolean): LoadedLock | undefined {
-    const doubts = this.#doubts.get(name) ?? 0;
-    if (doubts > 0) {
-      update(this.#doubts, name, doubts === 1 ? undefined : doubts - 1);
+    const readsDue = this.#readsDue.get(name) ?? 0;
+    if (readsDue > 0) {
+      update(this.#readsDue, name, readsDue === 1 ? undefined : readsDue - 1);
       return undefined;
     }
     const known = this.#locks.get(name);

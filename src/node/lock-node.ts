@@ -18,7 +18,7 @@ import { ClosedError, SessionEndedError } from '../errors.ts';
 import { checkNotPermit } from '../protocol/arguments.ts';
 import type { AnswerOf, CallOf, LockCall, LockMethod, StoredRequest } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
-import type { GrantedLock, LockService, SignGrant } from '../protocol/service.ts';
+import type { GrantedLock, LockService, Reply, SignGrant } from '../protocol/service.ts';
 import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
 import { Committer } from './committer.ts';
 import {
@@ -32,7 +32,6 @@ import {
 import { listJobs } from './jobs.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
-import { type Answering, type Asker, Submission } from './submission.ts';
 import { WaitingRoom } from './waiting-room.ts';
 
 export interface LockNodeOptions {
@@ -66,17 +65,6 @@ export class LockNode implements LockService {
   readonly #unsubscribe: () => void;
   #stopEndings: (() => void) | undefined;
   readonly #tellEnded: (sessions: readonly string[]) => void;
-  readonly #acquires: Answering<AcquireCommand> = {
-    answer: (outcome, version, command) => this.#acquireAnswer(outcome, version, command),
-    failed: (command) => this.#waitingRoom.remove(command),
-  };
-  readonly #releases: Answering<ReleaseCommand> = {
-    answer: (outcome) => {
-      if (outcome.kind === 'otherUnit') throw otherUnitError('doneTickMs', outcome);
-      if (outcome.kind === 'released' && outcome.delaySession !== undefined) this.#end(outcome.delaySession);
-      return outcome;
-    },
-  };
 
   /**
    * @param engine the connection to the store. Close it yourself: `close` of the node does not.
@@ -114,33 +102,28 @@ export class LockNode implements LockService {
 
   ask<C extends LockCall>(call: C): Promise<AnswerOf<C['method']>> {
     return new Promise((resolve, failed) => {
-      // All types of calls use the same `Asker`, so TypeScript does not know the type of this answer.
+      // All types of calls use the same `Reply`, so TypeScript does not know the type of this answer.
       this.begin(call, { answered: (answer) => resolve(answer as AnswerOf<C['method']>), failed });
     });
   }
 
-  /** Like {@link ask}, but without a promise: calls a method of `asker` when the answer is there. */
-  begin(call: NodeCall, asker: Asker): void {
+  /** Like {@link ask}, but without a promise: calls a method of `reply` when the answer is there. */
+  begin(call: NodeCall, reply: Reply<AnswerOf<LockMethod>>): void {
     try {
       this.#checkTicks(call);
       if (call.method === 'acquire') for (const { name } of call.locks) checkNotPermit(name);
     } catch (error) {
-      asker.failed(error);
+      reply.failed(error);
       return;
     }
     if (call.method === 'acquire') {
-      if (call.lockDelayMs === 0) this.#acquire(call, null, asker);
-      else this.#acquireWithDelay(call, asker).catch((error) => asker.failed(error));
-    } else if (call.method === 'release') {
-      const { session, request, grants, forget, doneTickMs, result } = call;
-      const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
-      const id = { kind: 'release', session, request, key: requestKey(session, request) } as const;
-      const command: ReleaseCommand = { ...id, names, tokens, forget, doneTickMs, result };
-      this.#committer.add(new Submission(command, this.#releases, asker));
-    } else {
+      if (call.lockDelayMs === 0) this.#acquire(call, null, reply);
+      else this.#acquireWithDelay(call, reply).catch((error) => reply.failed(error));
+    } else if (call.method === 'release') this.#release(call, reply);
+    else {
       this.#perform(call)
-        .then((answer) => asker.answered(answer))
-        .catch((error) => asker.failed(error));
+        .then((answer) => reply.answered(answer))
+        .catch((error) => reply.failed(error));
     }
   }
 
@@ -172,7 +155,7 @@ export class LockNode implements LockService {
         await this.#cleanup.cleanUp([call.session]);
         return null;
       case 'cancel':
-        return this.#cancel(call, call.names);
+        return this.#cancel(call, call.names, { unused: call.unused });
       case 'transfer':
         return this.#transfer(call);
       case 'breakHold': {
@@ -241,11 +224,11 @@ export class LockNode implements LockService {
   #cancel(
     id: RequestId,
     names: readonly string[],
-    unless: Pick<CancelCommand, 'unlessMoved' | 'keepGrant'> = {},
+    options: Pick<CancelCommand, 'unlessMoved' | 'keepGrant' | 'unused'> = {},
   ): Promise<AnswerOf<'cancel'>> {
     const keyed = withKey(id);
     this.#waitingRoom.remove(keyed);
-    return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, ...unless });
+    return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, ...options });
   }
 
   async #transfer({
@@ -308,19 +291,61 @@ export class LockNode implements LockService {
     } else this.#waitingRoom.notify(notification);
   }
 
-  async #acquireWithDelay(call: CallOf<'acquire'>, asker: Asker): Promise<void> {
+  async #acquireWithDelay(call: CallOf<'acquire'>, reply: Reply<AnswerOf<LockMethod>>): Promise<void> {
     const delayMs = ttlOf(call.session) + call.lockDelayMs;
     const delaySession = newSessionId(delayMs);
     await this.#engine.openSession(delaySession, delayMs);
-    this.#acquire(call, delaySession, asker);
+    this.#acquire(call, delaySession, reply);
   }
 
-  #acquire(call: CallOf<'acquire'>, delaySession: string | null, asker: Asker): void {
+  #acquire(call: CallOf<'acquire'>, delaySession: string | null, reply: Reply<AnswerOf<LockMethod>>): void {
     const { session, request, locks, wait, owner, barging } = call;
-    const id = { kind: 'acquire', session, request, key: requestKey(session, request) } as const;
-    const command: AcquireCommand = { ...id, locks, wait, owner, inbox: this.#inbox, delaySession, barging };
+    const [key, inbox] = [requestKey(session, request), this.#inbox];
+    const command: AcquireCommand = {
+      kind: 'acquire',
+      session,
+      request,
+      key,
+      locks,
+      wait,
+      owner,
+      inbox,
+      delaySession,
+      barging,
+    };
     if (wait) this.#waitingRoom.expect(command);
-    this.#committer.add(new Submission(command, this.#acquires, asker));
+    this.#committer.add(command, {
+      answered: ({ outcome, version }) => reply.answered(this.#acquireAnswer(outcome, version, command)),
+      failed: (error) => {
+        this.#waitingRoom.remove(command);
+        reply.failed(error);
+      },
+    });
+  }
+
+  #release(call: CallOf<'release'>, reply: Reply<AnswerOf<LockMethod>>): void {
+    const { session, request, grants, forget, doneTickMs } = call;
+    const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
+    const key = requestKey(session, request);
+    const command: ReleaseCommand = {
+      kind: 'release',
+      session,
+      request,
+      key,
+      names,
+      tokens,
+      forget,
+      doneTickMs,
+    };
+    this.#committer.add(command, {
+      answered: ({ outcome }) => {
+        if (outcome.kind === 'otherUnit') throw otherUnitError('doneTickMs', outcome);
+        if (outcome.kind === 'released' && outcome.delaySession !== undefined)
+          this.#end(outcome.delaySession);
+        reply.answered(outcome);
+      },
+      failed: (error) => reply.failed(error),
+    });
   }
 
   #acquireAnswer(outcome: AcquireOutcome, version: Version, command: AcquireCommand): AnswerOf<'acquire'> {

@@ -1,5 +1,6 @@
-import { type Command, keyOf, namesOf, type Outcome, type OutcomeOf, requestsOf } from '../core/commands.ts';
+import { type Command, keyOf, namesOf, type Outcome, requestsOf } from '../core/commands.ts';
 import type { Version } from '../core/records.ts';
+import type { Reply } from '../protocol/service.ts';
 
 /** The locks and requests that a command may read and write. */
 export interface Touch {
@@ -25,17 +26,10 @@ export function touchOf(command: Command, furtherNames: readonly string[] = []):
   };
 }
 
-/** Receives the result of a call. Either `answered` or `failed` is called, once. */
-export interface Asker {
-  answered(answer: unknown): void;
-  failed(error: unknown): void;
-}
-
-/** Makes the answers for one kind of command, such as all acquires. */
-export interface Answering<C extends Command> {
-  /** @param version the version of the commit. Has no meaning if the command changed nothing. */
-  answer(outcome: OutcomeOf<C>, version: Version, command: C): unknown;
-  failed?(command: C): void;
+/** The outcome of a command, and the version of its commit. The version has no meaning if the command changed nothing. */
+export interface Decided<O> {
+  readonly outcome: O;
+  readonly version: Version;
 }
 
 /** A command that waits for its answer. */
@@ -45,21 +39,20 @@ export class Submission implements Pending {
   /** How often the command has conflicted with writes of other nodes. */
   attempts = 0;
   /** True if the command must have its own write, because a write that it shared with others has failed. */
-  apart = false;
-  readonly #answering: Answering<Command>;
-  readonly #asker: Asker;
+  unbatched = false;
+  readonly #reply: Reply<Decided<Outcome>>;
   #hasAnswer = false;
 
-  constructor(command: Command, answering: Answering<never>, asker: Asker) {
+  /** @param reply if its `answered` throws, its `failed` gets the error */
+  constructor(command: Command, reply: Reply<Decided<Outcome>>) {
     this.command = command;
     this.touch = touchOf(command);
-    this.#answering = answering;
-    this.#asker = asker;
+    this.#reply = reply;
   }
 
   decided(outcome: Outcome, version: Version): void {
     try {
-      this.#asker.answered(this.#answering.answer(outcome, version, this.command));
+      this.#reply.answered({ outcome, version });
       this.#hasAnswer = true;
     } catch (error) {
       this.failed(error);
@@ -70,7 +63,6 @@ export class Submission implements Pending {
   failed(error: unknown): void {
     if (this.#hasAnswer) return;
     this.#hasAnswer = true;
-    this.#answering.failed?.(this.command);
-    this.#asker.failed(error);
+    this.#reply.failed(error);
   }
 }

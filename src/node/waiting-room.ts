@@ -32,7 +32,7 @@ export interface WaitingRoomOptions {
 }
 
 /** A question to the store: who holds a lock and who waits for it, or in which state a request is. */
-type Question = { readonly lock: string } | { readonly request: string };
+type Lookup = { readonly lock: string } | { readonly request: string };
 
 /**
  * The requests that wait for locks at this node. Messages tell the node when a request gets its lock. Messages can be lost, so
@@ -117,9 +117,9 @@ export class WaitingRoom {
     const locks = new Set<string>();
     for (const waiter of this.#waiters.values()) for (const { name } of waiter.locks) locks.add(name);
     const requests = [...this.#waiters.keys()].slice(0, ASKED_AFTER);
-    const questions = [...[...locks].map((lock) => ({ lock })), ...requests.map((request) => ({ request }))];
+    const lookups = [...[...locks].map((lock) => ({ lock })), ...requests.map((request) => ({ request }))];
     try {
-      const due = new Set(await inHalves(questions, (some) => this.#ask(some)));
+      const due = new Set(await inHalves(lookups, (some) => this.#ask(some)));
       for (const key of due) {
         const waiter = this.#waiters.get(key);
         if (waiter !== undefined) this.#options.onClaim(waiter);
@@ -130,9 +130,9 @@ export class WaitingRoom {
   }
 
   /** Returns the requests that hold these locks or are first in a queue. They may have missed a message about that. */
-  async #ask(questions: readonly Question[]): Promise<string[]> {
-    const names = questions.flatMap((each) => ('lock' in each ? [each.lock] : []));
-    const requests = questions.flatMap((each) => ('request' in each ? [each.request] : []));
+  async #ask(lookups: readonly Lookup[]): Promise<string[]> {
+    const names = lookups.flatMap((each) => ('lock' in each ? [each.lock] : []));
+    const requests = lookups.flatMap((each) => ('request' in each ? [each.request] : []));
     const { entries, ranges } = await this.#options.engine.read({
       keys: [...names.map(lockKey), ...requests],
       ranges: names.map((name) => ({ prefix: waitPrefix(name), limit: 1 })),

@@ -4,7 +4,7 @@ import type { EngineGuarantees } from '../engines/engine.ts';
 import { MOST_LOCKS } from './arguments.ts';
 import { jobState, result, tick, time } from './jobs.ts';
 import * as k from './kinds.ts';
-import type { HolderState, LockState } from './service.ts';
+import type { HolderState, LockState } from './lock-state.ts';
 
 /** The maximum number of locks in one answer to `list`. */
 export const LONGEST_PAGE = 100;
@@ -89,12 +89,12 @@ export const storedRequest = k.object({
 export type StoredRequest = k.ValueOf<typeof storedRequest>;
 
 /** What an acquire wants of one lock. With `permits`, the lock is a semaphore, which cannot be shared. */
-export const shape = {
+export const lockType = {
   mode: k.optional(mode, 'exclusive'),
   permits: k.described('The size of a semaphore.', k.optional(k.nullable(k.integer(1, MAX_HOLDERS)), null)),
 };
 /** The options of an acquire that apply to all its locks. */
-export const manner = {
+export const acquireOptions = {
   owner: k.optional(k.owner, {}),
   lockDelayMs: k.described(
     'How long the lock stays closed if this holder is lost.',
@@ -103,7 +103,7 @@ export const manner = {
   barging: k.optional(k.flag, false),
 };
 export const askedLock = k.checked(
-  k.object({ name: k.name, ...shape, tick: k.optional(tick) }),
+  k.object({ name: k.name, ...lockType, tick: k.optional(tick) }),
   'exclusive if it has permits',
   ({ mode, permits }) => permits === null || mode === 'exclusive',
 );
@@ -150,7 +150,7 @@ export const CALLS = {
   /** Ends the session, and releases all its locks at once, without lock-delay. */
   closeSession: call({ session: k.session }, k.nothing),
   acquire: call(
-    { ...id, locks: locks(askedLock), wait: k.optional(k.flag, false), ...manner },
+    { ...id, locks: locks(askedLock), wait: k.optional(k.flag, false), ...acquireOptions },
     k.variants('kind', {
       granted: { grants: k.list(grant, 1) },
       queued: { ahead: whole },
@@ -178,15 +178,21 @@ export const CALLS = {
   ),
   /**
    * `orphaned: true` means that the client did not know this request, and found it in the answer to a renewal. The server counts
-   * these cases.
+   * these cases. `unused: true` means that the client gave up before it saw a grant. If the request has just been granted the
+   * tick of a job, that tick is open again.
    */
   cancel: call(
-    { ...id, names: k.list(k.name, 1, MOST_LOCKS), orphaned: k.optional(k.flag, false) },
+    {
+      ...id,
+      names: k.list(k.name, 1, MOST_LOCKS),
+      orphaned: k.optional(k.flag, false),
+      unused: k.optional(k.flag),
+    },
     k.variants('kind', { cancelled: { was: k.oneOf('held', 'waiting', 'nothing', 'elsewhere') } }),
   ),
   /** `keepToken: true` is only for the export of a lease by a client of protocol 1. Resuming the lease still raises the token. */
   transfer: call(
-    { ...id, grants, to: k.object(id), owner: manner.owner, forget, keepToken: k.optional(k.flag) },
+    { ...id, grants, to: k.object(id), owner: acquireOptions.owner, forget, keepToken: k.optional(k.flag) },
     k.variants('kind', { transferred: { grants: k.list(grant, 1) }, notHeld: {} }),
   ),
   /** Takes a lock away from its holder. `slot` is required if several holders have the same token. */

@@ -70,11 +70,10 @@ export class CallHandler {
     call: C,
     exchange?: Exchange,
   ): Promise<AnswerOf<C['method']>> {
-    return new Promise((resolve, refuse) => {
+    return new Promise((resolve, failed) => {
       // All calls share the type `ServerCall`. So TypeScript does not know the type of this answer.
-      const reply = (_: ServerCall, answer: Answer) => resolve(answer as AnswerOf<C['method']>);
-      const sender = { reply, refuse: (_: ServerCall, error: unknown) => refuse(error) };
-      this.ask(new ServerCall(this, sender, principal, call, 0, exchange));
+      const answered = (answer: Answer) => resolve(answer as AnswerOf<C['method']>);
+      this.ask(new ServerCall(this, { answered, failed }, principal, call, 0, exchange));
     });
   }
 
@@ -82,7 +81,7 @@ export class CallHandler {
     const told = this.#note(request, answer);
     const isQueued = request.call.method === 'acquire' && (answer as AnswerOf<'acquire'>).kind === 'queued';
     if (request.span !== undefined && !isQueued) request.span.end(endOfAnswer(answer));
-    request.sender.reply(request, told);
+    request.reply.answered(told);
   }
 
   failed(request: ServerCall, error: unknown): void {
@@ -96,7 +95,7 @@ export class CallHandler {
       if (request.isNew && isPawlError(error) && error.outcome === 'definite') sessions.over(call);
     }
     request.span?.end(endOf(error));
-    request.sender.refuse(request, error);
+    request.reply.failed(error);
   }
 
   /** Records that an acquire was granted after it had waited in the queue. */

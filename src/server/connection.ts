@@ -19,7 +19,7 @@ import { ConnectionQueue } from './admission.ts';
 import type { ServerContext } from './context.ts';
 import { Protocol1 } from './legacy/protocol-1.ts';
 import type { Principal } from './principal.ts';
-import { type Answer, type Sender, ServerCall } from './server-call.ts';
+import { type Answer, ServerCall } from './server-call.ts';
 import { UsedSessions } from './used-sessions.ts';
 
 /** If a client has this many unread bytes, the server stops reading from it. */
@@ -32,7 +32,7 @@ const GUESSER_MS = 1000;
 const GOODBYE = JSON.stringify({ event: 'goaway' });
 
 /** The connection of one client: reads its requests, and sends answers and events. */
-export class ClientConnection implements Sender {
+export class ClientConnection {
   readonly #context: ServerContext;
   readonly #transport: Transport;
   readonly #outbox: Outbox;
@@ -189,7 +189,11 @@ export class ClientConnection implements Sender {
         this.#sessions.detach(call.session);
         break;
       default: {
-        const request = new ServerCall(this.#context.handler, this, principal, call, id);
+        const reply = {
+          answered: (answer: Answer) => this.#answered(request, answer),
+          failed: (error: unknown) => this.#failed(request, error),
+        };
+        const request: ServerCall = new ServerCall(this.#context.handler, reply, principal, call, id);
         this.#sessions.begin(request);
         try {
           this.#queue.begin(call.method);
@@ -204,7 +208,7 @@ export class ClientConnection implements Sender {
     this.#outbox.post(writeAnswer(id, call.method, null));
   }
 
-  reply(request: ServerCall, answer: Answer): void {
+  #answered(request: ServerCall, answer: Answer): void {
     const { method } = request.call;
     if (method === 'openSession' && !this.#closed) this.#sessions.opened(String(answer), request.principal);
     const message =
@@ -213,7 +217,7 @@ export class ClientConnection implements Sender {
     if (!this.#closed) this.#outbox.post(message);
   }
 
-  refuse(request: ServerCall, error: unknown): void {
+  #failed(request: ServerCall, error: unknown): void {
     this.#over(request, false);
     this.#refuse(request.number, error);
     if (error instanceof UnauthenticatedError) this.#closeUnknown();

@@ -1,5 +1,5 @@
-import type { Asker } from '../node/submission.ts';
 import type { AnswerOf, LockCall, LockMethod } from '../protocol/calls.ts';
+import type { Reply } from '../protocol/service.ts';
 import type { CallHandler } from './call-handler.ts';
 import type { Exchange } from './http/exchange.ts';
 import type { Principal } from './principal.ts';
@@ -7,19 +7,14 @@ import type { CallSpan } from './tracing.ts';
 
 export type Answer = AnswerOf<LockMethod>;
 
-/** Receives the answer to a request. For each request, one of the two methods is called, once. */
-export interface Sender {
-  reply(request: ServerCall, answer: Answer): void;
-  refuse(request: ServerCall, error: unknown): void;
-}
-
 /**
  * One request of a client. Limits, metrics and traces all use this object. For an acquire, the server keeps it as long as the
  * client waits for the lock or holds it.
  */
-export class ServerCall implements Asker {
+export class ServerCall implements Reply<Answer> {
   readonly handler: CallHandler;
-  readonly sender: Sender;
+  /** Gets the result after the handler has recorded it. */
+  readonly reply: Reply<Answer>;
   readonly principal: Principal;
   readonly call: LockCall;
   /** The number that the client gave to this request on a WebSocket. The answer has the same number. */
@@ -42,14 +37,14 @@ export class ServerCall implements Asker {
 
   constructor(
     handler: CallHandler,
-    sender: Sender,
+    reply: Reply<Answer>,
     principal: Principal,
     call: LockCall,
     number: number,
     exchange?: Exchange,
   ) {
     this.handler = handler;
-    this.sender = sender;
+    this.reply = reply;
     this.principal = principal;
     this.call = call;
     this.number = number;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../src/client/lease.ts';
+import { majorCollection } from '../collections.ts';
 import { type Process, World } from './world.ts';
 
 /** Two processes. After a call of `slow`, the store needs 100 ms for each release of the first process. */
@@ -89,4 +90,75 @@ describe('whatever ends a client or a lease, the lock is free when it resolves',
     await world.settle(Promise.all([releasing, one.pawl.close()]));
     expect(await holders(other, 'x')).toEqual([]);
   });
+});
+
+describe('`close()` during work', () => {
+  it('C4: makes `withLock` report the loss, because another client can enter', async () => {
+    const { world, one, other } = worldWithSlowEnd();
+    const working = one.pawl.withLock('x', async () => {
+      await one.pawl.close();
+      return (await other.pawl.acquire('x')).held;
+    });
+    expect(await world.failure(working)).toMatchObject({
+      code: 'PAWL_LEASE_LOST',
+      finished: true,
+      value: true,
+    });
+  });
+
+  it('ends an election with the result of its leader', async () => {
+    const { world, one } = worldWithSlowEnd();
+    const leading = one.pawl.elect('x', ({ signal }) => one.pawl.close().then(() => signal.reason.code));
+    expect(await world.settle(leading)).toBe('PAWL_CLOSED');
+  });
+});
+
+describe('`close()`', () => {
+  it('L1: goes on for longer than its time limit while the store answers', async () => {
+    const { world, one, other } = worldWithSlowEnd();
+    const names = Array.from({ length: 800 }, (_, i) => `n${i}`);
+    await world.settle(Promise.all(names.map((name) => one.pawl.acquire(name, { ttlMs: 3_600_000 }))));
+    const failures = [];
+    one.pawl.on('closeFailed', (event) => failures.push(event));
+    one.faults.onCall = (method) => (method === 'commit' ? { delayMs: 2000 } : undefined);
+    await world.settle(one.pawl.close());
+    expect(world.time.nowMs).toBeGreaterThan(5000);
+    expect([await holders(other, ...names), failures]).toEqual([[], []]);
+  });
+
+  it.each([
+    ['refuses', { kind: 'refused' }],
+    ['is silent', { delayMs: 60_000 }],
+  ])(
+    'L5: reports its locks by an event within 5 s and leaves no timer, if the store %s',
+    async (_how, fault) => {
+      const { world, one } = worldWithSlowEnd();
+      await one.pawl.acquire('x', { ttlMs: 60_000 });
+      const lease = await one.pawl.acquire('y', { ttlMs: 60_000 });
+      const failures = [];
+      one.pawl.on('closeFailed', (event) => failures.push(event));
+      one.faults.onCall = () => fault;
+      const releasing = lease.release().catch((error) => error.code);
+      await world.settle(one.pawl.close(), 5100);
+      expect(failures).toMatchObject([
+        { names: ['x', 'y'], ttlMs: 60_000, error: { code: 'PAWL_ENGINE_UNAVAILABLE' } },
+      ]);
+      expect(await releasing).toBe('PAWL_OUTCOME_UNKNOWN');
+      expect(one.clock.pendingTimers).toBe(0);
+    },
+  );
+});
+
+it('what the work of `withLock` has started does not keep its lease in memory', async () => {
+  const { pawl } = new World().process();
+  let timer: NodeJS.Timeout | undefined;
+  const idle = () => {};
+  const lease = await pawl.withLock('x', (held) => {
+    timer = setInterval(idle, 60_000);
+    return new WeakRef(held);
+  });
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  majorCollection();
+  clearInterval(timer);
+  expect(lease.deref()).toBeUndefined();
 });

@@ -150,3 +150,38 @@ describe('oncePer', () => {
     });
   });
 });
+
+describe('a waiter that gives up while it is granted a tick', () => {
+  it.each(['aborts', 'is closed'])('J1: leaves the tick to the next waiter, if it %s', async (how) => {
+    const world = new World();
+    const [a, b, c] = [world.process(), world.process(), world.process()];
+    const mayEnd = Promise.withResolvers<void>();
+    const first = a.pawl.oncePer('job', 1000, () => mayEnd.promise);
+    await world.advance(10);
+    const stop = new AbortController();
+    const ofB = b.pawl
+      .oncePer('job', 2000, () => 'b', { waitMs: 15_000, signal: stop.signal })
+      .catch((error) => error.code);
+    await world.advance(10);
+    const ofC = c.pawl.oncePer('job', 2000, () => 'c', { waitMs: 15_000 });
+    await world.advance(10);
+    // What b sends reaches the store after the grant.
+    b.faults.onCall = () => ({ delayMs: 50 });
+    if (how === 'aborts') stop.abort();
+    else void b.pawl.close();
+    mayEnd.resolve();
+    await first;
+    expect(await world.settle(Promise.all([ofB, ofC]))).toEqual([
+      how === 'aborts' ? 'PAWL_ACQUIRE_ABORTED' : 'PAWL_CLOSED',
+      { ran: true, value: 'c' },
+    ]);
+    expect(await a.pawl.oncePer('job', 2000, () => 'a')).toEqual({ ran: false, because: 'done' });
+  });
+
+  it('J1: is not confused with one that is closed after its job has begun', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    await world.settle(a.pawl.oncePer('job', 1000, () => void a.pawl.close(), { fenced: true }));
+    expect(await b.pawl.oncePer('job', 1000, () => 'b')).toEqual({ ran: false, because: 'done' });
+  });
+});

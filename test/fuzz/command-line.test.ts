@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { COMMANDS, type CommandName } from '../../src/cli/options.ts';
 import { parseCommand } from '../../src/cli/parse.ts';
-import { UsageError } from '../../src/cli/usage.ts';
+import { UsageError } from '../../src/cli/usage-error.ts';
 import { readHandover, writeHandover } from '../../src/client/handover.ts';
 import { addressParts } from '../../src/engines/store-address.ts';
 import { InvalidArgumentError } from '../../src/errors.ts';

@@ -9,10 +9,10 @@ import type { Parsed } from '../options.ts';
 import { withStore } from '../store.ts';
 import { print } from '../terminal.ts';
 import { toJson } from '../text.ts';
-import { type HostMeasurement, measureHost, quantile, stallsPerOperation } from './measure.ts';
-import { type Advice, priceTtls } from './price.ts';
-import { adviceText } from './report.ts';
-import { type Sureness, surenessOf } from './sureness.ts';
+import { measureHost, quantile, stallsPerOperation } from './measure.ts';
+import { priceTtls } from './price.ts';
+import { type AdviceReport, adviceText } from './report.ts';
+import { surenessOf } from './sureness.ts';
 
 /** Runs `pawl advise`: measures the pauses of this machine, and advises a TTL. @returns the exit code. */
 export async function adviseTtl({ options }: Parsed<'advise'>): Promise<number> {
@@ -49,22 +49,6 @@ export interface AdviseOptions {
   readonly ttlsMs?: readonly number[] | undefined;
   /** The store to measure; `undefined` for none. `ask` sends one request to the store and waits for the answer. */
   readonly engine?: { readonly guarantees: EngineGuarantees; ask(): Promise<unknown> } | undefined;
-}
-
-/** What was measured, and the advice that follows from it. */
-export interface AdviceReport {
-  readonly workMs: number;
-  readonly crashRate: number;
-  readonly measured: HostMeasurement | null;
-  readonly stallsMs: {
-    readonly count: number;
-    readonly p50: number;
-    readonly p99: number;
-    readonly p999: number;
-    readonly max: number;
-  };
-  readonly advice: Advice;
-  readonly sureness: Sureness;
 }
 
 const TTLS_MS = [100, 250, 500, 1000, 2000, 5000, 10_000, 30_000, 60_000];

@@ -1,8 +1,23 @@
 import { type Cell, type Column, tableLines } from '../terminal.ts';
-import type { AdviceReport } from './advise.ts';
 import { type HostMeasurement, quantile } from './measure.ts';
 import type { Advice } from './price.ts';
 import type { Sureness } from './sureness.ts';
+
+/** What was measured, and the advice that follows from it. */
+export interface AdviceReport {
+  readonly workMs: number;
+  readonly crashRate: number;
+  readonly measured: HostMeasurement | null;
+  readonly stallsMs: {
+    readonly count: number;
+    readonly p50: number;
+    readonly p99: number;
+    readonly p999: number;
+    readonly max: number;
+  };
+  readonly advice: Advice;
+  readonly sureness: Sureness;
+}
 
 const COLUMNS: readonly Column[] = [
   'TTL',

@@ -4,7 +4,7 @@ import type { Parsed } from '../options.ts';
 import { withPawl } from '../store.ts';
 import { print } from '../terminal.ts';
 import { printable, toJson } from '../text.ts';
-import { UsageError } from '../usage.ts';
+import { UsageError } from '../usage-error.ts';
 import { type GuardedDatabase, withDatabase } from './guarded-database.ts';
 
 type Options = Parsed<'fence'>['options'];

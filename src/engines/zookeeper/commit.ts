@@ -27,7 +27,7 @@ const BATCH_LIMIT = 512;
 /** The maximum number of attempts for one write. A write is tried again if it failed only because another write was faster. */
 const ATTEMPT_LIMIT = 100;
 /** The number of attempts for a write before Pawl begins to pause between them. */
-const PATIENCE = 3;
+const RETRIES_WITHOUT_PAUSE = 3;
 /** Error codes that do not tell why a write failed. A read must find out the reason. */
 const EXPECTED: ReadonlySet<number> = new Set([CODE.noNode, CODE.nodeExists, CODE.badVersion]);
 
@@ -100,8 +100,9 @@ export class Commits {
 
   async #round(tasks: readonly Task[]): Promise<void> {
     const { counters, layout } = this.#options;
-    const impatience = Math.max(...tasks.map(({ attempts }) => attempts)) - PATIENCE;
-    if (impatience > 0) await sleep(this.#options.main.clock, randomInt(1, 2 * Math.min(impatience, 10) + 1));
+    const backoffStep = Math.max(...tasks.map(({ attempts }) => attempts)) - RETRIES_WITHOUT_PAUSE;
+    if (backoffStep > 0)
+      await sleep(this.#options.main.clock, randomInt(1, 2 * Math.min(backoffStep, 10) + 1));
     const isUnclear = ({ write }: Task) => changesNothing(write) || !isReady(write, counters);
     const unclear = this.floor === undefined ? tasks : tasks.filter(isUnclear);
     if (unclear.length > 0) await this.#look(unclear);

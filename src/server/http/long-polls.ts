@@ -131,17 +131,16 @@ export class LongPolls {
     if (call.wait && response.destroyed) onClose();
     else if (call.wait) response.once('close', onClose);
 
-    const reply = (_: ServerCall, result: unknown) => {
+    const answered = (result: unknown) => {
       const answer = result as AnswerOf<'acquire'>;
       isQueued = answer.kind === 'queued';
       if (answer.kind === 'granted') resolve(answer.grants);
       else if (answer.kind === 'queued') checkTime();
       else reject(refusalOf(answer, call.request));
     };
-    const sender = { reply, refuse: (_: ServerCall, error: unknown) => reject(error) };
     const ask = () => {
       isQueued = false;
-      const asked = new ServerCall(handler, sender, principal, call, 0, exchange);
+      const asked = new ServerCall(handler, { answered, failed: reject }, principal, call, 0, exchange);
       handler.ask(asked);
       return asked;
     };

@@ -2,6 +2,7 @@ import { DEFAULT_TTL_MS } from '../../client/options.ts';
 import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../errors.ts';
 import {
   type AnswerOf,
+  acquireOptions,
   askedLock,
   CALLS,
   doneTickMs,
@@ -11,10 +12,9 @@ import {
   LONGEST_PAGE,
   type LockCall,
   lockState,
-  manner,
+  lockType,
   page,
   resetJobAnswer,
-  shape,
   storedRequest,
 } from '../../protocol/calls.ts';
 import { askedTick, result, tickOfAsked, time } from '../../protocol/jobs.ts';
@@ -199,9 +199,9 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         ),
         ttlMs: k.described('How long the lease lasts, without a session.', k.optional(k.duration(1))),
         waitMs: k.described('0 for one attempt.', k.optional(k.duration(0, limits.longPollMs), 0)),
-        ...shape,
+        ...lockType,
         tick: k.optional(askedTick),
-        ...manner,
+        ...acquireOptions,
       },
       answer: lease,
       serve: async ({ fields, principal, exchange }) => {

@@ -1,0 +1,6 @@
+import { PawlError } from '../errors.ts';
+
+/** The command line is wrong. The message says what to write. */
+export class UsageError extends PawlError {
+  readonly code = 'PAWL_USAGE';
+}

@@ -1,0 +1,37 @@
+import type { JobState } from '../core/jobs.ts';
+import type { BreakRecord, Mode, Owner } from '../core/records.ts';
+import type { Token } from '../token.ts';
+
+/** A holder of a lock. */
+export interface HolderState {
+  readonly token: Token;
+  readonly slot: number;
+  readonly mode: Mode;
+  readonly owner: Owner;
+  /** When the lock was granted, in ms since 1970, by the clock of the machine that granted it. */
+  readonly sinceMs: number;
+  /** How long the lease lasts after its last renewal, in ms. */
+  readonly ttlMs: number;
+  /** Whether this holder was lost. It may still write, so nobody else gets the lock until its lock-delay is over. */
+  readonly lockDelay: boolean;
+}
+
+/** The state of a lock. An idle lock has no holders and no waiters. */
+export interface LockState {
+  readonly name: string;
+  /** The size of a semaphore; `null` for a lock, and for a name that nobody uses. */
+  readonly permits: number | null;
+  readonly holders: readonly HolderState[];
+  readonly waiting: number;
+  /** The first clients in the queue, in order. */
+  readonly waiters: readonly { readonly mode: Mode; readonly owner: Owner }[];
+  /**
+   * The last time that somebody took this lock away from its holder by force. For a semaphore, this is the case with the highest
+   * token.
+   */
+  readonly lastBreak: BreakRecord | null;
+  /** For a scheduled job: the last scheduled time (tick) whose work is done, in ms since 1970. */
+  readonly doneTickMs?: number | undefined;
+  /** For a scheduled job: its run in progress, its last run, and whether it is overdue. */
+  readonly job?: JobState | undefined;
+}
