@@ -11,7 +11,7 @@ const tests = [
   'gate',
   'http',
   'http-answered',
-  'left-alone',
+  'clean-up',
   'mysql.long',
   'node-http',
   'once-effects',

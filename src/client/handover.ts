@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from '../errors.ts';
-import * as k from '../protocol/kinds.ts';
+import * as k from '../protocol/codecs.ts';
 import type { LockRequest } from './request.ts';
 import { answerOf } from './retries.ts';
 

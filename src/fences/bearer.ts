@@ -9,7 +9,7 @@ import {
 } from './errors.ts';
 import { checkKeys, verifySequencer } from './sequencer.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
-import { checkOptions } from './unknown-option.ts';
+import { checkFenceOptions } from './unknown-option.ts';
 
 /** A signed token, as `signSequencer` returns it. */
 export type SignedToken = `pawl1.${string}`;
@@ -79,13 +79,13 @@ export function checkRules<T extends BearerRules>(
   options: T,
   others: Readonly<Record<Exclude<keyof T, keyof BearerRules>, unknown>>,
 ): void {
-  checkOptions<BearerRules>('options', options, { sequencer: 1, maxJump: 1, ...others });
+  checkFenceOptions<BearerRules>('options', options, { sequencer: 1, maxJump: 1, ...others });
   const { sequencer, maxJump } = options;
   if (maxJump !== undefined && (typeof maxJump !== 'bigint' || maxJump < 1n || maxJump > MAX_TOKEN)) {
     throw new FenceUsageError('maxJump', 'maxJump must be a bigint from 1 to 2^63 - 1.');
   }
   if (sequencer === undefined) return;
-  checkOptions('sequencer', sequencer, { keys: 1, required: 1, accepts: 1, clock: 1 });
+  checkFenceOptions('sequencer', sequencer, { keys: 1, required: 1, accepts: 1, clock: 1 });
   checkKeys(sequencer.keys);
 }
 

@@ -7,7 +7,7 @@ import { FenceUsageError } from './errors.ts';
  * @param names an object with all valid names as keys. The compiler reports a missing name.
  * @throws FenceUsageError
  */
-export function checkOptions<T extends object>(
+export function checkFenceOptions<T extends object>(
   resource: string,
   options: T,
   names: Readonly<Record<keyof T, unknown>>,

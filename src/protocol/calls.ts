@@ -2,8 +2,8 @@ import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { MOST_LOCKS } from './arguments.ts';
+import * as k from './codecs.ts';
 import { jobState, result, tick, time } from './jobs.ts';
-import * as k from './kinds.ts';
 import type { HolderState, LockState } from './lock-state.ts';
 
 /** The maximum number of locks in one answer to `list`. */
@@ -43,9 +43,9 @@ export const holderFields = {
   ttlMs: k.described('The lease expires this long after its last renewal, in ms.', k.number),
   lockDelay: k.described('It was lost, and may still write. The lock stays closed for a while.', k.flag),
 };
-export const holder: k.Kind<HolderState> = k.named('Holder', k.object(holderFields));
+export const holder: k.Codec<HolderState> = k.named('Holder', k.object(holderFields));
 
-export const lockState: k.Kind<LockState> = k.named(
+export const lockState: k.Codec<LockState> = k.named(
   'LockState',
   k.object({
     name: k.text,
@@ -61,7 +61,7 @@ export const lockState: k.Kind<LockState> = k.named(
   }),
 );
 
-export const guarantees: k.Kind<EngineGuarantees> = k.named(
+export const guarantees: k.Codec<EngineGuarantees> = k.named(
   'Guarantees',
   k.object({
     engine: k.text,
@@ -108,7 +108,7 @@ export const askedLock = k.checked(
   ({ mode, permits }) => permits === null || mode === 'exclusive',
 );
 
-function locks<T extends { readonly name: string }>(kind: k.Kind<T>): k.Kind<readonly T[]> {
+function locks<T extends { readonly name: string }>(kind: k.Codec<T>): k.Codec<readonly T[]> {
   const isDistinct = (each: readonly T[]) =>
     each.length < 2 || new Set(each.map((lock) => lock.name)).size === each.length;
   return k.checked(k.list(kind, 1, MOST_LOCKS), 'a list of different locks', isDistinct);
@@ -131,7 +131,7 @@ export const page = {
 const grants = locks(k.object({ name: k.name, token: k.token }));
 const forget = k.optional(k.flag, false);
 
-function call<const F extends k.Fields, T>(params: F, answer: k.Kind<T>) {
+function call<const F extends k.Fields, T>(params: F, answer: k.Codec<T>) {
   return { params: k.object(params), answer };
 }
 

@@ -4,7 +4,7 @@ import { type JobState, MOST_ERROR_LENGTH } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { LAST_DATE_MS } from './arguments.ts';
-import * as k from './kinds.ts';
+import * as k from './codecs.ts';
 
 /** The longest `everyMs` and `overdueAfterMs`: 1,000 days. */
 export const LONGEST_INTERVAL_MS = 1000 * 24 * 3_600_000;
@@ -54,7 +54,7 @@ export function tickOfAsked(
   );
 }
 
-export const tick: k.Kind<Tick> = {
+export const tick: k.Codec<Tick> = {
   read: (value, field) => tickOfAsked(askedTick.read(value, field)),
   write: ({ atMs, ...rest }) =>
     askedTick.write(rest.everyMs === undefined ? { ...rest, atMs } : { ...rest, calledAtMs: atMs }),
@@ -76,7 +76,7 @@ export const result = k.described(
 
 const startedRun = { tickMs: time, owner: k.labels, startMs: k.number };
 
-export const jobState: k.Kind<JobState> = k.named(
+export const jobState: k.Codec<JobState> = k.named(
   'JobState',
   k.object({
     name: k.text,

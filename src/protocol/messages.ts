@@ -1,8 +1,8 @@
 import { isObject } from '../core/record-shapes.ts';
 import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
 import { type AnswerOf, CALLS, type Call, grant, guarantees, laterTickMs, type Method } from './calls.ts';
+import * as k from './codecs.ts';
 import { time } from './jobs.ts';
-import * as k from './kinds.ts';
 
 /** The version of the protocol. Raise it if older clients or servers would misunderstand a message. */
 export const PROTOCOL = 2;
@@ -22,7 +22,7 @@ export function readFrame(frame: string, most = Number.POSITIVE_INFINITY): reado
   return messages.every(isObject) ? messages : undefined;
 }
 
-const KINDS: Readonly<Record<Method, { params: k.Kind<unknown>; answer: k.Kind<unknown> }>> = CALLS;
+const KINDS: Readonly<Record<Method, { params: k.Codec<unknown>; answer: k.Codec<unknown> }>> = CALLS;
 
 /** Writes a request as JSON. @param number identifies the request. The answer has the same number. */
 export function writeCall(number: number, call: Call): string {

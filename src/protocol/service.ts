@@ -2,7 +2,7 @@ import type { Mode } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import type { Token } from '../token.ts';
 import type { AnswerOf, grant, LockCall } from './calls.ts';
-import type { ValueOf } from './kinds.ts';
+import type { ValueOf } from './codecs.ts';
 import type { SessionEvent } from './messages.ts';
 
 export type { HolderState, LockState } from './lock-state.ts';

@@ -9,7 +9,7 @@ import { systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { type ZooKeeperEngineOptions, zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { MainConnection } from '../../src/engines/zookeeper/main-connection.ts';
-import { checkOptions } from '../../src/engines/zookeeper/options.ts';
+import { readZooKeeperOptions } from '../../src/engines/zookeeper/options.ts';
 import { freePort, havePackage } from './server-tools.ts';
 
 /** Shortest TTL on the tests' servers, in ms. */
@@ -84,7 +84,7 @@ export class ZooKeeperStores {
   /** A connection to ZooKeeper for requests of the test itself. */
   openMainConnection(): MainConnection {
     const main = new MainConnection(
-      checkOptions({ connect: `127.0.0.1:${this.server.port}` }).access,
+      readZooKeeperOptions({ connect: `127.0.0.1:${this.server.port}` }).access,
       systemClock,
     );
     this.#closing.push(() => main.close());

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ConditionalWrite, Engine } from '../../src/engines/engine.ts';
 import { type ZooKeeperEngineOptions, zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { counterOf } from '../../src/engines/zookeeper/layout.ts';
-import { checkOptions } from '../../src/engines/zookeeper/options.ts';
+import { readZooKeeperOptions } from '../../src/engines/zookeeper/options.ts';
 import {
   ANY_VERSION,
   childrenOperation,
@@ -334,8 +334,8 @@ describe('the options of the ZooKeeper engine', () => {
     ]) {
       expect(() => zookeeperEngine({ connect, ...options } as ZooKeeperEngineOptions)).toThrow(invalid);
     }
-    const { root } = checkOptions({ connect });
+    const { root } = readZooKeeperOptions({ connect });
     expect(root).toBe('/some/path');
-    expect(checkOptions({ connect: 'a/' }).root).toBe('/pawl');
+    expect(readZooKeeperOptions({ connect: 'a/' }).root).toBe('/pawl');
   });
 });

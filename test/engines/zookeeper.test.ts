@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { Layout } from '../../src/engines/zookeeper/layout.ts';
-import { checkOptions } from '../../src/engines/zookeeper/options.ts';
+import { readZooKeeperOptions } from '../../src/engines/zookeeper/options.ts';
 import { outliveForeignMessages } from './foreign-messages.ts';
 import { runDocumented } from './server-tools.ts';
 import { seeEachOther } from './two-clients.ts';
@@ -26,7 +26,7 @@ describe.skipIf(!have)('with a ZooKeeper server', () => {
     const [one, other] = [stores.openEngine(connect), stores.openEngine(connect)];
     const [stranger, layout] = [
       stores.openMainConnection(),
-      new Layout(pathOf(connect), checkOptions({ connect }).acl),
+      new Layout(pathOf(connect), readZooKeeperOptions({ connect }).acl),
     ];
     let sent = 0;
     await outliveForeignMessages(one, other, async (inbox, text) => {

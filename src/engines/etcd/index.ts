@@ -1,9 +1,9 @@
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
+import { BaseEngine } from '../base-engine.ts';
 import { notInstalled } from '../driver.ts';
 import type { Engine } from '../engine.ts';
-import { EngineOfParts } from '../engine-of-parts.ts';
 import { etcdGuarantees } from '../guarantees.ts';
 import { commitBatch, MAX_CONDITIONS } from './commit.ts';
 import { EtcdConnection } from './connection.ts';
@@ -76,7 +76,7 @@ function engineOn(connection: EtcdConnection, layout: Layout): Engine {
   const watches = new Watches(connection);
   const sessions = new EtcdSessions(connection, layout);
   const messageLeases = new ShortLeases(connection, MESSAGE_MS);
-  const engine: Engine = new EngineOfParts({
+  const engine: Engine = new BaseEngine({
     name: 'The etcd engine',
     guarantees: etcdGuarantees,
     commitsAtOnce: COMMITS_AT_ONCE,

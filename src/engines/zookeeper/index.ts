@@ -1,5 +1,5 @@
+import { BaseEngine } from '../base-engine.ts';
 import type { Engine } from '../engine.ts';
-import { EngineOfParts } from '../engine-of-parts.ts';
 import { preparingOnce } from '../format.ts';
 import { zookeeperGuaranteesFor } from '../guarantees.ts';
 import { Commits } from './commit.ts';
@@ -11,7 +11,7 @@ import { Folders } from './folders.ts';
 import { Inboxes } from './inboxes.ts';
 import { Layout } from './layout.ts';
 import { MainConnection } from './main-connection.ts';
-import { checkOptions, type ZooKeeperEngineOptions } from './options.ts';
+import { readZooKeeperOptions, type ZooKeeperEngineOptions } from './options.ts';
 import { ZooKeeperSessions } from './sessions.ts';
 import { WriteCounters } from './write-counters.ts';
 
@@ -28,7 +28,7 @@ export type { Acl } from './protocol.ts';
  * @throws InvalidArgumentError
  */
 export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
-  const { access, clock, root, acl, minTtlMs, maxSessions } = checkOptions(options);
+  const { access, clock, root, acl, minTtlMs, maxSessions } = readZooKeeperOptions(options);
   const guarantees = zookeeperGuaranteesFor(minTtlMs);
   const main = new MainConnection(access, clock);
   const layout = new Layout(root, acl);
@@ -41,7 +41,7 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
   const sessions = new ZooKeeperSessions({ main, layout, maxSessions, engine: guarantees.engine });
   const endings = new Endings(main, layout, prepare);
   const inboxes = new Inboxes(main, layout, clock, prepare);
-  const engine: Engine = new EngineOfParts({
+  const engine: Engine = new BaseEngine({
     name: 'The ZooKeeper engine',
     guarantees,
     clock,

@@ -1,6 +1,6 @@
 import type { ConnectionOptions } from 'node:tls';
 import { type Clock, systemClock } from '../../clock.ts';
-import { checkOptions as checkNames } from '../../errors/unknown-option.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { readCertificates } from '../../input/keys.ts';
 import { ZOOKEEPER_MIN_TTL_MS } from '../guarantees.ts';
@@ -48,8 +48,8 @@ export interface CheckedOptions {
 }
 
 /** Checks the options, and adds the defaults. @throws InvalidArgumentError */
-export function checkOptions(options: ZooKeeperEngineOptions): CheckedOptions {
-  checkNames(options, { connect: 1, auth: 1, acl: 1, tls: 1, minTtlMs: 1, maxSessions: 1, clock: 1 });
+export function readZooKeeperOptions(options: ZooKeeperEngineOptions): CheckedOptions {
+  checkOptions(options, { connect: 1, auth: 1, acl: 1, tls: 1, minTtlMs: 1, maxSessions: 1, clock: 1 });
   const { connect, auth, acl, tls, clock = systemClock } = options;
   const { minTtlMs = ZOOKEEPER_MIN_TTL_MS, maxSessions = DEFAULT_MAX_SESSIONS } = options;
   const { servers, path = DEFAULT_PATH } = parseConnect(connect);

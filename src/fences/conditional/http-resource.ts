@@ -1,5 +1,5 @@
 import { FenceUsageError, UnexpectedResponseError } from '../errors.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
 export interface HttpResourceOptions {
@@ -26,7 +26,7 @@ export function httpResource(
   options: HttpResourceOptions = {},
 ): Versioned<Representation | undefined, Representation, string | undefined> {
   const name = String(url);
-  checkOptions(name, options, { fetch: 1, headers: 1 });
+  checkFenceOptions(name, options, { fetch: 1, headers: 1 });
   const { fetch = globalThis.fetch, headers = {} } = options;
   return {
     name,

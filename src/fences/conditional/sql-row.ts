@@ -4,7 +4,7 @@ import { handleFor } from '../clients.ts';
 import { FenceUsageError } from '../errors.ts';
 import { PLAIN_NAME, QUALIFIED_NAME } from '../sql.ts';
 import type { SqlDatabase } from '../transaction.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
 export type SqlValue = string | number | bigint | boolean | Uint8Array | Date | null;
@@ -41,7 +41,7 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
   db: SqlDatabase | SqlRunner,
   options: SqlRowOptions,
 ): Versioned<Row, RowChange, unknown> {
-  checkOptions('row', options, { table: 1, key: 1, version: 1 });
+  checkFenceOptions('row', options, { table: 1, key: 1, version: 1 });
   const { table, key, version = 'version' } = options;
   const columns = Object.keys(key);
   const name = `${table}(${Object.values(key).join(', ')})`;

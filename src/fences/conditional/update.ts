@@ -1,5 +1,5 @@
 import { ContentionError, FenceUsageError } from '../errors.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 
 /** Data with a version. A write succeeds only if the version has not changed since the read. */
 export interface Versioned<Value, Change = Value, Version = unknown> {
@@ -57,7 +57,7 @@ export async function updateIfUnchanged<Value, Change, Version>(
 ): Promise<Updated<Value, Change>> {
   const { attempts = 10, wait, backoffMs = 10, random = Math.random, signal } = options;
   const name = versioned.name ?? 'the resource';
-  checkOptions(name, options, { attempts: 1, wait: 1, backoffMs: 1, random: 1, signal: 1 });
+  checkFenceOptions(name, options, { attempts: 1, wait: 1, backoffMs: 1, random: 1, signal: 1 });
   if (!Number.isSafeInteger(attempts) || attempts < 1 || !(backoffMs >= 0)) {
     throw new FenceUsageError(
       name,

@@ -1,7 +1,7 @@
 import { withResolvers } from '../../builtins.ts';
 import { type Bearer, checkResource } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import { bearerOf } from './header.ts';
 import { type Problem, problemOf } from './problem.ts';
 
@@ -29,7 +29,7 @@ export class Gate<Request> {
         'A fence for HTTP needs a store with "raise", and a function "resource".',
       );
     }
-    checkOptions('http', options, { store: 1, resource: 1, serialized: 1 });
+    checkFenceOptions('http', options, { store: 1, resource: 1, serialized: 1 });
     this.#options = options;
     this.serialized = options.serialized === true;
   }

@@ -1,7 +1,7 @@
 import type { MysqlClient } from '../../adapters/mysql2.ts';
 import { type Bearer, checkResource, tokenOf } from '../bearer.ts';
 import { highestInColumn, settleColumn } from '../sql.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import { identifier } from './client.ts';
 
 /** Parts for your own UPDATE of one row. With them, the UPDATE writes nothing if the row has a higher token. */
@@ -38,7 +38,7 @@ export function columnFence(
   options: { readonly column?: string } = {},
 ): ColumnFence {
   checkResource(resource);
-  checkOptions(resource, options, { column: 1 });
+  checkFenceOptions(resource, options, { column: 1 });
   const token = tokenOf(resource, bearer);
   const name = identifier(options.column ?? 'fence');
   return {

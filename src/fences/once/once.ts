@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { isError } from '../../builtins.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
-import { checkOptions as checkNames } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import type { OnceStore } from './store.ts';
 
 export interface OnceOptions {
@@ -53,7 +53,7 @@ export async function once<T>(
   effect: (run: OnceRun) => T | Promise<T>,
   options: OnceOptions,
 ): Promise<T> {
-  const { onCrash, runMs = 60_000, keepMs, didNothing } = checkOptions(key, options);
+  const { onCrash, runMs = 60_000, keepMs, didNothing } = readOnceOptions(key, options);
   const run = randomUUID();
   const found = await store.begin(key, run, { runMs, takeOver: onCrash === 'repeat' });
   switch (found.state) {
@@ -124,9 +124,9 @@ async function attempt(act: () => void | Promise<void>): Promise<void> {
   }
 }
 
-function checkOptions(key: string, options: OnceOptions): OnceOptions {
+function readOnceOptions(key: string, options: OnceOptions): OnceOptions {
   checkResource(key);
-  checkNames(key, options, { onCrash: 1, runMs: 1, keepMs: 1, didNothing: 1 });
+  checkFenceOptions(key, options, { onCrash: 1, runMs: 1, keepMs: 1, didNothing: 1 });
   const isMs = (value: unknown) => value === undefined || (Number.isSafeInteger(value) && Number(value) > 0);
   if (options.onCrash !== 'repeat' && options.onCrash !== 'refuse') {
     throw new FenceUsageError(key, 'onCrash must be "repeat" (at least once) or "refuse" (at most once).');

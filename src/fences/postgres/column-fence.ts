@@ -1,7 +1,7 @@
 import { type Bearer, checkResource, tokenOf } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { highestInColumn, identifier, settleColumn } from '../sql.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import { rowsOf } from './client.ts';
 
 export interface PostgresReader {
@@ -47,7 +47,7 @@ export function columnFence(
   options: { readonly position: number; readonly column?: string },
 ): ColumnFence {
   checkResource(resource);
-  checkOptions(resource, options, { position: 1, column: 1 });
+  checkFenceOptions(resource, options, { position: 1, column: 1 });
   const token = tokenOf(resource, bearer);
   const { position, column = 'fence' } = options;
   if (!Number.isInteger(position) || position < 1) {

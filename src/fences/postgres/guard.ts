@@ -15,7 +15,7 @@ import {
   unfencedWrites,
 } from '../guard.ts';
 import { identifier } from '../sql.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import {
   checkSchema,
   checkText,
@@ -53,7 +53,7 @@ const EVENTS = ['', '_insert', '_update', '_delete', '_truncate'];
  */
 export async function installGuard(client: PostgresClient, options: PostgresGuardOptions): Promise<void> {
   const { table, resource, mode, schema = DEFAULT_SCHEMA, lockTimeoutMs = 5000 } = options;
-  checkOptions(table, options, { table: 1, resource: 1, mode: 1, schema: 1, lockTimeoutMs: 1 });
+  checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, schema: 1, lockTimeoutMs: 1 });
   checkSchema(schema);
   checkMode(table, mode);
   const pattern = resource === undefined ? undefined : parseResourcePattern(resource);
@@ -96,7 +96,7 @@ export async function removeGuard(
   options: { readonly table: string; readonly schema?: string },
 ): Promise<void> {
   const { table, schema = DEFAULT_SCHEMA } = options;
-  checkOptions(table, options, { table: 1, schema: 1 });
+  checkFenceOptions(table, options, { table: 1, schema: 1 });
   checkSchema(schema);
   const { name } = await findTable(client, table);
   if (!(await isPrepared(postgresHandle(schema, client), schema))) return;
@@ -110,7 +110,7 @@ export async function guardReport(
   options: { readonly schema?: string } = {},
 ): Promise<GuardReport> {
   const { schema = DEFAULT_SCHEMA } = options;
-  checkOptions('guard', options, { schema: 1 });
+  checkFenceOptions('guard', options, { schema: 1 });
   checkSchema(schema);
   // Without the schema, there are no guards. Do not create the schema only for a report.
   if (!(await isPrepared(postgresHandle(schema, client), schema))) return { guards: [], unfenced: [] };

@@ -12,7 +12,7 @@ import {
   unfencedWrites,
 } from '../guard.ts';
 import { checkFenceTable, DEFAULT_TABLE, identifier } from '../sql.ts';
-import { checkOptions } from '../unknown-option.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
 import {
   atomically,
   createFenceTable,
@@ -42,7 +42,7 @@ export interface SqliteGuardOptions extends GuardOptions {
  */
 export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): void {
   const { table, resource, mode, fenceTable = DEFAULT_TABLE } = options;
-  checkOptions(table, options, { table: 1, resource: 1, mode: 1, fenceTable: 1 });
+  checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, fenceTable: 1 });
   checkFenceTable(fenceTable);
   checkMode(table, mode);
   const pattern = resource === undefined ? undefined : parseResourcePattern(resource);
@@ -73,7 +73,7 @@ export function removeGuard(
   options: { readonly table: string; readonly fenceTable?: string },
 ): void {
   const { table, fenceTable = DEFAULT_TABLE } = options;
-  checkOptions(table, options, { table: 1, fenceTable: 1 });
+  checkFenceOptions(table, options, { table: 1, fenceTable: 1 });
   checkFenceTable(fenceTable);
   const { name } = findTable(db, table);
   const { carried, never, unfenced } = guardTables(fenceTable);
@@ -90,7 +90,7 @@ export function removeGuard(
 /** Lists the guards, and the writes without a current token that they allowed. */
 export function guardReport(db: SqliteDatabase, options: { readonly fenceTable?: string } = {}): GuardReport {
   const { fenceTable = DEFAULT_TABLE } = options;
-  checkOptions('guard', options, { fenceTable: 1 });
+  checkFenceOptions('guard', options, { fenceTable: 1 });
   checkFenceTable(fenceTable);
   const selects = recordTables(db, fenceTable).map((table) => `SELECT * FROM ${table}`);
   if (selects.length === 0) return { guards: [], unfenced: [] };

@@ -1,5 +1,5 @@
 import { holder } from '../../protocol/calls.ts';
-import * as k from '../../protocol/kinds.ts';
+import * as k from '../../protocol/codecs.ts';
 import { oldSchemas } from '../legacy/schemas.ts';
 import type { Route } from './routes.ts';
 

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { LockCall } from '../../protocol/calls.ts';
-import type { Fields } from '../../protocol/kinds.ts';
+import type { Fields } from '../../protocol/codecs.ts';
 import type { ServerContext } from '../context.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';

@@ -17,8 +17,8 @@ import {
   resetJobAnswer,
   storedRequest,
 } from '../../protocol/calls.ts';
+import * as k from '../../protocol/codecs.ts';
 import { askedTick, result, tickOfAsked, time } from '../../protocol/jobs.ts';
-import * as k from '../../protocol/kinds.ts';
 import type { ServerContext } from '../context.ts';
 import { activityView, lockPage, overviewPage } from '../overview/answers.ts';
 import type { Principal } from '../principal.ts';
@@ -52,7 +52,7 @@ export interface Route {
   /** The content type of the answer. */
   readonly type: string;
   /** Describes the JSON that `serve` returns. If this is missing, `serve` sends the answer itself. */
-  readonly answer?: k.Kind<unknown> | undefined;
+  readonly answer?: k.Codec<unknown> | undefined;
   /** Whether everybody may use this route, without authentication. */
   readonly isOpen: boolean;
   serve(asked: Asked<k.Fields>): unknown;
@@ -65,7 +65,7 @@ function route<const F extends k.Fields, A>(
   of: {
     readonly description?: string;
     readonly fields?: F;
-    readonly answer: k.Kind<A> | string;
+    readonly answer: k.Codec<A> | string;
     readonly isOpen?: boolean;
     serve(asked: Asked<F>): A | Promise<A>;
   },

@@ -3,7 +3,7 @@ import type { RequestId } from '../../core/commands.ts';
 import { requestKey } from '../../core/names.ts';
 import { isObject } from '../../core/record-shapes.ts';
 import { type AnswerOf, type Call, type CallOf, grant } from '../../protocol/calls.ts';
-import * as k from '../../protocol/kinds.ts';
+import * as k from '../../protocol/codecs.ts';
 import type { Message, SessionEvent } from '../../protocol/messages.ts';
 import type { Answer, ServerCall } from '../server-call.ts';
 

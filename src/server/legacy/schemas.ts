@@ -1,4 +1,4 @@
-import * as k from '../../protocol/kinds.ts';
+import * as k from '../../protocol/codecs.ts';
 import type { Route } from '../http/routes.ts';
 
 /** Schemas that the OpenAPI document of release 4c317ed named. Generated clients have types of these names. */

@@ -13,7 +13,7 @@ import {
   token,
   type ValueOf,
   variants,
-} from '../../protocol/kinds.ts';
+} from '../../protocol/codecs.ts';
 
 /** The answers for the dashboard. Other programs can get them by HTTP too. Times are in ms since the epoch. */
 

@@ -19,7 +19,7 @@ import { guardReport, installGuard, removeGuard, sqliteFence } from '../../src/f
 
 let folder: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'pawl-left-alone-'));
+  folder = mkdtempSync(join(tmpdir(), 'pawl-clean-up-'));
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 

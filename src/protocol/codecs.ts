@@ -5,7 +5,7 @@ import { parseToken, type Token } from '../token.ts';
 import { checkDuration, checkName, checkOwner, isWhole, LONGEST_MS } from './arguments.ts';
 
 /** Describes one type of value in messages: how to read, check, write and document such a value. */
-export interface Kind<T> {
+export interface Codec<T> {
   /**
    * Checks a parsed JSON value, and returns it in the form that the program uses.
    *
@@ -16,16 +16,16 @@ export interface Kind<T> {
   /** The JSON schema of such values, for the OpenAPI document. */
   readonly schema: object;
   /**
-   * Set if a field of this kind is optional. `is` is the default value. If a field has its default value, a message leaves the
+   * Set if a field of this codec is optional. `is` is the default value. If a field has its default value, a message leaves the
    * field out.
    */
   readonly missing?: { readonly is: T };
-  /** Set for objects: the kinds of their fields. */
+  /** Set for objects: the codecs of their fields. */
   readonly fields?: Fields;
 }
 
-export type ValueOf<K> = K extends Kind<infer T> ? T : never;
-export type Fields = Readonly<Record<string, Kind<unknown>>>;
+export type ValueOf<K> = K extends Codec<infer T> ? T : never;
+export type Fields = Readonly<Record<string, Codec<unknown>>>;
 /** The type of an object with these fields. */
 export type Values<F> = {
   readonly [N in keyof F as undefined extends ValueOf<F[N]> ? never : N]: ValueOf<F[N]>;
@@ -42,7 +42,7 @@ function writeText(value: string): string {
 }
 
 /**
- * A kind for values that are the same in JSON and in the program, such as strings.
+ * A codec for values that are the same in JSON and in the program, such as strings.
  *
  * @param expected describes the accepted values, for error messages.
  */
@@ -51,7 +51,7 @@ function plain<T>(
   expected: string,
   fits: (value: unknown) => boolean,
   write: (value: T) => string = JSON.stringify,
-): Kind<T> {
+): Codec<T> {
   const read = (value: unknown, field: string) => {
     if (fits(value)) return value as T;
     throw new InvalidArgumentError(field, expected, value);
@@ -90,10 +90,10 @@ export const session = plain<string>(
   (value) => `"${value}"`,
 );
 /** The answer of a call that returns nothing. */
-export const nothing: Kind<null> = { read: () => null, write: () => 'null', schema: { type: 'null' } };
+export const nothing: Codec<null> = { read: () => null, write: () => 'null', schema: { type: 'null' } };
 
 /** The name of a lock, or another text with the same limits. */
-export const name: Kind<string> = {
+export const name: Codec<string> = {
   read: (value, field) => {
     checkName(value, field);
     return value;
@@ -105,7 +105,7 @@ export const name: Kind<string> = {
 /** The last owner that was written, and its JSON. A client sends the same owner each time, so this saves work. */
 let last: { readonly owner: Owner; readonly written: string } | undefined;
 
-export const owner: Kind<Owner> = {
+export const owner: Codec<Owner> = {
   read: (value) => checkOwner(value),
   write: (value) => {
     if (last?.owner !== value) last = { owner: value, written: JSON.stringify(value) };
@@ -117,14 +117,14 @@ export const owner: Kind<Owner> = {
 /** The named schemas of the OpenAPI document, by name. */
 export const schemas: Record<string, object> = {};
 
-/** Gives a kind a name in the OpenAPI document. */
-export function named<T>(title: string, kind: Kind<T>): Kind<T> {
+/** Gives a codec a name in the OpenAPI document. */
+export function named<T>(title: string, codec: Codec<T>): Codec<T> {
   if (Object.hasOwn(schemas, title)) throw new Error(`Two schemas have the name ${title}.`);
-  schemas[title] = kind.schema;
-  return { ...kind, schema: { $ref: `#/components/schemas/${title}` } };
+  schemas[title] = codec.schema;
+  return { ...codec, schema: { $ref: `#/components/schemas/${title}` } };
 }
 
-export const token: Kind<Token> = named('Token', {
+export const token: Codec<Token> = named('Token', {
   read: (value, field) => {
     const read = parseToken(value);
     if (read !== undefined) return read;
@@ -138,7 +138,7 @@ export const token: Kind<Token> = named('Token', {
   },
 });
 
-export function integer(least: number, most = Number.MAX_SAFE_INTEGER): Kind<number> {
+export function integer(least: number, most = Number.MAX_SAFE_INTEGER): Codec<number> {
   const fits = (value: unknown) => isWhole(value, least, most);
   const schema = {
     type: 'integer',
@@ -148,7 +148,7 @@ export function integer(least: number, most = Number.MAX_SAFE_INTEGER): Kind<num
   return plain(schema, `a whole number from ${least} to ${most}`, fits, String);
 }
 
-export function duration(leastMs = 0, mostMs = LONGEST_MS): Kind<number> {
+export function duration(leastMs = 0, mostMs = LONGEST_MS): Codec<number> {
   const read = (value: unknown, field: string) => {
     checkDuration(field, value, leastMs, mostMs);
     return value;
@@ -156,13 +156,13 @@ export function duration(leastMs = 0, mostMs = LONGEST_MS): Kind<number> {
   return { read, write: String, schema: { type: 'integer', minimum: leastMs, maximum: mostMs } };
 }
 
-export function oneOf<const T extends string | boolean>(...values: readonly T[]): Kind<T> {
+export function oneOf<const T extends string | boolean>(...values: readonly T[]): Codec<T> {
   const written = values.map((value) => JSON.stringify(value));
   const write = (value: T) => written[values.indexOf(value)] ?? 'null';
   return plain({ enum: values }, written.join(' or '), (value) => values.includes(value as T), write);
 }
 
-export function list<T>(item: Kind<T>, least = 0, most = Number.POSITIVE_INFINITY): Kind<readonly T[]> {
+export function list<T>(item: Codec<T>, least = 0, most = Number.POSITIVE_INFINITY): Codec<readonly T[]> {
   return {
     read: (value, field) => {
       if (Array.isArray(value) && value.length >= least && value.length <= most)
@@ -182,7 +182,7 @@ export function list<T>(item: Kind<T>, least = 0, most = Number.POSITIVE_INFINIT
   };
 }
 
-export function nullable<T>({ read, write, schema }: Kind<T>): Kind<T | null> {
+export function nullable<T>({ read, write, schema }: Codec<T>): Codec<T | null> {
   return {
     read: (value, field) => (value === null ? null : read(value, field)),
     write: (value) => (value === null ? 'null' : write(value)),
@@ -191,46 +191,46 @@ export function nullable<T>({ read, write, schema }: Kind<T>): Kind<T | null> {
 }
 
 /** Makes a field optional. If a message does not have the field, its value is `otherwise`. */
-export function optional<T>(kind: Kind<T>): Kind<T | undefined>;
-export function optional<T>(kind: Kind<T>, otherwise: T): Kind<T>;
-export function optional<T>(kind: Kind<T>, otherwise?: T): Kind<T | undefined> {
-  const schema = otherwise === undefined ? kind.schema : { ...kind.schema, default: otherwise };
-  return { ...kind, schema, missing: { is: otherwise } } as Kind<T | undefined>;
+export function optional<T>(codec: Codec<T>): Codec<T | undefined>;
+export function optional<T>(codec: Codec<T>, otherwise: T): Codec<T>;
+export function optional<T>(codec: Codec<T>, otherwise?: T): Codec<T | undefined> {
+  const schema = otherwise === undefined ? codec.schema : { ...codec.schema, default: otherwise };
+  return { ...codec, schema, missing: { is: otherwise } } as Codec<T | undefined>;
 }
 
 /**
- * Adds a check to a kind of value.
+ * Adds a check to a codec.
  *
  * @param expected describes the accepted values, for error messages.
  * @param fits returns whether a value is accepted.
  */
-export function checked<T>(kind: Kind<T>, expected: string, fits: (value: T) => boolean): Kind<T> {
+export function checked<T>(codec: Codec<T>, expected: string, fits: (value: T) => boolean): Codec<T> {
   const read = (given: unknown, field: string) => {
-    const value = kind.read(given, field);
+    const value = codec.read(given, field);
     if (fits(value)) return value;
     throw new InvalidArgumentError(field, expected, given);
   };
-  return { ...kind, read };
+  return { ...codec, read };
 }
 
-export function described<T>(description: string, kind: Kind<T>): Kind<T> {
-  return { ...kind, schema: { ...kind.schema, description } };
+export function described<T>(description: string, codec: Codec<T>): Codec<T> {
+  return { ...codec, schema: { ...codec.schema, description } };
 }
 
 /**
- * A kind for objects with these fields. Reading ignores other fields. The program reads and writes every message with the result
+ * A codec for objects with these fields. Reading ignores other fields. The program reads and writes every message with the result
  * of this function. So as much work as possible is done here, only once.
  */
-export function object<const F extends Fields>(fields: F): Kind<Values<F>> {
+export function object<const F extends Fields>(fields: F): Codec<Values<F>> {
   const names = Object.keys(fields);
-  const kinds = Object.values(fields);
+  const codecs = Object.values(fields);
   const count = names.length;
-  const isOptional = kinds.map(({ missing }) => missing !== undefined);
-  const otherwise = kinds.map(({ missing }) => missing?.is);
+  const isOptional = codecs.map(({ missing }) => missing !== undefined);
+  const otherwise = codecs.map(({ missing }) => missing?.is);
   const first = names.map((field) => `{"${field}":`);
   const next = names.map((field) => `,"${field}":`);
-  const readers = kinds.map(({ read }) => read);
-  const writers = kinds.map(({ write }) => write);
+  const readers = codecs.map(({ read }) => read);
+  const writers = codecs.map(({ write }) => write);
   const read = (value: unknown, within: string) => {
     if (!isObject(value)) throw new InvalidArgumentError(within, 'an object', value);
     const found: Record<string, unknown> = {};
@@ -251,7 +251,7 @@ export function object<const F extends Fields>(fields: F): Kind<Values<F>> {
     }
     return written === '' ? '{}' : `${written}}`;
   };
-  const properties = Object.fromEntries(names.map((field, i) => [field, kinds[i]?.schema]));
+  const properties = Object.fromEntries(names.map((field, i) => [field, codecs[i]?.schema]));
   return {
     read,
     write,
@@ -260,24 +260,24 @@ export function object<const F extends Fields>(fields: F): Kind<Values<F>> {
   };
 }
 
-/** A kind for objects that can have different fields. The field whose name is `tag` says which fields the object has. */
+/** A codec for objects that can have different fields. The field whose name is `tag` says which fields the object has. */
 export function variants<const Tag extends string, const V extends Readonly<Record<string, Fields>>>(
   tag: Tag,
   of: V,
-): Kind<Variants<Tag, V>> {
-  const kinds = new Map<unknown, Kind<unknown>>();
+): Codec<Variants<Tag, V>> {
+  const codecs = new Map<unknown, Codec<unknown>>();
   for (const [value, fields] of Object.entries(of))
-    kinds.set(value, object({ [tag]: oneOf(value), ...fields }));
-  const kindOf = (value: unknown) => (isObject(value) ? kinds.get(value[tag]) : undefined);
+    codecs.set(value, object({ [tag]: oneOf(value), ...fields }));
+  const codecOf = (value: unknown) => (isObject(value) ? codecs.get(value[tag]) : undefined);
   const read = (value: unknown, field: string) => {
-    const kind = kindOf(value);
-    if (kind !== undefined) return kind.read(value, field) as Variants<Tag, V>;
+    const codec = codecOf(value);
+    if (codec !== undefined) return codec.read(value, field) as Variants<Tag, V>;
     throw new InvalidArgumentError(
       field,
-      `an object whose ${tag} is one of ${[...kinds.keys()].join(', ')}`,
+      `an object whose ${tag} is one of ${[...codecs.keys()].join(', ')}`,
       value,
     );
   };
-  const write = (value: Variants<Tag, V>) => kindOf(value)?.write(value) ?? 'null';
-  return { read, write, schema: { oneOf: [...kinds.values()].map(({ schema }) => schema) } };
+  const write = (value: Variants<Tag, V>) => codecOf(value)?.write(value) ?? 'null';
+  return { read, write, schema: { oneOf: [...codecs.values()].map(({ schema }) => schema) } };
 }

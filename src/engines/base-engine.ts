@@ -52,7 +52,7 @@ export interface EngineParts {
 }
 
 /** An engine that passes each call to one of its parts. */
-export class EngineOfParts implements Engine {
+export class BaseEngine implements Engine {
   readonly guarantees: EngineGuarantees;
   readonly commitsAtOnce: number;
   readonly maxConditions: number;
