@@ -17,8 +17,7 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     onTestFinished(() => engine.close());
     return engine;
   };
-  const storeOfFirstRelease = async () => {
-    const prefix = redis.newPrefix();
+  const storeOfFirstRelease = async (prefix = redis.newPrefix()) => {
     const old = (await RELEASES[0].load('pawl/engines/redis')).redisEngine({
       client: redis.connect(),
       prefix,
@@ -42,6 +41,15 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     const ended: string[] = [];
     engine.watchEndings((ids) => ended.push(...ids));
     await expect.poll(() => ended, PATIENT).toContain('gone');
+  });
+
+  it('a process of the first release that was not stopped makes at most one call fail', async () => {
+    const prefix = redis.newPrefix();
+    const engine = open(prefix);
+    await engine.list('', 1);
+    await storeOfFirstRelease(prefix);
+    await expect(engine.openSession('new', 60_000)).rejects.toThrow('WRONGTYPE');
+    expect(await engine.openSession('new', 60_000)).toBe(true);
   });
 
   it('U3: the previous release can start on a prepared store, and a higher revision is accepted and stays', async () => {

@@ -219,7 +219,7 @@ class RedisEngine implements Engine {
     await this.#ready();
     return this.#storeClock.ask<T>({
       ask: async (latestMs) => {
-        const answer = await this.#scripts.run(script, [latestMs, ...args()]);
+        const answer = await this.#send(script, [latestMs, ...args()]);
         const [storeMs, correction, value] = answer as [number, number, T?];
         return { storeMs: Number(storeMs), correction: Number(correction), value };
       },
@@ -229,7 +229,15 @@ class RedisEngine implements Engine {
 
   async #run(script: string, args: readonly (string | number)[]): Promise<unknown> {
     await this.#ready();
-    return this.#scripts.run(script, args);
+    return this.#send(script, args);
+  }
+
+  /** A process of 4c317ed that was not stopped can bring its layout back. Preparing converts it again, for the next call. */
+  #send(script: string, args: readonly (string | number)[]): Promise<unknown> {
+    return this.#scripts.run(script, args).catch(async (error) => {
+      if (messageOf(error).includes('WRONGTYPE')) await this.#checkFormat();
+      throw error;
+    });
   }
 
   async #ready(): Promise<void> {
