@@ -82,6 +82,13 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     await pawl.close();
   });
 
+  it('close() leaves no listener on the pool of the application', async () => {
+    const store = postgres.newStore();
+    const before = store.admin.listenerCount('error');
+    await (await store.open()).close();
+    expect(store.admin.listenerCount('error')).toBe(before);
+  });
+
   it('a node that still runs when a newer Pawl upgrades the store is refused at its next call', async () => {
     const store = postgres.newStore();
     const old = await store.open();

@@ -96,7 +96,11 @@ export async function ownPool(client: unknown): Promise<OwnPool> {
   own.on('error', ignore);
   own.on('connect', (connection) => setUp(connection, source));
   const unprotect = source.protect?.();
-  return { options: own.options, connect: () => own.connect(), end: () => own.end().finally(unprotect) };
+  const end = () => {
+    unprotect?.();
+    return own.end();
+  };
+  return { options: own.options, connect: () => own.connect(), end };
 }
 
 function setUp(client: DriverClient, source: ConnectionSource): void {

@@ -40,9 +40,9 @@ const RENEW_AGAIN_MS = 10;
 
 export interface PostgresEngineOptions {
   /**
-   * A pool of `pg`, or a client of another library for Postgres. The engine copies its options, and opens its own connections. Their maximum number is the pool's
-   * `max`, but at least 2 and at most 5. One connection stays open. The engine also listens to the pool's `error` event, so that a
-   * lost idle connection does not end your process.
+   * A pool of `pg`, or a client of another library for Postgres. The engine copies its options, and opens its own connections.
+   * Their maximum number is the pool's `max`, but at least 2 and at most 5. One connection stays open. Until it is closed, the
+   * engine listens to the pool's `error` event, so that a lost idle connection does not end your process.
    */
   readonly pool: PostgresPool | PostgresSource;
   /**
@@ -62,7 +62,6 @@ export interface PostgresEngineOptions {
 export async function postgresEngine(options: PostgresEngineOptions): Promise<Engine> {
   checkOptions(options, { pool: 1, schema: 1, clock: 1 });
   const { pool, schema = 'pawl', clock = systemClock } = options;
-
   if (!/^[a-z_][a-z0-9_]{0,39}$/.test(schema)) {
     throw new InvalidArgumentError(
       'schema',
@@ -70,8 +69,7 @@ export async function postgresEngine(options: PostgresEngineOptions): Promise<En
       schema,
     );
   }
-  const own = await ownPool(pool);
-  const engine = new PostgresEngine(new Connections(own, clock), schema, clock);
+  const engine = new PostgresEngine(new Connections(await ownPool(pool), clock), schema, clock);
   try {
     await engine.start();
   } catch (error) {
