@@ -25,7 +25,7 @@ export class RedisPair implements ReplicatedStore {
 
   async replicate(): Promise<void> {
     if (!this.#replicating) {
-      const follow = ['--replicaof', `127.0.0.1 ${this.port}`];
+      const follow = ['--replicaof', '127.0.0.1', `${this.port}`];
       await this.#other.start(false, [...SERVE_REPLICAS_AT_ONCE, ...follow]);
       this.#replicating = true;
     }
