@@ -56,7 +56,7 @@ describe.skipIf(!havePostgres())('the fence in Postgres, by other ways', () => {
     await db.destroy();
   });
 
-  it.each(['honour($1, $2)', 'enter($1, $2, 5000)'])(
+  it.each(['honour($1, $2)', 'admit($1, $2, 5000)'])(
     'S7: with %s, as programs in other languages do',
     async (call) => {
       const write = async (token: string, to: number) => {

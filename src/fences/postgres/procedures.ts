@@ -43,7 +43,7 @@ export function limitIdleTime(ms: string | number): string {
  * stored, `honour` skips the setting until the first guard is installed.
  *
  * A procedure costs a third of a function. But Postgres prepares each expression of a procedure again in each transaction. So the
- * usual cases have short procedures. `honour` with two parameters is for a token that is already stored. `enter` is for a new
+ * usual cases have short procedures. `honour` with two parameters is for a token that is already stored. `admit` is for a new
  * token, which every new lease brings: one upsert, and the look at the lowest token. It also limits the idle time, unless the
  * connection has a lower limit. Both leave all other cases to `honour` with three parameters.
  */
@@ -108,7 +108,7 @@ BEGIN
   END IF;
 END $$;
 
-CREATE OR REPLACE PROCEDURE ${schema}.enter(of_resource text, of_token bigint, idle_ms int) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE PROCEDURE ${schema}.admit(of_resource text, of_token bigint, idle_ms int) LANGUAGE plpgsql AS $$
 DECLARE
   highest bigint;
   is_guarded boolean;

@@ -9,7 +9,7 @@ import { procedures } from './procedures.ts';
 
 export const DEFAULT_SCHEMA = 'pawl_fence';
 
-/** Increase this number whenever you change a procedure. Revision 1 has `enter`, and a `honour` that knows of `forget`. */
+/** Increase this number whenever you change a procedure. Revision 1 has `admit`, and a `honour` that knows of `forget`. */
 const REVISION = 1;
 /** SQLSTATE: the account lacks a right. */
 export const NOT_ALLOWED = '42501';
@@ -64,8 +64,8 @@ export async function isPrepared(client: SqlStatements, schema: string): Promise
 
 export interface Installed {
   readonly revision: number;
-  /** Whether the account can call the procedure `enter`. */
-  readonly canEnter: boolean;
+  /** Whether the account can call the procedure `admit`. */
+  readonly canAdmit: boolean;
   /** Whether `honour` refuses what `forget` has deleted. That of release 4c317ed does not. */
   readonly canForget: boolean;
   /** False if the present transaction may have created this, so that a rollback removes it. */
@@ -74,15 +74,15 @@ export interface Installed {
 
 async function installed(client: SqlStatements, schema: string): Promise<Installed> {
   const text = `SELECT concat_ws(' ', format,
-      coalesce(has_function_privilege(to_regprocedure('${schema}.enter(text, bigint, int)'), 'EXECUTE'), false),
+      coalesce(has_function_privilege(to_regprocedure('${schema}.admit(text, bigint, int)'), 'EXECUTE'), false),
       EXISTS (SELECT FROM pg_proc WHERE oid = to_regprocedure('${schema}.honour(text, bigint, bigint)') AND strpos(prosrc, 'transaction_isolation') > 0),
       txid_current_if_assigned() IS NULL, ${commentOf(schema)}) AS state FROM ${schema}.meta`;
   const state = firstText(schema, await client.rows(text)) ?? '';
-  const [, format, canEnter, canForget, isLasting] = /^(\d+) ([tf]) ([tf]) ([tf])/.exec(state) ?? [];
+  const [, format, canAdmit, canForget, isLasting] = /^(\d+) ([tf]) ([tf]) ([tf])/.exec(state) ?? [];
   if (format === undefined) throw unreadable(schema, `${schema}.meta has no format`);
   if (Number(format) > FORMAT) throw new FenceVersionError(schema, Number(format), FORMAT);
   const revision = checkFormat(schema, state);
-  return { revision, canEnter: canEnter === 't', canForget: canForget === 't', isLasting: isLasting === 't' };
+  return { revision, canAdmit: canAdmit === 't', canForget: canForget === 't', isLasting: isLasting === 't' };
 }
 
 /**

@@ -96,9 +96,9 @@ export class PostgresTokens {
     // Write the numbers as quoted strings. A cast or a default value would double the cost of the check.
     const given = `${textValue(resource)}, '${token}'`;
     const honour = `CALL ${schema}.honour(${given}${floor === 0n ? '' : `, '${floor}'`})`;
-    const canEnter = floor === 0n && this.#installed?.canEnter === true;
-    const limited = canEnter
-      ? [`CALL ${schema}.enter(${given}, '${idleMs}')`]
+    const canAdmit = floor === 0n && this.#installed?.canAdmit === true;
+    const limited = canAdmit
+      ? [`CALL ${schema}.admit(${given}, '${idleMs}')`]
       : [`SELECT ${limitIdleTime(idleMs)}`, honour];
     try {
       await runAll(client, [...before, ...(limitsIdle ? limited : [honour])]);
