@@ -40,10 +40,7 @@ type Given<F> = F extends { (): Promise<infer C>; (...args: never[]): unknown }
     ? C
     : never;
 
-/** Other objects with `query` may run each statement on another connection, so a pool or client must show that it is of `pg`. */
-export type Pg =
-  | (PostgresPool & { readonly totalCount?: number })
-  | (PostgresConnection & ({ escapeLiteral(text: string): string } | Pick<PostgresPoolClient, 'release'>));
+export type Pg = PostgresPool | PostgresConnection;
 
 interface Pool extends PostgresPool, Pick<PostgresConnection, 'query'> {
   readonly options: { readonly password?: unknown };
@@ -57,6 +54,7 @@ export const pg: Adapter<SqlHandle> = {
   name: 'pg',
   ended: /Connection terminated|Client was closed|Client has encountered a connection error/,
   open(client) {
+    // Other objects with `query` may run each statement on another connection, so a client must show that it is of `pg`.
     if (!has(client, 'query', 'connect')) return undefined;
     if (has<PostgresConnection>(client, 'getTypeParser')) return pgConnection(client);
     if (!('totalCount' in client)) return undefined;

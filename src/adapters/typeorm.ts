@@ -6,7 +6,7 @@ export type TypeOrm = TypeOrmManager | { readonly manager: TypeOrmManager };
 
 interface TypeOrmManager {
   getTreeRepository(...args: never[]): unknown;
-  query(...args: never[]): unknown;
+  createQueryBuilder(...args: never[]): unknown;
 }
 
 export type TypeOrmTransaction<D> = D extends { readonly manager: infer Manager } ? Manager : D;

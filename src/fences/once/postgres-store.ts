@@ -1,5 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
-import type { OrmClient, PostgresDriver } from '../../adapters/list.ts';
+import type { OrmClient } from '../../adapters/list.ts';
+import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
@@ -33,7 +34,7 @@ const MADE_BY_ANOTHER = new Set(['23505', '42710', '42P07']);
  * @throws FenceUsageError if the name of the table is invalid, or `db` is no client of Postgres
  */
 export function postgresOnceStore(
-  db: OncePostgresDatabase | PostgresDriver | OrmClient,
+  db: OncePostgresDatabase | PostgresJs | OrmClient,
   { table = 'pawl_once' }: { readonly table?: string } = {},
 ): PostgresOnceStore {
   const sql = onceStatements(table, '(extract(epoch from clock_timestamp()) * 1000)::bigint');

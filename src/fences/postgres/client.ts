@@ -16,16 +16,21 @@ export interface PostgresClient {
 /** The handle for a client of a known library, or for an object that only has `query` or `connect`. */
 export function postgresHandle(resource: string, client: unknown): SqlHandle {
   return sqlHandleFor('postgres', resource, client, () => {
-    if (!has<PostgresConnection>(client, 'query'))
-      return has<PostgresPool>(client, 'connect') ? pgPool(client) : undefined;
-    if ('totalCount' in client && has<PostgresPool>(client, 'connect')) return pgPool(client);
-    const connection = pgConnection(client);
-    return {
-      ...connection,
-      rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
-      change: (text) => client.query(text).then(() => 0),
-    };
+    const isPool = has(client, 'connect') && ('totalCount' in client || !('query' in client));
+    if (isPool) return pgPool(client as PostgresPool);
+    return has<PostgresConnection>(client, 'query') ? plainHandle(client) : undefined;
   });
+}
+
+/** Any library can be behind `query`, so it gets one statement at a time, and its answers have several forms. */
+function plainHandle(client: PostgresConnection): SqlHandle {
+  const { script: _, ...connection } = pgConnection(client);
+  return {
+    ...connection,
+    rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
+    change: async (text, values) =>
+      (await client.query(numbered(text, values), values && [...values]))?.rowCount ?? 0,
+  };
 }
 
 export function rowsOf<Row>(answer: unknown): Row[] {

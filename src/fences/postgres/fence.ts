@@ -1,5 +1,6 @@
 import type { OrmClient, PostgresDriver, SqlTransactionOf } from '../../adapters/list.ts';
-import type { PostgresConnection, PostgresPool, PostgresPoolClient } from '../../adapters/pg.ts';
+import type { PostgresPool, PostgresPoolClient } from '../../adapters/pg.ts';
+import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkToken } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
@@ -10,7 +11,7 @@ import { type PostgresClient, postgresHandle, textValue } from './client.ts';
 import { prepareSchema } from './schema.ts';
 import { PostgresTokens } from './tokens.ts';
 
-type Client = PostgresClient | PostgresDriver | OrmClient;
+type Client = PostgresClient | PostgresJs | OrmClient;
 
 export interface PostgresFenceOptions extends BearerRules, IdleOptions {
   /**
@@ -64,7 +65,7 @@ export interface PostgresFence {
    *   TransactionEndedError if the connection ended before the commit, for example because it was idle for longer than the lease
    *   had left
    */
-  transaction<D extends PostgresDriver | PostgresConnection | OrmClient, T>(
+  transaction<D extends PostgresDriver | OrmClient, T>(
     db: D,
     resource: string,
     bearer: Bearer,

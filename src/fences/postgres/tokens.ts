@@ -70,7 +70,8 @@ export class PostgresTokens {
     await this.#prepare(connection);
     try {
       // At a higher isolation level, the transaction could read data from before the check.
-      await this.#check(connection, check, ['BEGIN ISOLATION LEVEL READ COMMITTED']);
+      const script = (texts: readonly string[]) => connection.change(texts.join('; '));
+      await this.#check({ ...connection, script }, check, ['BEGIN ISOLATION LEVEL READ COMMITTED']);
     } catch (error) {
       await connection.change('ROLLBACK').catch(() => {});
       throw error;
