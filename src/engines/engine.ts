@@ -222,3 +222,21 @@ export function whyRefused(
   const differing = conditions.filter(({ key, version }) => versionOf(key) !== version);
   return differing.length > 0 ? { kind: 'conflict', keys: differing.map(({ key }) => key) } : undefined;
 }
+
+/**
+ * Finishes a batch that the store has refused as a whole, because some of its sessions have ended.
+ *
+ * @param commit commits the writes that need none of these sessions.
+ */
+export async function commitWithout(
+  ended: readonly string[],
+  writes: readonly ConditionalWrite[],
+  commit: (others: readonly ConditionalWrite[]) => Promise<readonly CommitResult[]>,
+): Promise<readonly CommitResult[]> {
+  const isEnded = new Set(ended);
+  const endedOf = writes.map(({ alive }) => alive.filter((id) => isEnded.has(id)));
+  const others = (await commit(writes.filter((_, i) => endedOf[i]?.length === 0))).values();
+  return endedOf.map((sessions) =>
+    sessions.length > 0 ? { kind: 'sessionsEnded', sessions } : (others.next().value as CommitResult),
+  );
+}

@@ -42,6 +42,21 @@ export const postgresGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+export const mysqlGuarantees: EngineGuarantees = {
+  engine: 'mysql',
+  survives:
+    'what the database survives, as it is run (innodb_flush_log_at_trx_commit, sync_binlog, its replicas)',
+  expiryDecidedBy: "the database's clock, corrected if it jumps",
+  tokensRestOn:
+    'a counter of the server, read while the lock is locked; it jumps ahead after a restart or a failover',
+  wakeUp: 'direct within a process; other processes look at least every 40 ms while they wait',
+  durable: true,
+  mutualExclusion: 'yes',
+  needsFencing: true,
+  minTtlMs: 50,
+  sweepMs: 150,
+};
+
 export const redisGuarantees: EngineGuarantees = {
   engine: 'redis',
   survives:
@@ -118,6 +133,7 @@ export const allGuarantees: readonly EngineGuarantees[] = [
   memoryGuarantees,
   sqliteGuarantees,
   postgresGuarantees,
+  mysqlGuarantees,
   redisGuarantees,
   etcdGuarantees,
   zookeeperGuarantees,

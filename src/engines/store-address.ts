@@ -21,6 +21,7 @@ const STORES: readonly {
   open(address: UrlAddress): Promise<OpenedStore>;
 }[] = [
   { schemes: ['postgres', 'postgresql'], form: 'postgres://…', open: openPostgres },
+  { schemes: ['mysql', 'mariadb'], form: 'mysql://…, mariadb://…', open: openMysql },
   { schemes: ['redis', 'rediss'], form: 'redis://…, rediss://…', open: openRedis },
   { schemes: ['etcd', 'etcds'], form: 'etcd://HOST:PORT,…, etcds://…', open: openEtcd },
   { schemes: ['zookeeper'], form: 'zookeeper://HOST:PORT,…/PATH', open: openZookeeper },
@@ -55,6 +56,10 @@ async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
   const { Pool } = (await import('pg').catch(notInstalled('pg'))).default;
   const { postgresEngine } = await import('./postgres/index.ts');
   return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
+}
+
+async function openMysql({ url }: UrlAddress): Promise<OpenedStore> {
+  return alone(await (await import('./mysql/index.ts')).mysqlEngine({ client: url }));
 }
 
 async function openRedis(address: UrlAddress): Promise<OpenedStore> {

@@ -1,0 +1,159 @@
+import { groupBy } from '../../builtins.ts';
+import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
+import { type Database, transaction } from './database.ts';
+import { IS_SURELY_ALIVE } from './sessions.ts';
+import { BY_ID, bytes, idIn, type Tables } from './sql.ts';
+import { moveBase, presentVersion, stepOf, WINDOW } from './versions.ts';
+
+/** The results of a batch. `doubtful`: nothing was committed, because one of these sessions may have ended. */
+export type Attempt = CommitResult[] | { readonly doubtful: readonly string[] };
+
+export function tryCommit(database: Database, writes: readonly ConditionalWrite[]): Promise<Attempt> {
+  const sessions = [...new Set(writes.flatMap(({ alive }) => alive))];
+  return (writes.every(changesNothing) ? check : change)(database, writes, sessions);
+}
+
+/** Checks conditions and sessions in one snapshot. This locks no row and needs no flush. */
+async function check(
+  database: Database,
+  writes: readonly ConditionalWrite[],
+  sessions: readonly string[],
+): Promise<Attempt> {
+  const { meta, session, entry } = database.tables;
+  const keys = writes.flatMap(({ conditions }) => conditions.map(({ key }) => key));
+  const [rows = []] = await database.run([
+    `SELECT 'meta', '', ${presentVersion()} FROM ${meta}
+    UNION ALL SELECT 'session', id, 0 FROM ${session} ${BY_ID} WHERE ${idIn(sessions)} AND ${IS_SURELY_ALIVE}
+    UNION ALL SELECT 'entry', id, version FROM ${entry} ${BY_ID} WHERE ${idIn(keys)}`,
+  ]);
+  const found = new Map(rows.map(([table, id, version = '']) => [`${table} ${id}`, BigInt(version)]));
+  const doubtful = sessions.filter((id) => !found.has(`session ${id}`));
+  if (doubtful.length > 0) return { doubtful };
+  const committed = { kind: 'committed', version: found.get('meta ') ?? 0n } as const;
+  const versionOf = (key: string) => found.get(`entry ${key}`) ?? null;
+  return writes.map((write) => whyRefused(write, () => true, versionOf) ?? committed);
+}
+
+async function change(
+  database: Database,
+  writes: readonly ConditionalWrite[],
+  sessions: readonly string[],
+): Promise<Attempt> {
+  const statements = script(database.tables, writes, sessions);
+  for (;;) {
+    const [rows] = await database.run(statements);
+    const [allAlive, base = '', ...outcomes] = rows?.[0]?.[0]?.split(' ') ?? [];
+    if (allAlive !== '1') return { doubtful: sessions };
+    if (base === '') await moveBase(database);
+    else return outcomes.map((outcome) => resultOf(outcome, BigInt(base)));
+  }
+}
+
+/** @param outcome the write's step, and then the keys that differ from its conditions, in hexadecimal. */
+function resultOf(outcome: string, base: bigint): CommitResult {
+  const [step = '', ...differing] = outcome.split(',');
+  if (differing.length === 0) return { kind: 'committed', version: base + BigInt(step) };
+  return { kind: 'conflict', keys: differing.map((key) => Buffer.from(key, 'hex').toString()) };
+}
+
+/**
+ * The transaction for a batch. It locks the rows of all keys, takes the versions, locks the sessions, and then runs each write.
+ * So the versions of a key only rise, and a session cannot end during a commit that depends on it.
+ *
+ * MySQL cannot lock a row that does not exist. So a missing key gets a row with version 0, which nobody else sees.
+ */
+function script(tables: Tables, writes: readonly ConditionalWrite[], sessions: readonly string[]): string[] {
+  const { meta, session, entry } = tables;
+  const locked = new Map<string, string>();
+  const each = writes.flatMap((write, i) => statementsOf(tables, write, i, locked));
+  const steps = writes.map((_, i) => `@step${i}`);
+  const isInWindow = `${steps[0]} > 0 AND ${steps.at(-1)} < ${WINDOW}`;
+  const outcomes = writes.map((_, i) => `CONCAT_WS(',', @step${i}, @differing${i})`);
+  return [
+    ...transaction([
+      ...lock(entry, locked),
+      `SELECT base_version, ${writes.map(() => stepOf())} INTO @base, ${steps} FROM ${meta}`,
+      `SELECT COUNT(*) = ${sessions.length}, COUNT(*) = ${sessions.length} AND ${isInWindow} INTO @alive, @go
+        FROM ${session} ${BY_ID} WHERE ${idIn(sessions)} AND ${IS_SURELY_ALIVE} LOCK IN SHARE MODE`,
+      ...each,
+    ]),
+    `SELECT CONCAT_WS(' ', @alive, IF(@go, @base, ''), ${outcomes})`,
+  ];
+}
+
+/**
+ * Locks keys, in the same order in each process, so that commits do not deadlock.
+ *
+ * @param rows the literal of each key, with the literal of the value for a new row.
+ */
+function lock(entry: string, rows: ReadonlyMap<string, string>): string[] {
+  if (rows.size === 0) return [];
+  const values = [...rows.keys()].sort().map((id) => `(${id},0,${rows.get(id)})`);
+  return [
+    `INSERT INTO ${entry} (id, version, value) VALUES ${values} ON DUPLICATE KEY UPDATE version = version`,
+  ];
+}
+
+/** @param locked the rows for {@link lock}. This function adds those of the write. */
+function statementsOf(
+  { entry, message }: Tables,
+  write: ConditionalWrite,
+  i: number,
+  locked: Map<string, string>,
+): string[] {
+  const expected = write.conditions.map(({ key, version }) => ({ id: bytes(key), version: version ?? 0n }));
+  const deletes = new Set(write.deletes.map(bytes));
+  const puts = new Map(write.puts.map(({ key, value }) => [bytes(key), bytes(value)]));
+  const checked = expected.map(({ id }) => id).filter((id) => !puts.has(id) && !deletes.has(id));
+  const written = [...puts.keys()];
+  const all = [...checked, ...written, ...deletes];
+
+  // An earlier write of the batch may have deleted these rows.
+  const statements = lock(entry, new Map(all.filter((id) => locked.has(id)).map((id) => [id, "''"])));
+  // The usual case, a new key, gets its value with its row.
+  for (const { id, version } of expected) {
+    const value = puts.get(id);
+    if (version !== 0n || value === undefined || locked.has(id)) continue;
+    locked.set(id, value);
+    puts.delete(id);
+  }
+  for (const id of all) if (!locked.has(id)) locked.set(id, "''");
+
+  const differs = [...groupBy(expected, ({ version }) => version)].map(([version, group]) =>
+    among(
+      `version <> ${version}`,
+      group.map(({ id }) => id),
+    ),
+  );
+  statements.push(
+    `SELECT GROUP_CONCAT(HEX(id)) INTO @differing${i} FROM ${entry} ${BY_ID} WHERE ${anyOf(differs)}`,
+  );
+  const happens = `(@go AND @differing${i} IS NULL)`;
+  const version = `@base + @step${i}`;
+  if (written.length > 0) {
+    const cases = [...puts].map(([id, value]) => `WHEN ${id} THEN ${value}`).join(' ');
+    const value = cases === '' ? '' : `, value = CASE id ${cases} ELSE value END`;
+    statements.push(
+      `UPDATE ${entry} ${BY_ID} SET version = ${version}${value} WHERE ${among(happens, written)}`,
+    );
+  }
+  const gone = [
+    among(`(${happens} OR version = 0)`, [...deletes]),
+    among(`NOT ${happens} AND version = 0`, written),
+    among('version = 0', checked),
+  ];
+  statements.push(`DELETE ${entry} FROM ${entry} ${BY_ID} WHERE ${anyOf(gone)}`);
+  for (const [place, { inbox, text }] of write.messages.entries()) {
+    statements.push(`INSERT INTO ${message} (id, version, place, sent_ms, value)
+      SELECT ${bytes(inbox)}, ${version}, ${place}, @now, ${bytes(text)} FROM DUAL WHERE ${happens}`);
+  }
+  return statements;
+}
+
+function among(condition: string, ids: readonly string[]): string {
+  return ids.length === 0 ? '' : `${condition} AND id IN (${ids})`;
+}
+
+function anyOf(conditions: readonly string[]): string {
+  return conditions.filter((each) => each !== '').join(' OR ') || 'FALSE';
+}

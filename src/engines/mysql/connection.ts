@@ -1,0 +1,128 @@
+import { randomUUID } from 'node:crypto';
+import type { Connection as Driver } from 'mysql2';
+import type { Clock } from '../../clock.ts';
+import { InvalidArgumentError } from '../../errors.ts';
+import { notInstalled } from '../driver.ts';
+import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
+import { notConnected } from './failures.ts';
+import type { Settings } from './settings.ts';
+
+/** The rows of one statement. Each value is a text, and NULL is the empty text. */
+export type Rows = readonly (readonly string[])[];
+
+/** The server has not answered in time. It may still run the statements. */
+export class NoAnswerError extends Error {}
+
+/** The server gives up a wait a little earlier than Pawl does, so that the outcome is known. */
+const SERVER_LIMIT_S = ANSWER_LIMIT_MS / 1000 - 1;
+export const USUAL_IDLE_LIMIT = 'SET wait_timeout = 3600';
+
+/** Replaces each default of the server that would change Pawl's statements. The comments are for only MySQL, and only MariaDB. */
+const SET_UP = [
+  `SET autocommit = 1, completion_type = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00',
+    sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = ${2 ** 32 - 1}, group_concat_max_len = ${2 ** 30},
+    innodb_lock_wait_timeout = ${SERVER_LIMIT_S}, lock_wait_timeout = ${SERVER_LIMIT_S}, net_write_timeout = ${SERVER_LIMIT_S}
+    /*!80000 , range_optimizer_max_mem_size = 0 */ /*M!100318 , in_predicate_conversion_threshold = 0 */`,
+  'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED',
+  USUAL_IDLE_LIMIT,
+  'SELECT @@max_allowed_packet',
+];
+
+const AS_TEXT = {
+  rowsAsArray: true,
+  nestTables: false,
+  namedPlaceholders: false,
+  typeCast: (field: { buffer(): Buffer | null }) => field.buffer()?.toString() ?? '',
+};
+
+interface DriverWithSocket extends Driver {
+  readonly stream?: { unref?(): void; end(): void; destroy(): void };
+}
+
+/** One connection of the engine. It does not keep the process running, but a wait for its answer does. */
+export class Connection {
+  /** The name of a `GET_LOCK` that this connection holds. Its number alone could be another connection's after a failover. */
+  readonly name = `pawl ${randomUUID()}`;
+  readonly #driver: DriverWithSocket;
+  readonly #clock: Clock;
+  #mostBytes = Number.POSITIVE_INFINITY;
+  #isOpen = true;
+
+  private constructor(driver: DriverWithSocket, clock: Clock) {
+    this.#driver = driver;
+    this.#clock = clock;
+    driver.stream?.unref?.();
+    driver.on('error', () => this.destroy()).on('end', () => this.destroy());
+  }
+
+  /** @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed */
+  static async open(settings: Settings, clock: Clock): Promise<Connection> {
+    const { createConnection } = (await import('mysql2').catch(notInstalled('mysql2'))).default;
+    let connection: Connection;
+    try {
+      const own = { multipleStatements: true, connectTimeout: 0, trace: false };
+      connection = new Connection(createConnection({ ...settings, ...own }), clock);
+    } catch (error) {
+      throw new InvalidArgumentError(
+        'address',
+        'settings that mysql2 accepts, such as ssl={}',
+        messageOf(error),
+      );
+    }
+    try {
+      const [rows] = await connection.run(SET_UP);
+      connection.#mostBytes = Number(rows?.[0]?.[0]);
+      // Some clusters refuse `GET_LOCK`. There, only the server's own time limits end a statement.
+      await connection.run([`DO GET_LOCK('${connection.name}', 0)`]).catch((error) => {
+        if (error instanceof NoAnswerError || !connection.isOpen) throw error;
+      });
+      return connection;
+    } catch (error) {
+      connection.destroy();
+      throw notConnected(messageOf(error) || 'no connection', error);
+    }
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /**
+   * Sends the statements in one round trip. The server stops at the first one that fails.
+   *
+   * @returns the rows of those statements that return rows.
+   * @throws NoAnswerError; InvalidArgumentError if the statements are too long; the error of `mysql2`
+   */
+  async run(statements: readonly string[]): Promise<Rows[]> {
+    const sql = statements.join(';\n');
+    // The server would close the connection. The packet also has a few bytes of its own.
+    if (sql.length + 16 > this.#mostBytes)
+      throw new InvalidArgumentError(
+        'batch',
+        `below max_allowed_packet, ${this.#mostBytes} bytes`,
+        sql.length,
+      );
+    const answer = new Promise<Rows[]>((resolve, reject) => {
+      this.#driver.query({ sql, ...AS_TEXT }, (error, results) => {
+        if (error === null)
+          resolve([statements.length > 1 ? results : [results]].flat().filter(Array.isArray));
+        // The driver's error has the whole text of the statements.
+        else reject(Object.assign(error, { sql: undefined }));
+      });
+    });
+    return inTime(this.#clock, answer, (why) => new NoAnswerError(why));
+  }
+
+  /** Logs out. The server counts a connection that just ends as aborted. */
+  close(): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#driver.end();
+    this.#driver.stream?.end();
+  }
+
+  destroy(): void {
+    this.#isOpen = false;
+    this.#driver.stream?.destroy();
+  }
+}

@@ -1,0 +1,118 @@
+import { type Clock, within } from '../../clock.ts';
+import { InvalidArgumentError } from '../../errors.ts';
+import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { Connection, NoAnswerError, type Rows, USUAL_IDLE_LIMIT } from './connection.ts';
+import { isOutdated, isRefusal, notConnected } from './failures.ts';
+import type { Settings } from './settings.ts';
+
+/** Longest time that a connection without an answer keeps its place in the pool, in ms. */
+const KILL_LIMIT_MS = 1000;
+
+/** Renewals have a connection of their own, so that they never wait for a free one. */
+export type Lane = 'usual' | 'renewals';
+
+/** A limited number of connections. Each running call has a place. */
+class Pool {
+  readonly idle: Connection[] = [];
+  readonly #waiting = new Set<() => void>();
+  #free: number;
+
+  constructor(size: number) {
+    this.#free = size;
+  }
+
+  /** @throws EngineUnavailableError if no place becomes free in time */
+  async enter(clock: Clock): Promise<void> {
+    if (this.#free > 0) {
+      this.#free -= 1;
+      return;
+    }
+    let admit = () => {};
+    const admitted = new Promise<void>((resolve) => {
+      admit = resolve;
+    });
+    this.#waiting.add(admit);
+    await within(clock, ANSWER_LIMIT_MS, admitted);
+    if (this.#waiting.delete(admit)) throw notConnected(`no free connection within ${ANSWER_LIMIT_MS} ms`);
+  }
+
+  leave(): void {
+    const [admit] = this.#waiting;
+    if (admit === undefined) this.#free += 1;
+    else if (this.#waiting.delete(admit)) admit();
+  }
+}
+
+/** The engine's own connections. The pool of `mysql2` has no time limits, and would keep the process running. */
+export class Connections {
+  readonly #settings: Settings;
+  readonly #clock: Clock;
+  readonly #pools: Readonly<Record<Lane, Pool>> = { usual: new Pool(4), renewals: new Pool(1) };
+  /** The names of the connections whose statements must be ended in the server. */
+  readonly #unanswered: string[] = [];
+  #killing: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(settings: Settings, clock: Clock) {
+    this.#settings = settings;
+    this.#clock = clock;
+  }
+
+  /** Runs statements on a free connection. See {@link Connection.run}. */
+  async run(statements: readonly string[], lane: Lane = 'usual'): Promise<Rows[]> {
+    const pool = this.#pools[lane];
+    await pool.enter(this.#clock);
+    let connection = pool.idle.pop();
+    const giveBack = () => {
+      if (this.#isClosed) connection?.close();
+      if (connection?.isOpen) pool.idle.push(connection);
+      pool.leave();
+    };
+    try {
+      while (connection?.isOpen === false) connection = pool.idle.pop();
+      connection ??= await Connection.open(this.#settings, this.#clock);
+      const results = await connection.run(statements);
+      giveBack();
+      return results;
+    } catch (error) {
+      void this.#recover(connection, error).then(giveBack);
+      throw error;
+    }
+  }
+
+  /** Closes the idle connections. New ones go wherever the address points by then. */
+  replace(): void {
+    for (const { idle } of Object.values(this.#pools)) for (const each of idle.splice(0)) each.close();
+  }
+
+  /** Running statements finish first. */
+  close(): void {
+    this.#isClosed = true;
+    this.replace();
+  }
+
+  /** Ends what failed statements have left in the server. Until then, their connection keeps its place in the pool. */
+  async #recover(connection: Connection | undefined, error: unknown): Promise<void> {
+    if (connection === undefined || error instanceof InvalidArgumentError) return;
+    if (isRefusal(error) && !isOutdated(error)) {
+      await connection.run(['ROLLBACK', USUAL_IDLE_LIMIT]).catch(() => connection.destroy());
+      return;
+    }
+    connection.destroy();
+    this.replace();
+    if (!(error instanceof NoAnswerError)) return;
+    this.#unanswered.push(connection.name);
+    this.#killing ??= this.#killAll();
+    await within(this.#clock, KILL_LIMIT_MS, this.#killing);
+  }
+
+  /** A statement that waits in the server does not notice that its connection is closed. */
+  async #killAll(): Promise<void> {
+    const killer = await Connection.open(this.#settings, this.#clock).catch(() => undefined);
+    // `KILL` fails if the statement has ended by itself, or if this is another server.
+    for (let name = this.#unanswered.pop(); name !== undefined; name = this.#unanswered.pop())
+      await killer?.run([`KILL IS_USED_LOCK('${name}')`]).catch(() => {});
+    killer?.close();
+    this.#killing = undefined;
+  }
+}

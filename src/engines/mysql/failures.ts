@@ -1,0 +1,56 @@
+import { InvalidArgumentError, PawlError } from '../../errors.ts';
+import { messageOf, unavailable } from '../failures.ts';
+
+export const DEADLOCK = 1213;
+/** A number is out of range. The guard of `database.ts` fails with this error. */
+const OUT_OF_RANGE = 1690;
+const NO_SUCH_TABLE = 1146;
+export const NOT_ALLOWED = [1044, 1142, 1143];
+const READ_ONLY = [1290, 1792, 1836];
+const TOO_LONG = 1406;
+const LOCK_WAIT_TIMEOUT = 1205;
+const TABLE_FULL = 1114;
+const STATEMENT_BINLOG = 1665;
+
+/** The errors that only happen before a commit. Others, such as an interrupted statement, can also come after it. */
+const REFUSALS = [
+  ...[DEADLOCK, OUT_OF_RANGE, NO_SUCH_TABLE, TOO_LONG, LOCK_WAIT_TIMEOUT, TABLE_FULL, STATEMENT_BINLOG],
+  ...NOT_ALLOWED,
+  ...READ_ONLY,
+];
+
+/** The error number of MySQL. 0 if the error has none. */
+export function errnoOf(error: unknown): number {
+  return typeof error === 'object' && error !== null && 'errno' in error ? Number(error.errno) : 0;
+}
+
+export function isRefusal(error: unknown): boolean {
+  return REFUSALS.includes(errnoOf(error));
+}
+
+/** Whether the server is no longer the primary, or its tables have changed. */
+export function isOutdated(error: unknown): boolean {
+  return [OUT_OF_RANGE, ...READ_ONLY].includes(errnoOf(error));
+}
+
+/** The error if Pawl has no connection, and so has sent nothing. */
+export function notConnected(why: string, cause?: unknown): PawlError {
+  return unavailable('MySQL', why, 'definite', cause);
+}
+
+export function readOnly(): PawlError {
+  return unavailable('MySQL', 'it is read-only', 'definite', undefined, 'Point the address at the primary.');
+}
+
+/** Converts an error of the driver to an error of Pawl. */
+export function toPawlError(error: unknown): PawlError {
+  if (error instanceof PawlError) return error;
+  const [errno, said] = [errnoOf(error), messageOf(error)];
+  const refused = (advice: string) => unavailable('MySQL', said, 'definite', error, advice);
+  if (errno === TOO_LONG) return new InvalidArgumentError('key', 'short enough for MySQL', said);
+  if (READ_ONLY.includes(errno)) return readOnly();
+  if (NOT_ALLOWED.includes(errno)) return refused('Grant the rights that docs/engines.md lists.');
+  if (errno === NO_SUCH_TABLE) return refused('Run "pawl migrate".');
+  if (errno === STATEMENT_BINLOG) return refused('Set binlog_format to ROW or MIXED.');
+  return unavailable('MySQL', said, isRefusal(error) ? 'definite' : 'indefinite', error);
+}

@@ -1,0 +1,114 @@
+import type { Clock, Timer } from '../../clock.ts';
+import type { EndingsFeed } from '../endings-feed.ts';
+import { type InboxListener, Subscribers } from '../inboxes.ts';
+import type { Database } from './database.ts';
+import { BY_ID, bytes, idIn } from './sql.ts';
+
+/** Pauses between two polls, in ms. A pause is `first` after this engine has done something, and then doubles up to `longest`. */
+const PAUSES = {
+  waiting: { first: 2, longest: 40 },
+  // Only `pawl break` sends a message to a client that does not wait.
+  idle: { first: 250, longest: 5000 },
+};
+/** Pause after a poll that failed, in ms. */
+const RETRY_MS = 250;
+const READ_AT_ONCE = 1000;
+/** An older message is for a process that has ended, in ms. */
+const KEPT_MS = 60_000;
+
+/**
+ * Polls the table of messages, because MySQL cannot notify a client. One poll serves all waiters of the process. It also tells the
+ * feed when a session has expired, so engines need not tell each other of short TTLs.
+ */
+export class Inboxes {
+  readonly #database: Database;
+  readonly #endings: EndingsFeed;
+  readonly #clock: Clock;
+  readonly #listeners = new Subscribers<InboxListener>();
+  readonly #inboxes = new Set<string>();
+  #pauseMs = PAUSES.idle.longest;
+  #timer: Timer | undefined;
+  #isPolling = false;
+  #isClosed = false;
+
+  constructor(database: Database, endings: EndingsFeed, clock: Clock) {
+    this.#database = database;
+    this.#endings = endings;
+    this.#clock = clock;
+  }
+
+  /** A message waits in the table, so the subscription is active at once. */
+  subscribe(inbox: string, listener: InboxListener): () => void {
+    const remove = this.#listeners.add(inbox, listener);
+    this.#inboxes.add(inbox);
+    this.hurry(PAUSES.waiting.longest);
+    return () => {
+      if (remove()) this.#inboxes.delete(inbox);
+    };
+  }
+
+  /** Call this when a message has become likely. */
+  hurry(pauseMs = this.#pauses.first): void {
+    if (this.#isClosed || (this.#pauseMs <= pauseMs && this.#timer !== undefined)) return;
+    this.#pauseMs = pauseMs;
+    if (!this.#isPolling) this.#wait();
+  }
+
+  /** Delivers the messages that are waiting now. Never rejects. */
+  async poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    this.#pauseMs = Math.min(2 * this.#pauseMs, this.#pauses.longest);
+    await this.#deliver().catch(() => {
+      this.#pauseMs = Math.max(this.#pauseMs, RETRY_MS);
+    });
+    this.#isPolling = false;
+    this.#wait();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#listeners.clear();
+    this.#timer?.cancel();
+  }
+
+  get #pauses(): { readonly first: number; readonly longest: number } {
+    return this.#endings.isPrompt ? PAUSES.waiting : PAUSES.idle;
+  }
+
+  #wait(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (this.#isClosed || (this.#inboxes.size === 0 && !this.#endings.isPrompt)) return;
+    this.#timer = this.#clock.setTimer(this.#pauseMs, () => void this.poll(), { keepProcess: false });
+  }
+
+  async #deliver(): Promise<void> {
+    const { message, session } = this.#database.tables;
+    const [messages = [], due = []] = await this.#database.run([
+      `SELECT id, version, place, value FROM ${message} WHERE ${idIn([...this.#inboxes])} ORDER BY id, version, place LIMIT ${READ_AT_ONCE}`,
+      ...(this.#endings.isPrompt ? [`SELECT 1 FROM ${session} WHERE due_ms <= @now LIMIT 1`] : []),
+    ]);
+    if (due.length > 0) this.#endings.lookWithin(0);
+    if (messages.length === 0) return;
+    for (const [inbox = '', version = '', , text = ''] of messages)
+      for (const listener of [...this.#listeners.of(inbox)]) listener(text, BigInt(version));
+    this.hurry();
+    await this.#delete(messages);
+  }
+
+  /** Deletes the messages that nobody has read. */
+  async prune(): Promise<void> {
+    const old = `SELECT id, version, place FROM ${this.#database.tables.message} WHERE ABS(sent_ms - @now) > ${KEPT_MS} LIMIT ${READ_AT_ONCE}`;
+    const [messages = []] = await this.#database.run([old]);
+    if (messages.length > 0) await this.#delete(messages);
+  }
+
+  async #delete(messages: readonly (readonly string[])[]): Promise<void> {
+    const { message } = this.#database.tables;
+    const each = messages.map(
+      ([id = '', version, place]) => `id = ${bytes(id)} AND version = ${version} AND place = ${place}`,
+    );
+    await this.#database.run([`DELETE ${message} FROM ${message} ${BY_ID} WHERE ${each.join(' OR ')}`]);
+  }
+}

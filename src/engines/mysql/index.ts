@@ -1,0 +1,187 @@
+import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
+import { type Clock, systemClock } from '../../clock.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { InvalidArgumentError } from '../../errors.ts';
+import { EndingsFeed, type EndingsLook } from '../endings-feed.ts';
+import {
+  type CommitResult,
+  type ConditionalWrite,
+  commitWithout,
+  type Engine,
+  type Entry,
+  type Finding,
+  type ReadQuery,
+  type ReadResult,
+  type Version,
+} from '../engine.ts';
+import { mysqlGuarantees } from '../guarantees.ts';
+import { type InboxListener, leaveToThePoll, OwnInboxes } from '../inboxes.ts';
+import { boundsOf } from '../key-ranges.ts';
+import { clockFinding } from '../store-clock.ts';
+import { checkVersionFloor } from '../versions.ts';
+import { tryCommit } from './commit.ts';
+import { Connections } from './connections.ts';
+import { Database } from './database.ts';
+import { readEntries } from './entries.ts';
+import { replicaFindings, rightsFinding, settingsFindings } from './findings.ts';
+import { Inboxes } from './inboxes.ts';
+import { prepareTables } from './schema.ts';
+import { Sessions } from './sessions.ts';
+import { settingsOfClient } from './settings.ts';
+import { tablesOf, WALL_MS } from './sql.ts';
+import { moveBase } from './versions.ts';
+
+export { mysqlGuarantees } from '../guarantees.ts';
+
+/** The maximum number of commits that run at the same time. One more connection stays free for reads. */
+const COMMITS_AT_ONCE = 3;
+/** How many versions must remain above a token floor, because each restart of the server skips some. */
+const RESERVE = 2n ** 32n;
+
+export interface MysqlEngineOptions {
+  /**
+   * A pool or connection of `mysql2/promise`, a client of an ORM, or an address such as `mysql://USER:PASSWORD@HOST/DATABASE`. The
+   * engine copies the settings, and opens up to 5 connections of its own with `mysql2`.
+   */
+  readonly client: MysqlDriver | OrmClient | string;
+  /** How the names of Pawl's four tables begin. At most 40 lower-case letters, digits and `_`. Default `pawl_`. */
+  readonly prefix?: string;
+  readonly clock?: Clock;
+}
+
+/**
+ * Creates an engine that stores locks in a database of MySQL 8 or newer, or of MariaDB. Creates its tables if they do not exist.
+ *
+ * @throws InvalidArgumentError, StoreVersionError, StoreUnusableError, EngineUnavailableError
+ */
+export async function mysqlEngine(options: MysqlEngineOptions): Promise<Engine> {
+  checkOptions(options, { client: 1, prefix: 1, clock: 1 });
+  const { client, prefix = 'pawl_', clock = systemClock } = options;
+  if (typeof prefix !== 'string' || !/^[a-z_][a-z0-9_]{0,39}$/.test(prefix))
+    throw new InvalidArgumentError(
+      'prefix',
+      '1 to 40 lower-case letters, digits or "_", no digit first',
+      prefix,
+    );
+  const connections = new Connections(settingsOfClient(client), clock);
+  const database = new Database(connections, tablesOf(prefix), clock);
+  const sessions = new Sessions(database, clock);
+  try {
+    await prepareTables(connections, database.tables);
+    // Reads the server's clock, so that the engine notices later jumps.
+    await sessions.finish([]);
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+  return new MysqlEngine(database, sessions, clock);
+}
+
+class MysqlEngine implements Engine {
+  readonly guarantees = mysqlGuarantees;
+  readonly commitsAtOnce = COMMITS_AT_ONCE;
+  readonly #database: Database;
+  readonly #sessions: Sessions;
+  readonly #clock: Clock;
+  readonly #endings: EndingsFeed;
+  readonly #inboxes: Inboxes;
+  readonly #ownInboxes = new OwnInboxes();
+
+  constructor(database: Database, sessions: Sessions, clock: Clock) {
+    this.#database = database;
+    this.#sessions = sessions;
+    this.#clock = clock;
+    this.#endings = new EndingsFeed({ clock, look: () => this.#look() });
+    this.#inboxes = new Inboxes(database, this.#endings, clock);
+  }
+
+  async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
+    const bounds = ranges.map(({ prefix, limit }) => boundsOf(prefix, limit));
+    const [entries = [], ...found] = await readEntries(this.#database, keys, bounds);
+    return { entries: new Map(entries.map((entry) => [entry.key, entry])), ranges: found };
+  }
+
+  async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
+    return (await readEntries(this.#database, [], [boundsOf(prefix, limit, after)]))[1] ?? [];
+  }
+
+  async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    const results = await this.#ownInboxes.commit(batch, (rest) => this.#commit(rest));
+    this.#inboxes.hurry();
+    return results;
+  }
+
+  async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    while (writes.length > 0) {
+      const attempt = await tryCommit(this.#database, writes);
+      if (Array.isArray(attempt)) return attempt;
+      const ended = await this.#sessions.finish(attempt.doubtful);
+      if (ended.length > 0) return commitWithout(ended, writes, (others) => this.#commit(others));
+    }
+    return [];
+  }
+
+  openSession(id: string, ttlMs: number): Promise<boolean> {
+    return this.#sessions.open(id, ttlMs);
+  }
+
+  keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    // So a holder learns why its lock was broken, before the renewal shows that the lock is gone.
+    void this.#inboxes.poll();
+    return this.#sessions.keepAlive(ids);
+  }
+
+  timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    return this.#sessions.timesLeft(ids);
+  }
+
+  endSession(id: string): Promise<void> {
+    return this.#sessions.end(id);
+  }
+
+  watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
+    this.#database.checkOpen();
+    const stop = this.#endings.watch(listener, lazy);
+    if (!lazy) this.#inboxes.hurry();
+    return stop;
+  }
+
+  async #look(): Promise<EndingsLook> {
+    const look = await this.#sessions.look();
+    // A process that leaves messages behind also leaves a session.
+    if (look.ended.length > 0) this.#inboxes.prune().catch(leaveToThePoll);
+    return look;
+  }
+
+  forgetSessions(ids: readonly string[], unless?: string): Promise<void> {
+    return this.#sessions.forget(ids, unless);
+  }
+
+  subscribe(inbox: string, listener: InboxListener): () => void {
+    this.#database.checkOpen();
+    return this.#ownInboxes.subscribe(inbox, listener, this.#inboxes.subscribe(inbox, listener));
+  }
+
+  async raiseVersion(version: Version): Promise<Version> {
+    checkVersionFloor(version, RESERVE);
+    return moveBase(this.#database, version);
+  }
+
+  async check(): Promise<readonly Finding[]> {
+    const database = this.#database;
+    const wallMs = async () => Number((await database.run([`SELECT ${WALL_MS}`]))[0]?.[0]?.[0]);
+    return [
+      ...(await settingsFindings(database)),
+      ...(await replicaFindings(database)),
+      await clockFinding('MySQL', this.#clock, wallMs),
+      await rightsFinding(database),
+    ];
+  }
+
+  async close(): Promise<void> {
+    this.#endings.close();
+    this.#ownInboxes.close();
+    this.#inboxes.close();
+    this.#database.close();
+  }
+}

@@ -1,0 +1,188 @@
+import type { Clock } from '../../clock.ts';
+import { CLEAN_UP_MS, type EndingsLook, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { boundsOf } from '../key-ranges.ts';
+import { StoreClock } from '../store-clock.ts';
+import type { Rows } from './connection.ts';
+import { type Database, transaction } from './database.ts';
+import { idWithin } from './entries.ts';
+import { BY_ID, bytes, idIn, WALL_MS } from './sql.ts';
+
+/** Largest jump back of the server's clock that Pawl ignores, in ms. */
+const STEP_BACK_MS = 1000;
+/** The maximum number of sessions that one statement renews. */
+const RENEWED_AT_ONCE = 1000;
+
+const IS_ALIVE = '(NOT ended AND due_ms > @now)';
+/** The clock was set back after the last renewal. `@now` could be too old for this test, if the script has waited for a row. */
+const IS_FROM_FUTURE = `(renewed_ms > ${WALL_MS} + @correction + ${STEP_BACK_MS})`;
+export const IS_SURELY_ALIVE = `${IS_ALIVE} AND NOT ${IS_FROM_FUTURE}`;
+
+interface Renewal {
+  readonly ids: string[];
+  readonly renewed: Promise<readonly string[]>;
+}
+
+/**
+ * The sessions of the store. A session counts as ended only after an update of its row, which waits for the commits that depend on
+ * it. So the engine that cleans up after a session finds everything that was committed for it.
+ *
+ * Rows are locked only by their ids, and so in one order.
+ */
+export class Sessions {
+  readonly #database: Database;
+  readonly #storeClock: StoreClock;
+  readonly #table: string;
+  /** The renewal that has not begun yet. */
+  #next: Renewal | undefined;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(database: Database, clock: Clock) {
+    this.#database = database;
+    this.#storeClock = new StoreClock(clock);
+    this.#table = `${database.tables.session} ${BY_ID}`;
+  }
+
+  async open(id: string, ttlMs: number): Promise<boolean> {
+    const ttl = Math.ceil(ttlMs);
+    for (;;) {
+      const [renewed = []] = await this.#database.run([
+        `INSERT INTO ${this.#database.tables.session} (id, ended, ttl_ms, due_ms) VALUES (${bytes(id)}, FALSE, ${ttl}, @now + ${ttl})
+          ON DUPLICATE KEY UPDATE ttl_ms = IF(${IS_ALIVE}, ${ttl}, ttl_ms), due_ms = IF(${IS_ALIVE}, @now + ${ttl}, due_ms)`,
+        this.#renewedOf([id]),
+      ]);
+      if (renewed.length > 0) return true;
+      if ((await this.finish([id])).length > 0) return false;
+    }
+  }
+
+  async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    const alive = new Set(ids);
+    for (let left = ids; left.length > 0; ) {
+      const renewed = new Set(await this.#renew(left));
+      const due = left.filter((id) => !renewed.has(id));
+      if (due.length === 0) break;
+      for (const id of await this.finish(due)) alive.delete(id);
+      left = due.filter((id) => alive.has(id));
+    }
+    return alive;
+  }
+
+  /** Each renewal waits for the disk. So those that arrive in the meantime share the next one. */
+  #renew(ids: readonly string[]): Promise<readonly string[]> {
+    if (this.#next === undefined || this.#next.ids.length >= RENEWED_AT_ONCE) {
+      const all: string[] = [];
+      const renewed = this.#running.then(async () => {
+        if (this.#next?.ids === all) this.#next = undefined;
+        const update = `UPDATE ${this.#table} SET due_ms = GREATEST(due_ms, @now + ttl_ms) WHERE ${idIn(all)} AND ${IS_ALIVE}`;
+        return idsOf((await this.#database.run([update, this.#renewedOf(all)], 'renewals'))[0]);
+      });
+      this.#next = { ids: all, renewed };
+      this.#running = renewed.catch(() => {});
+    }
+    for (const id of ids) this.#next.ids.push(id);
+    return this.#next.renewed;
+  }
+
+  #renewedOf(ids: readonly string[]): string {
+    return `SELECT id FROM ${this.#table} WHERE ${idIn(ids)} AND NOT ended AND renewed_ms >= @now`;
+  }
+
+  async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    const select = `SELECT id, due_ms - @now FROM ${this.#table} WHERE ${idIn(ids)} AND ${IS_ALIVE}`;
+    const [rows = []] = await this.#database.run([select]);
+    return new Map(rows.map(([id = '', leftMs]) => [id, Number(leftMs)]));
+  }
+
+  async end(id: string): Promise<void> {
+    await this.#database.run([this.#end(`${idIn([id])} AND NOT ended`, 0)]);
+  }
+
+  /** Ends those of the given sessions that have expired. @returns the given sessions that have ended or never existed. */
+  async finish(ids: readonly string[]): Promise<readonly string[]> {
+    const open = `${idIn(ids)} AND NOT ended`;
+    const [left] = await this.#timed(
+      (isDue) => [
+        `UPDATE ${this.#table} SET due_ms = ${WALL_MS} + @correction + ttl_ms WHERE ${idIn(ids)} AND ${IS_FROM_FUTURE}`,
+        this.#end(`${open} AND ${isDue}`, 0),
+        `SELECT id, due_ms <= @now FROM ${this.#table} WHERE ${open}`,
+      ],
+      ([rows = []]) => rows.some(([, isDue]) => isDue === '1'),
+    );
+    const alive = new Set(idsOf(left));
+    return ids.filter((id) => !alive.has(id));
+  }
+
+  /** Ends expired sessions, and takes ended ones for the clean-up. If there are none, this only reads. */
+  async look(): Promise<EndingsLook> {
+    const { session } = this.#database.tables;
+    const [dueRows, futureRows, next] = await this.#timed(
+      () => [
+        `SELECT id FROM ${session} WHERE due_ms <= @now ORDER BY due_ms LIMIT ${TAKEN_AT_ONCE}`,
+        `SELECT id FROM ${session} WHERE renewed_ms > @now + ${STEP_BACK_MS} LIMIT ${RENEWED_AT_ONCE}`,
+        `SELECT due_ms - @now FROM ${session} WHERE due_ms > @now ORDER BY due_ms LIMIT 1`,
+      ],
+      () => false,
+    );
+    const [due, future] = [idsOf(dueRows), idsOf(futureRows)];
+    const nextMs = next?.[0] === undefined ? undefined : Number(next[0][0]);
+    if (future.length > 0) await this.finish(future);
+    return { ended: due.length === 0 ? [] : await this.#take(due), nextMs };
+  }
+
+  async #take(ids: readonly string[]): Promise<readonly string[]> {
+    const [taken] = await this.#timed(
+      (isDue) =>
+        transaction([
+          `SELECT id FROM ${this.#table} WHERE ${idIn(ids)} AND ${isDue} FOR UPDATE`,
+          this.#end(`${idIn(ids)} AND ${isDue}`, CLEAN_UP_MS),
+        ]),
+      () => true,
+    );
+    return idsOf(taken);
+  }
+
+  /** An ended session gets no new entries, and both statements run on one server. So they need no transaction. */
+  async forget(ids: readonly string[], unless: string | undefined): Promise<void> {
+    const { entry, session } = this.#database.tables;
+    const within = unless === undefined ? 'FALSE' : idWithin(boundsOf(unless, 1));
+    await this.#database.run([
+      `SELECT EXISTS (SELECT 1 FROM ${entry} WHERE ${within}) INTO @has_entries`,
+      `DELETE ${session} FROM ${this.#table} WHERE ${idIn(ids)} AND ended AND NOT @has_entries`,
+    ]);
+  }
+
+  /** @param quietMs how long no engine takes these sessions for the clean-up. */
+  #end(where: string, quietMs: number): string {
+    return `UPDATE ${this.#table} SET ended = TRUE, ttl_ms = ${CLEAN_UP_MS}, due_ms = @now + ${quietMs} WHERE ${where}`;
+  }
+
+  /**
+   * Runs statements that may end sessions. See `store-clock.ts`.
+   *
+   * @param script gets the SQL that is true for a session that is due, unless the clock may have jumped forward.
+   * @param mustRepeat whether the results are useless if the clock may have jumped.
+   */
+  #timed(script: (isDue: string) => string[], mustRepeat: (results: Rows[]) => boolean): Promise<Rows[]> {
+    const database = this.#database;
+    return this.#storeClock.ask({
+      async ask(latestMs) {
+        const statements = script(`due_ms <= @now AND @now <= ${latestMs}`);
+        const [time, ...results] = await database.run(['SELECT @now, @correction', ...statements]);
+        const [storeMs = 0, correction = 0] = time?.[0]?.map(Number) ?? [];
+        return {
+          storeMs,
+          correction,
+          value: storeMs > latestMs && mustRepeat(results) ? undefined : results,
+        };
+      },
+      correct: (correction, aheadMs) =>
+        database.run([
+          `UPDATE ${database.tables.meta} SET correction_ms = ${correction - aheadMs} WHERE correction_ms = ${correction}`,
+        ]),
+    });
+  }
+}
+
+function idsOf(rows: Rows = []): string[] {
+  return rows.map(([id = '']) => id);
+}
