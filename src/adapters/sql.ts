@@ -118,7 +118,9 @@ export function otherDialect(library: string, name: unknown): Unsupported {
 }
 
 /** The error of an adapter if the client's only connection already has a transaction. */
-export class ConnectionBusy extends Error {}
+export class ConnectionBusy extends Error {
+  override readonly message = 'The connection has an open transaction.';
+}
 
 const lastOn = new WeakMap<object, Promise<unknown>>();
 

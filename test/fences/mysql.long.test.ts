@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MAX_TOKEN } from '../../src/fences/index.ts';
 import { columnFence, mysqlFence } from '../../src/fences/mysql/index.ts';
 import { runDocumented } from '../engines/server-tools.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { databaseFence } from './database-fences.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { tellPauses } from './pauses.ts';
@@ -183,6 +184,35 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     });
     await expect(committing).rejects.toThrow(usage);
     expect(await get(id)).toBe(0);
+  });
+
+  it('S7: a statement that was sent together with one that ends the transaction is refused', async () => {
+    const { id, resource } = await newAccount();
+    await pool.query('CREATE PROCEDURE committing() COMMIT');
+    const both = fence.transaction(pool, resource, 5n, (connection) =>
+      Promise.allSettled([connection.query('CALL committing()'), set(connection, id, 2)]),
+    );
+    await expect(both).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE', outcome: 'indefinite' });
+    expect(await get(id)).toBe(0);
+  });
+
+  it('S7: shares its table with the previous release, and refuses a higher format', async () => {
+    const old = await PREVIOUS.load('pawl/fences/mysql');
+    for (const [table, makers] of Object.entries({
+      by_old: [old.mysqlFence, mysqlFence],
+      by_new: [mysqlFence, old.mysqlFence],
+    })) {
+      const [first, second] = makers.map(
+        (make) => (token: bigint) => make({ table }).transaction(pool, 'é?', token, () => {}),
+      );
+      await first(5n);
+      await expect(second(4n)).rejects.toMatchObject({ highest: 5n });
+      await second(6n);
+      await expect(first(5n)).rejects.toMatchObject({ highest: 6n });
+    }
+    await pool.query("ALTER TABLE by_new COMMENT = 'pawl format 2 revision 0'");
+    const write = mysqlFence({ table: 'by_new' }).transaction(pool, 'a', 9n, () => expect.unreachable());
+    await expect(write).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION', found: 2 });
   });
 
   it.each([0, 1])('leaves autocommit as it was (%i)', async (autocommit) => {

@@ -38,8 +38,7 @@ export class SqliteTokens {
           `INSERT INTO "${carried}" (resource, token) SELECT resource, token FROM ${this.#table} WHERE resource IN (${names})`,
         );
       },
-      // Any conflict rolls back if the statement, the table or a trigger says ROLLBACK.
-      isFatal: () => true,
+      isFatal: mayHaveRolledBack,
       finish: async (inside) => {
         await inside.change(isGuarded ? `DELETE FROM "${carried}"` : 'SAVEPOINT pawl_fence');
       },
@@ -80,6 +79,12 @@ export class SqliteTokens {
 function textValue(text: string): string {
   const escaped = text.replace(/\W/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
   return `(SELECT value FROM json_each('["${escaped}"]'))`;
+}
+
+/** Any conflict rolls back if the statement, the table or a trigger says ROLLBACK. An ORM's own error, such as "not found", does not. */
+function mayHaveRolledBack(error: unknown): boolean {
+  const { code, message } = databaseError(error);
+  return /^$|^\d|sqlite/i.test(code) || /constraint/i.test(message);
 }
 
 function orBusy(resource: string, cause: unknown): unknown {
