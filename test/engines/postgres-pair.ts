@@ -25,8 +25,6 @@ export class PostgresPair implements ReplicatedStore {
       this.#standby = new PostgresServer();
       await this.#standby.startAsStandby(this.port);
     }
-    // Right after a backup, the standby of an idle primary may never report the current position. So commit something.
-    await ask(this.port, `SELECT pg_logical_emit_message(true, 'test', '')`);
     const [written] = await ask(this.port, 'SELECT pg_current_wal_lsn() AS lsn');
     const caughtUp = `SELECT pg_last_wal_replay_lsn() >= '${written?.lsn}' AS done`;
     for (let tries = 0; (await ask(this.#standby.port, caughtUp))[0]?.done !== true; tries += 1) {

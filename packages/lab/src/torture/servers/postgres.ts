@@ -35,7 +35,7 @@ export class PostgresServer extends LocalServer {
     }
     const settings = ['-c', 'listen_addresses=127.0.0.1', '-c', `unix_socket_directories=${this.folder}`];
     const args = ['-D', this.data, '-p', `${this.port}`, ...settings];
-    await this.run(join(this.bin, 'postgres'), args, /ready to accept (read-only )?connections/);
+    await this.run(join(this.bin, 'postgres'), args, /ready to accept (read.only )?connections/);
   }
 
   /** The folder with the programs of Postgres. */
