@@ -79,6 +79,13 @@ describe.skipIf(!haveRedis())('Redis as a cluster, and behind Sentinel', () => {
     await Promise.all([one.close(), other.close()]);
   });
 
+  it('S7: a client of one node can fence the resources of that node', async () => {
+    // This name is in slot 0.
+    const fence = redisFence(cluster.nodes[1]);
+    await fence.raise('06S', 2n);
+    await expect(fence.raise('06S', 1n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
+  });
+
   it('S7: the fence works in a cluster of the oldest node-redis', async () => {
     const fence = redisFence(await connected(oldest.createCluster({ rootNodes: rootNodes() })));
     expect(await fence.commands('oldest', 2n, [['INCR', 'oldest']])).toEqual([1]);

@@ -94,6 +94,8 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
   const open = async (resource: string): Promise<void> => {
     const key = layoutKey(wholePrefix);
     const found = await runScript(redis, OPEN, [key], [LAYOUT]).catch((error) => {
+      // A client of one node of a cluster can never reach this key on another node.
+      if (!redis.isCluster && refusalOf(error).startsWith('MOVED')) return LAYOUT;
       throw /NOPERM|WRONGTYPE|can't/.test(refusalOf(error))
         ? unreadable(resource, key, refusalOf(error))
         : error;

@@ -1,6 +1,6 @@
-import type { RedisCommand } from '../../adapters/redis.ts';
+import { type RedisCommand, refusalOf } from '../../adapters/redis.ts';
 import { type Checks, tokenOf } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
+import { FenceError, FenceUsageError, WriteUnknownError } from '../errors.ts';
 import { nested, surroundings, within } from '../surrounding.ts';
 import type { RedisClient } from './client.ts';
 import { type RedisFence, type RedisFenceOptions, redisFence } from './fence.ts';
@@ -35,7 +35,11 @@ export class RedisTransactions {
     return this.#inTurn(`${tokenOf(resource, bearer)} ${resource}`, async () => {
       await this.#fence.raise(resource, bearer);
       const batch = await within({ dialect: 'redis', owner }, checks, () => lend(resource, owner, work));
-      return this.#fence.commands(resource, bearer, batch as RedisCommand[]);
+      return this.#fence.commands(resource, bearer, batch as RedisCommand[]).catch((error) => {
+        // An answer of Redis begins with a code, such as `READONLY`, and says that the script has not run.
+        const isKnown = error instanceof FenceError || /^[A-Z]{3,} /.test(refusalOf(error));
+        throw isKnown ? error : new WriteUnknownError(resource, error);
+      });
     });
   }
 
