@@ -2,6 +2,7 @@ export type { BreakSettings } from './client/break-lock.ts';
 export { type ConnectOptions, connect, type Where } from './client/connect.ts';
 export type { ElectSettings, Leader } from './client/election.ts';
 export type { PawlEventName, PawlEvents } from './client/events.ts';
+export type { JobInterval } from './client/job-schedule.ts';
 export { Lease, LeaseSet } from './client/lease.ts';
 export * from './client/legacy/exports.ts';
 export type { JobSettings, TickResult } from './client/once-per.ts';

@@ -66,6 +66,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'token',
     'errors',
   ],
+  nest: ['protocol', 'client', 'errors'],
   testing: ['adapters', 'core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
   cli: [
     'adapters',

@@ -1,3 +1,4 @@
+import type { JobState } from '../core/jobs.ts';
 import { tickText } from '../core/ticks.ts';
 import { timeText } from '../errors/holder-text.ts';
 import type { LockState } from '../protocol/service.ts';
@@ -5,7 +6,7 @@ import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 import { withPawl } from './store.ts';
 import { paint, widthOf, wrap } from './terminal.ts';
-import { holderText, ownerText, printable, toJson } from './text.ts';
+import { holderText, ownerText, printable, runDuration, shortDuration, toJson } from './text.ts';
 
 /** Runs `pawl inspect`: shows the holders and the queue of one lock. @returns the exit code. */
 export async function inspect({ options, positionals }: Parsed<'inspect'>): Promise<number> {
@@ -17,7 +18,7 @@ export async function inspect({ options, positionals }: Parsed<'inspect'>): Prom
 }
 
 function describe(state: LockState, width: number | undefined): string {
-  const { name, permits, holders, waiting, waiters, lastBreak, doneTickMs } = state;
+  const { name, permits, holders, waiting, waiters, lastBreak, doneTickMs, job } = state;
   const lines: string[] = [];
   if (holders.length === 0) lines.push('free');
   for (const holder of holders) lines.push(`held by ${holderText(holder)}`);
@@ -25,10 +26,22 @@ function describe(state: LockState, width: number | undefined): string {
     lines.push(`waiting: ${ownerText(owner)}${mode === 'shared' ? ' (shared)' : ''}`);
   if (waiting > waiters.length) lines.push(`and ${waiting - waiters.length} more waiting`);
   if (doneTickMs !== undefined) lines.push(`last tick done: ${tickText(doneTickMs)}`);
+  if (job !== undefined) lines.push(...jobLines(job));
   if (lastBreak !== null) {
     const { token, by, reason, atMs } = lastBreak;
     lines.push(`last broken: token ${token} by ${printable(by)} at ${timeText(atMs)}: ${printable(reason)}`);
   }
   const title = `${paint('bold', printable(name))}${permits === null ? '' : ` (semaphore of ${permits})`}`;
   return `${[title, ...lines.map((line) => wrap(`  ${line}`, width, 2))].join('\n')}\n`;
+}
+
+function* jobLines({ running, lastRun, overdue, overdueAfterMs }: JobState): Generator<string> {
+  if (running !== null) yield `running: tick ${tickText(running.tickMs)}`;
+  if (lastRun !== null) {
+    const { outcome, tickMs, startMs, durationMs, owner, error } = lastRun;
+    const took = durationMs === null ? '' : `, took ${runDuration(durationMs)}`;
+    yield `last run: ${outcome}, by ${ownerText(owner)} (tick ${tickText(tickMs)}, started ${timeText(startMs)}${took})`;
+    if (error !== undefined) yield `last error: ${printable(error)}`;
+  }
+  if (overdue) yield `overdue: no run has succeeded for more than ${shortDuration(overdueAfterMs ?? 0)}`;
 }

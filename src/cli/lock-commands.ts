@@ -12,17 +12,19 @@ export const LOCK_COMMANDS = {
       'If pawl itself is killed or paused, the command continues without the lock, and only a fence can refuse its writes.\n\n' +
       'The command cannot open /dev/tty, and Ctrl-Z does not pause it. Inside the command, another pawl run for this LOCK fails.\n\n' +
       'Without --db, --server, PAWL_DB or PAWL_SERVER, the lock works only between programs on one machine.\n\n' +
-      'With --tick, cron can start a job on several machines, but only one machine runs the job. ' +
-      'Pass the scheduled time to --tick, such as 2026-03-01 or 2026-03-01T03:00Z: date -I for a daily job, date -Ihours or date -Iminutes for a more frequent job. ' +
+      'With --tick-every, cron can start a job on several machines, but only one machine runs the job. ' +
+      'Pass the shortest gap between two scheduled times. Calls less than half of it apart are one tick.\n\n' +
+      'Or pass the scheduled time to --tick, such as 2026-03-01 or 2026-03-01T03:00Z: date -I for a daily job, date -Ihours or date -Iminutes for a more frequent job. ' +
       'For --tick, all machines need the same time zone.\n\n' +
       'If this tick or a later one is done, pawl says which, and exits with 0.\n\n' +
-      'With --tick and --wait, another machine repeats the job if the first machine dies or the command fails. ' +
-      'With --tick but without --wait, nobody repeats a failed job.',
+      'With --wait, another machine repeats the job if the first machine dies or the command fails. ' +
+      'Without --wait, nobody repeats a failed job. pawl jobs shows how the last run ended.',
     positionals: ['LOCK'],
     takesCommand: true,
     examples: [
       'pawl run deploy --wait 30s -- ./deploy.sh',
       'pawl run report --wait 0 -- sh -c \'echo "token $PAWL_TOKEN"\'',
+      'pawl run sync --tick-every 1h -- echo "once an hour, on one machine"',
       'pawl run nightly --tick $(date -I) -- echo "once a day, on one machine"',
     ],
     exits: ['unavailable', 'notAcquired', 'lost', 'notExecutable', 'notFound', 'forbidden'],
@@ -38,13 +40,24 @@ export const LOCK_COMMANDS = {
         short: 'w',
         value: 'TIME',
         meaning: 'how long to wait for the lock; 0 tries once',
-        otherwise: 'no limit; 0 with --tick',
+        otherwise: 'no limit; 0 for a job',
       },
       tick: {
         type: 'time',
         value: 'DATE',
         meaning: 'the scheduled time of a job; the job runs once for each time',
         inPlaceOf: 'shared',
+      },
+      'tick-every': {
+        type: 'duration',
+        value: 'TIME',
+        meaning: 'the shortest gap between two scheduled times of a job; the job runs once for each',
+        inPlaceOf: 'tick',
+      },
+      'overdue-after': {
+        type: 'duration',
+        value: 'TIME',
+        meaning: 'show the job as overdue if no run succeeds for this long',
       },
       shared: { type: 'flag', short: 's', meaning: 'share the lock with other shared holders' },
       db,
@@ -55,6 +68,14 @@ export const LOCK_COMMANDS = {
     meaning: 'list the locks in use',
     positionals: ['PREFIX?'],
     examples: ['pawl ls', 'pawl ls invoice: --json'],
+    exits: ['unavailable', 'forbidden'],
+    options: { json, db, server },
+  },
+  jobs: {
+    meaning: 'list the scheduled jobs, with their last runs',
+    details: 'AGO is the time since the last run started. pawl inspect shows the error of a failed run.',
+    positionals: ['PREFIX?'],
+    examples: ['pawl jobs'],
     exits: ['unavailable', 'forbidden'],
     options: { json, db, server },
   },
@@ -109,7 +130,7 @@ export const LOCK_COMMANDS = {
   'reset-job': {
     meaning: 'forget the last done tick of a job',
     details:
-      'Use it if a wrong tick makes pawl skip or refuse the right ones. Without --done-tick, a tick that is done can run again. A server requires the right break.',
+      'Use it if a wrong tick makes pawl skip or refuse the right ones. Without --done-tick, a tick that is done can run again, and an idle job leaves the list of pawl jobs. A server requires the right break.',
     positionals: ['LOCK'],
     examples: ['pawl reset-job nightly --done-tick $(date -I)'],
     exits: ['unavailable', 'forbidden'],

@@ -13,6 +13,7 @@ import { printable } from './text.ts';
 const RUN: { readonly [C in CommandName]: (parsed: Parsed<C>) => Promise<number> } = {
   run: async (parsed) => (await import('./run.ts')).runUnderLock(parsed),
   ls: async (parsed) => (await import('./ls.ts')).ls(parsed),
+  jobs: async (parsed) => (await import('./jobs.ts')).jobs(parsed),
   inspect: async (parsed) => (await import('./inspect.ts')).inspect(parsed),
   break: async (parsed) => (await import('./break.ts')).breakLock(parsed),
   'reset-job': async (parsed) => (await import('./reset-job.ts')).resetJob(parsed),
@@ -83,7 +84,12 @@ function report(error: unknown, command: string, json: boolean): void {
 /**
  * Parameters of the library, and their names on the command line. For other parameters, {@link withOptionName} makes the name.
  */
-const OTHER_NAMES: Readonly<Record<string, string>> = { address: '--db', where: '--server', name: 'LOCK' };
+const OTHER_NAMES: Readonly<Record<string, string>> = {
+  address: '--db',
+  where: '--server',
+  name: 'LOCK',
+  everyMs: '--tick-every',
+};
 
 /**
  * Replaces the name of a parameter in an error message by the name of the option. For example, `ttlMs must be …` becomes `--ttl

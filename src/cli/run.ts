@@ -1,3 +1,4 @@
+import type { JobInterval } from '../client/job-schedule.ts';
 import type { Lease } from '../client/lease.ts';
 import type { TickResult } from '../client/once-per.ts';
 import { tickText } from '../core/ticks.ts';
@@ -8,6 +9,7 @@ import type { Parsed } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { paintError, print } from './terminal.ts';
 import { printable } from './text.ts';
+import { UsageError } from './usage-error.ts';
 import { waitAloud } from './wait-aloud.ts';
 import { withinWait } from './wait-limit.ts';
 
@@ -43,7 +45,8 @@ const SHOWN_COMMAND = 200;
  */
 export async function runUnderLock({ options, positionals, command }: Parsed<'run'>): Promise<number> {
   const [lock = ''] = positionals;
-  const { ttl: ttlMs, wait: waitMs, shared, tick } = options;
+  const { ttl: ttlMs, wait: waitMs, shared, 'overdue-after': overdueAfterMs } = options;
+  const tick = tickOfOptions(options);
   const signals = new SignalRelay();
   const stopWatching = watchNpmShell(() => signals.take('SIGTERM'));
   const runWith = async (lease: Lease): Promise<void> => {
@@ -77,7 +80,7 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
         // With `--wait`, the user wants the job to be done. So if the machine that runs the job fails, this machine runs the job
         // again.
         const takeOver = waitMs !== undefined && waitMs > 0;
-        const result = await pawl.oncePer(lock, tick, runWith, { ...settings, takeOver });
+        const result = await pawl.oncePer(lock, tick, runWith, { ...settings, takeOver, overdueAfterMs });
         if (result.ran) return EXIT.ok;
         print(`pawl: This tick of "${printable(lock)}" ${whyNotRun(result, takeOver)}.\n`, process.stderr);
         return result.because === 'done' ? EXIT.ok : EXIT.notAcquired;
@@ -92,6 +95,17 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     stopWatching();
     signals.close();
   }
+}
+
+/** @throws UsageError if the options about jobs do not fit the others. */
+function tickOfOptions(options: Parsed<'run'>['options']): number | JobInterval | undefined {
+  const { tick, 'tick-every': everyMs, 'overdue-after': overdueAfterMs, shared } = options;
+  if (everyMs !== undefined && shared)
+    throw new UsageError('--tick-every and --shared cannot be given together. Choose one.');
+  if (everyMs !== undefined) return { everyMs };
+  if (tick === undefined && overdueAfterMs !== undefined)
+    throw new UsageError('--overdue-after needs --tick or --tick-every.');
+  return tick;
 }
 
 /** The command up to its first option or special character. Every reader of the lock sees it, and the rest may have a password. */

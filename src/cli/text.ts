@@ -40,6 +40,11 @@ export function shortDuration(ms: number): string {
   return `${Math.floor(seconds / 86_400)}d${two(Math.floor(seconds / 3600) % 24)}h`;
 }
 
+/** How long a run took. Unlike {@link shortDuration}, it shows times below a second. */
+export function runDuration(ms: number): string {
+  return ms < 1000 ? `${Math.round(ms)}ms` : shortDuration(ms);
+}
+
 /** Writes a value as JSON. Tokens become decimal strings, since they can be too large for the numbers of JSON. */
 export function toJson(value: unknown): string {
   const plain = (_key: string, each: unknown) => (typeof each === 'bigint' ? each.toString() : each);

@@ -1,5 +1,7 @@
 import { loggable } from '../as-json.ts';
 import { type Clock, sleep } from '../clock.ts';
+import type { JobState } from '../core/jobs.ts';
+import { InvalidArgumentError } from '../errors.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { LONGEST_PAGE } from '../protocol/calls.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
@@ -23,6 +25,24 @@ export async function* listLocks(
     yield* loggable(locks);
     after = locks.at(-1)?.name;
     if (!more || after === undefined) return;
+  }
+}
+
+export async function* listJobs(
+  clock: Clock,
+  service: LockService,
+  prefix: string,
+): AsyncGenerator<JobState, void, void> {
+  if (prefix !== '') checkName(prefix, 'prefix');
+  for (let after: string | undefined; ; ) {
+    const call = { method: 'jobs', prefix, limit: LONGEST_PAGE, after } as const;
+    const { jobs, next } = await answerOf(clock, () => service.ask(call)).catch((error) => {
+      if (!(error instanceof InvalidArgumentError && error.parameter === 'method')) throw error;
+      throw new InvalidArgumentError('server', 'upgraded before it can list jobs', 'of an earlier release');
+    });
+    yield* jobs;
+    if (next === null) return;
+    after = next;
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Clock } from '../clock.ts';
+import { cutError } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import {
@@ -9,7 +10,7 @@ import {
   TickDoneError,
 } from '../errors.ts';
 import { checkFlag } from '../protocol/arguments.ts';
-import { tickOf } from '../protocol/ticks.ts';
+import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from './job-schedule.ts';
 import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { LockRequest } from './request.ts';
@@ -28,9 +29,13 @@ export interface JobSettings extends Omit<LockSettings, 'mode' | 'requestId' | '
   readonly takeOver?: boolean | undefined;
   /** How long to wait while another replica runs the job, in ms. Default: 0, or no limit with `takeOver`. */
   readonly waitMs?: number | undefined;
+  /** The job shows as overdue if no run succeeds for this long, in ms. Default: never. */
+  readonly overdueAfterMs?: number | undefined;
+  /** Whether the store keeps the text of the error of a failed run. Every reader of the lock sees it. Default: true. */
+  readonly recordError?: boolean | undefined;
 }
 
-const JOB_OPTIONS: Readonly<Record<keyof JobSettings, 1>> = {
+export const JOB_OPTIONS: Readonly<Record<keyof JobSettings, 1>> = {
   ttlMs: 1,
   waitMs: 1,
   takeOver: 1,
@@ -38,6 +43,8 @@ const JOB_OPTIONS: Readonly<Record<keyof JobSettings, 1>> = {
   owner: 1,
   lockDelayMs: 1,
   fenced: 1,
+  overdueAfterMs: 1,
+  recordError: 1,
 };
 
 /**
@@ -54,7 +61,8 @@ export type TickResult<T> =
     };
 
 export interface Job<T> {
-  readonly tick: Date | number;
+  readonly name: string;
+  readonly tick: Date | number | JobInterval;
   readonly settings: JobSettings;
   readonly work: (lease: Lease) => T;
 }
@@ -63,20 +71,25 @@ export interface JobContext {
   readonly clock: Clock;
   readonly acquire: (settings: AcquireSettings, tick: Tick) => Promise<LockRequest>;
   readonly scopes: Scopes;
+  readonly warnings: TickWarnings;
 }
 
 /** Runs a scheduled job on one of several replicas. See `Pawl.oncePer`, also for the errors. */
 export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<TickResult<Awaited<T>>> {
-  const { tick, settings, work } = job;
+  const { name, settings, work } = job;
   if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
   checkOptions(settings, JOB_OPTIONS);
-  const { takeOver = false } = settings;
+  const { takeOver = false, recordError = true, overdueAfterMs } = settings;
   checkFlag('takeOver', takeOver);
-  const atMs = tickOf('tick', tick, context.clock.wallMs());
+  checkFlag('recordError', recordError);
+  if (overdueAfterMs !== undefined) checkInterval('overdueAfterMs', overdueAfterMs);
+  const nowMs = context.clock.wallMs();
+  const { atMs, everyMs } = timeOfTick(job.tick, nowMs);
+  if (everyMs === undefined) context.warnings.check(name, atMs, nowMs);
   const run = { permits: null, fenced: isFenced(settings) };
   let request: LockRequest;
   try {
-    request = await ask(context, job, { atMs, takeOver });
+    request = await ask(context, job, { atMs, everyMs, takeOver, overdueAfterMs });
   } catch (error) {
     if (error instanceof TickDoneError) {
       const { laterTickMs } = error;
@@ -84,14 +97,35 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
     }
     if (error instanceof HeldError || error instanceof AcquireTimeoutError)
       return { ran: false, because: 'busy' };
+    // A server of an earlier release misses the field `atMs`, which a tick with `everyMs` does not have.
+    if (error instanceof InvalidArgumentError && error.parameter === 'atMs')
+      throw new InvalidArgumentError(
+        'everyMs',
+        'left out until the Pawl server is upgraded (pass the scheduled time instead)',
+        everyMs,
+      );
     throw error;
   }
   const value = await runUnder(context.scopes, request, run, async (lease) => {
-    const worked = await work(lease);
-    if (takeOver) request.doneTickMs = atMs;
-    return worked;
+    try {
+      const worked = await work(lease);
+      request.report = { result: { outcome: 'succeeded' }, doneTickMs: takeOver ? atMs : undefined };
+      return worked;
+    } catch (error) {
+      request.report = { result: { outcome: 'failed', error: recordError ? textOf(error) : undefined } };
+      throw error;
+    }
   });
   return { ran: true, value };
+}
+
+function textOf(error: unknown): string | undefined {
+  try {
+    return cutError(String(error));
+  } catch {
+    // Not every value can become a string, and the caller must still get what its work threw.
+    return undefined;
+  }
 }
 
 /**
@@ -103,7 +137,14 @@ async function ask(
   { settings }: Job<unknown>,
   tick: Tick,
 ): Promise<LockRequest> {
-  const { takeOver, fenced: _, waitMs = takeOver === true ? undefined : 0, ...rest } = settings;
+  const {
+    takeOver,
+    fenced,
+    overdueAfterMs,
+    recordError,
+    waitMs = takeOver === true ? undefined : 0,
+    ...rest
+  } = settings;
   const fromMs = clock.monotonicMs();
   let leftMs = waitMs;
   for (let asks = 1; ; asks += 1) {

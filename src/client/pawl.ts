@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { loggable } from '../as-json.ts';
 import { type Clock, pause, systemClock } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
+import type { JobState } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { InvalidArgumentError, ReentrantAcquireError } from '../errors.ts';
@@ -14,9 +15,10 @@ import { nullIfHeld } from './acquisition.ts';
 import { type BreakSettings, breakLock } from './break-lock.ts';
 import { type Campaign, type ElectSettings, elect, observe } from './election.ts';
 import { Announcer, type PawlEventName, type PawlEvents } from './events.ts';
+import { type JobInterval, TickWarnings } from './job-schedule.ts';
 import { Lease, LeaseSet } from './lease.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
-import { listLocks, oldestToken } from './listing.ts';
+import { listJobs, listLocks, oldestToken } from './listing.ts';
 import { type JobContext, type JobSettings, oncePer, type TickResult } from './once-per.ts';
 import {
   type AcquireSettings,
@@ -52,6 +54,7 @@ export class Pawl implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #announcer = new Announcer();
   readonly #scopes: Scopes;
+  readonly #tickWarnings = new TickWarnings();
   readonly #keeper: LeaseKeeper;
   readonly #tracing: Tracing | undefined;
   readonly #closeStore: (() => Promise<void>) | undefined;
@@ -116,23 +119,31 @@ export class Pawl implements AsyncDisposable {
    * @param name the name of the job and of its lock. The store remembers the last run of each job for ever.
    * @param tick the scheduled time (a Date or ms since 1970), not the current time. All replicas must pass the same time.
    *   It is refused if it is more than two days ahead, or in another unit than the job's last tick.
+   *   If your scheduler does not pass that time, pass `{ everyMs }`: the shortest gap between two scheduled times.
    * @returns whether this replica ran the job, and what `work` returned
    * @throws what `work` throws; LeaseLostError as {@link withLock}; other errors as {@link acquire}
    */
   oncePer<T>(
     name: string,
-    tick: Date | number,
+    tick: Date | number | JobInterval,
     work: (lease: Lease) => T,
     settings: JobSettings = {},
   ): Promise<TickResult<Awaited<T>>> {
     const acquire: JobContext['acquire'] = (options, run) =>
       this.#requestOne(name, null, checkSettings(options, this.guarantees), run);
-    return oncePer({ clock: this.#clock, scopes: this.#scopes, acquire }, { tick, settings, work });
+    const context = { clock: this.#clock, scopes: this.#scopes, warnings: this.#tickWarnings, acquire };
+    return oncePer(context, { name, tick, settings, work });
+  }
+
+  /** Yields each scheduled job whose name starts with `prefix`, with its last run. A server requires the right `read`. */
+  jobs(prefix = ''): AsyncGenerator<JobState, void, void> {
+    return listJobs(this.#clock, this.#service, prefix);
   }
 
   /**
    * Makes the store forget the last done tick of a job, for example after a replica with a wrong clock ran it. Ticks that are
-   * done can then run again, unless you set `doneTick`. A run in progress continues. A server requires the right `break`.
+   * done can then run again, unless you set `doneTick`. Without it, an idle job also forgets its last run. A run in progress
+   * continues. A server requires the right `break`.
    *
    * @returns the last done tick before the reset
    * @throws InvalidArgumentError; EngineUnavailableError, after which {@link inspect} shows whether the job was reset

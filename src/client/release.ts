@@ -1,7 +1,7 @@
 /** The two calls that end a lease. Each is retried until the store answers, and dispatches its result to the request. */
 
 import type { Timer } from '../clock.ts';
-import type { RequestId } from '../core/commands.ts';
+import type { RequestId, RunReport } from '../core/commands.ts';
 import { isPawlError, type PawlError } from '../errors.ts';
 import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
@@ -15,7 +15,7 @@ interface LeavingRequest {
   readonly settings: CheckedSettings;
   readonly grants: Grants;
   readonly forget: boolean;
-  readonly doneTickMs: number | undefined;
+  readonly report: RunReport | undefined;
   dispatch(event: RequestEvent): void;
 }
 
@@ -23,9 +23,9 @@ const RELEASED: RequestEvent = { kind: 'left', successors: [] };
 
 /** @returns stops the retries */
 export function sendRelease(lease: LeavingRequest): Timer {
-  const { context, grants, forget, doneTickMs } = lease;
+  const { context, grants, forget, report } = lease;
   const { session, request, traceparent } = lease.id;
-  const call = { method: 'release', session, request, traceparent, grants, forget, doneTickMs } as const;
+  const call = { method: 'release', session, request, traceparent, grants, forget, ...report } as const;
   const finish = (hasLeft: boolean) => lease.dispatch(hasLeft ? RELEASED : { kind: 'notHeld' });
   const failed = (cause: unknown) => lease.dispatch({ kind: 'leaveFailed', cause });
   let isRepeated = false;

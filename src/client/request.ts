@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { withResolvers } from '../builtins.ts';
 import { type Timer, within } from '../clock.ts';
-import type { RequestId } from '../core/commands.ts';
+import type { RequestId, RunReport } from '../core/commands.ts';
 import { type LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
 import type { CallOf } from '../protocol/calls.ts';
 import type { GrantedLock } from '../protocol/service.ts';
@@ -67,8 +67,8 @@ export abstract class LockRequest {
   readonly session: RequestSession;
   readonly id: RequestId & { readonly traceparent: string | undefined };
   readonly settings: CheckedSettings;
-  /** For a scheduled job: the time of the run that is now done, in ms since 1970. Sent to the store with the release. */
-  doneTickMs: number | undefined;
+  /** For a scheduled job: how its run ended. Sent to the store with the release. */
+  report: RunReport | undefined;
   #state: RequestState = NEW;
   /** The promise of the latest acquire, release or export. */
   #result = withResolvers<void>();

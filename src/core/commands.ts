@@ -40,22 +40,22 @@ export interface AcquireCommand extends KeyedRequest {
 }
 
 /** Releases the locks in `names`, which one request holds. */
-export interface ReleaseCommand extends KeyedRequest {
+export interface ReleaseCommand extends KeyedRequest, RunReport {
   readonly kind: 'release';
   readonly names: readonly string[];
   /** The token of each lock, in the order of `names`. A lock with another token has a newer grant and is not released (S4). */
   readonly tokens: readonly Token[];
   /** True if the client will never repeat this request. Then the request's record is deleted. */
   readonly forget: boolean;
-  /** For a scheduled job: the time of the run that is now done, in ms since 1970. */
-  readonly doneTickMs?: number | undefined;
-  readonly result?: RunResult | undefined;
 }
 
-/** How the run of a scheduled job ended, as its holder says. */
-export interface RunResult {
-  readonly outcome: 'succeeded' | 'failed';
-  readonly error?: string | undefined;
+/** What the holder of a scheduled job says about its run when it releases the lock. */
+export interface RunReport {
+  /** The time of the run that is now done, in ms since 1970. */
+  readonly doneTickMs?: number | undefined;
+  readonly result?:
+    | { readonly outcome: 'succeeded' | 'failed'; readonly error?: string | undefined }
+    | undefined;
 }
 
 /** Ends a request whose caller no longer waits. The request leaves the queue. If it already has the lock, it loses it (S6). */

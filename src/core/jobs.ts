@@ -1,6 +1,6 @@
 /** What a job remembers of its runs. `ticks.ts` decides whether a run may start. */
 
-import type { ReleaseCommand, ResetJobCommand, ResetJobOutcome } from './commands.ts';
+import type { ResetJobCommand, ResetJobOutcome, RunReport } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
 import type { EndedRun, JobRecord, StartedRun } from './job-record.ts';
 import type { Holder, MarkedTick, Tick } from './records.ts';
@@ -58,9 +58,9 @@ export function undoRun(lock: DraftLock, holder: Holder | undefined): void {
 }
 
 /** Notes what the release of `holder` says about its run, and marks the tick as done if it says so. */
-export function endRun(lock: DraftLock, holder: Holder, release: ReleaseCommand, nowMs: number): void {
+export function endRun(lock: DraftLock, holder: Holder, report: RunReport, nowMs: number): void {
   const { job } = lock;
-  const { doneTickMs, result } = release;
+  const { doneTickMs, result } = report;
   if (job?.running === undefined || !isRunOf(job.running, holder)) {
     if (doneTickMs !== undefined) finishTick(lock, { atMs: doneTickMs });
     return;

@@ -324,7 +324,7 @@ export class LockNode implements LockService {
   }
 
   #release(call: CallOf<'release'>, reply: Reply<AnswerOf<LockMethod>>): void {
-    const { session, request, grants, forget, doneTickMs } = call;
+    const { session, request, grants, forget, doneTickMs, result } = call;
     const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
     const key = requestKey(session, request);
     const command: ReleaseCommand = {
@@ -336,6 +336,7 @@ export class LockNode implements LockService {
       tokens,
       forget,
       doneTickMs,
+      result,
     };
     this.#committer.add(command, {
       answered: ({ outcome }) => {

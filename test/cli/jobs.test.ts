@@ -37,3 +37,27 @@ it('J1: a tick that is skipped is told from one that is done, and runs after a r
   expect((await bench.run('reset-job', 'job')).stdout).toContain('was 2026-03-01T00:00:00.000Z, and is none');
   expect(await run('1')).toMatchObject(RAN);
 });
+
+it('J1: with --tick-every, one of several commands runs, and jobs and inspect show how it ended', async () => {
+  expect((await bench.run('jobs', 'every')).stdout).toContain('No job whose name begins with "every"');
+  const args = ['run', 'every', '--tick-every', '1h', '--overdue-after', '1ms', '--', 'sh', '-c', 'exit 3'];
+  const runs = await Promise.all([1, 2, 3].map(() => bench.run(...args)));
+  expect(runs.map(({ code }) => code).sort()).toEqual([0, 0, 3]);
+  expect((await bench.run('jobs', 'every')).stdout).toMatch(/^every +idle, overdue +failed +\d+s +\d+m?s /m);
+  expect((await bench.run('inspect', 'every')).stdout).toMatch(
+    /last run: failed, by .*\n +last error: .*exit code 3\n +overdue/,
+  );
+  expect(JSON.parse((await bench.run('jobs', 'every', '--json')).stdout)).toMatchObject([
+    { name: 'every', everyMs: 3_600_000, overdue: true, lastRun: { outcome: 'failed' } },
+  ]);
+});
+
+it.each([
+  ['--tick-every 0', '--tick-every must be'],
+  ['--tick-every 1h --tick 1', 'cannot be given together'],
+  ['--tick-every 1h --shared', 'cannot be given together'],
+  ['--overdue-after 1h', 'needs --tick'],
+])('pawl run %s is refused', async (options, cause) => {
+  const ran = await bench.run('run', 'job', ...options.split(' '), '--', 'true');
+  expect(ran).toMatchObject({ code: 64, stderr: expect.stringContaining(cause) });
+});

@@ -1,5 +1,6 @@
+import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { ask, running, until } from './setup.ts';
+import { ask, client, running, until } from './setup.ts';
 
 async function session(url: string): Promise<string> {
   return String((await ask(url, 'POST', '/v1/sessions', { ttlMs: 10_000 })).body.session);
@@ -29,4 +30,60 @@ it('J1: by HTTP, a tick of a job is done once, and those who wait to take over a
   await ask(server.url, 'POST', '/v1/locks/other/release', { ...id, token, doneTickMs: 5 });
   expect(await waiting).toMatchObject({ status: 409, body: { code: 'PAWL_TICK_DONE' } });
   expect(await (await fetch(url)).json()).toMatchObject({ holders: [], waiting: 0, doneTickMs: 5 });
+});
+
+it('J1: by HTTP, everyMs finds the tick, and the result of a release is listed', async () => {
+  const { server } = await running();
+  const post = (action: string, body: object) =>
+    ask(
+      server.url,
+      'POST',
+      `/v1/locks/job/${action}`,
+      action === 'acquire' ? { ttlMs: 60_000, ...body } : body,
+    );
+  const jobs = async () => (await ask(server.url, 'GET', '/v1/jobs')).body;
+  const tick = { everyMs: 3_600_000, takeOver: true, overdueAfterMs: 7_200_000 };
+  const { body: failed } = await post('acquire', { tick });
+  await post('release', { ...failed, result: { outcome: 'failed', error: 'x'.repeat(2000) } });
+  const lastRun = { outcome: 'failed', error: `${'x'.repeat(499)}…` };
+  expect(await jobs()).toMatchObject({ jobs: [{ name: 'job', lastRun, overdue: false }], next: null });
+  const { body: lease } = await post('acquire', { tick });
+  await post('release', { ...lease, result: { outcome: 'succeeded' } });
+  expect(await jobs()).toMatchObject({ jobs: [{ lastRun: { outcome: 'succeeded' } }] });
+  expect((await post('acquire', { tick })).body.code).toBe('PAWL_TICK_DONE');
+  expect((await post('acquire', { tick: { ...tick, calledAtMs: Date.now() + 3_600_000 } })).status).toBe(200);
+});
+
+it.each([
+  ['atMs', { tick: {} }],
+  ['atMs', { tick: { atMs: 1, everyMs: 1000 } }],
+  ['everyMs', { tick: { everyMs: 0 } }],
+  ['calledAtMs', { tick: { atMs: 1, calledAtMs: 1 } }],
+  ['calledAtMs', { tick: { everyMs: 1000 }, request: 'r', waitMs: 1000 }],
+  ['tick', { tick: { everyMs: 1000, calledAtMs: Date.UTC(2999, 0) } }],
+])('by HTTP, a wrong %s is refused: %j', async (parameter, body) => {
+  const { server } = await running();
+  expect(await ask(server.url, 'POST', '/v1/locks/job/acquire', { ttlMs: 60_000, ...body })).toMatchObject({
+    status: 400,
+    body: { parameter: expect.stringContaining(parameter) },
+  });
+});
+
+it('a client sees only the jobs that it may read', async () => {
+  const permissions = [
+    { prefix: '', rights: ['acquire'] },
+    { prefix: 'mine:', rights: ['read'] },
+  ];
+  const sha256 = createHash('sha256').update('secret').digest('hex');
+  const { server } = await running({ auth: [{ name: 'team', sha256, permissions }] });
+  const pawl = await client(server.url, { token: 'secret' });
+  for (const name of ['mine:a', 'theirs:a']) await pawl.oncePer(name, { everyMs: 60_000 }, () => {});
+  expect(await Array.fromAsync(pawl.jobs('mine:'))).toMatchObject([
+    { name: 'mine:a', lastRun: { outcome: 'succeeded' } },
+  ]);
+  await expect(Array.fromAsync(pawl.jobs())).rejects.toMatchObject({ code: 'PAWL_FORBIDDEN' });
+  const answer = await fetch(`${server.url}/v1/jobs?prefix=theirs:`, {
+    headers: { authorization: 'Bearer secret' },
+  });
+  expect(answer.status).toBe(403);
 });

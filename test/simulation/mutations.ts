@@ -63,7 +63,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'a write does not depend on the versions of its locks',
     file: 'core/draft.ts',
-    from: 'for (const { key, version } of this.#locks.values()) conditions.push({ key, version });',
+    from: 'conditions.push({ key, version });',
     to: '',
   },
   {

@@ -1,0 +1,40 @@
+/**
+ * Writes the metadata that Nest's decorators write. Pawl imports nothing from Nest, so it needs no particular copy of it, and
+ * works with its CommonJS and its ES module releases.
+ */
+
+import { InvalidArgumentError } from '../errors.ts';
+
+/** What `reflect-metadata` adds to `Reflect`. Nest loads it. */
+interface Metadata {
+  getOwnMetadataKeys(target: object): unknown[];
+  getMetadata(key: unknown, target: object): unknown;
+  defineMetadata(key: unknown, value: unknown, target: object): void;
+}
+
+const INJECTED_PROPERTIES = 'self:properties_metadata';
+
+function metadata(): Metadata {
+  const reflect: object = Reflect;
+  if ('defineMetadata' in reflect) return reflect as Metadata;
+  throw new InvalidArgumentError('reflect-metadata', 'loaded first: import @nestjs/common', undefined);
+}
+
+/** Declares the only parameter of a constructor, as TypeScript does for a decorated class. */
+export function injectIntoConstructor(owner: object, token: unknown): void {
+  metadata().defineMetadata('design:paramtypes', [token], owner);
+}
+
+/** Does what `@Inject(token)` does on the property `key` of the class `owner`. */
+export function injectIntoProperty(owner: object, key: string, token: unknown): void {
+  const known = (metadata().getMetadata(INJECTED_PROPERTIES, owner) ?? []) as readonly { key: unknown }[];
+  if (known.some((property) => property.key === key)) return;
+  metadata().defineMetadata(INJECTED_PROPERTIES, [...known, { key, type: token }], owner);
+}
+
+/** Decorators such as `@Cron` mark the function of a method. A function that replaces it needs the same marks. */
+export function copyMetadata(from: object, to: object): void {
+  const reflect = metadata();
+  for (const key of reflect.getOwnMetadataKeys(from))
+    reflect.defineMetadata(key, reflect.getMetadata(key, from), to);
+}

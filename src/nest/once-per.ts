@@ -1,0 +1,52 @@
+import { checkInterval, type JobInterval } from '../client/job-schedule.ts';
+import type { Lease } from '../client/lease.ts';
+import { JOB_OPTIONS, type JobSettings } from '../client/once-per.ts';
+import { Pawl } from '../client/pawl.ts';
+import { checkOptions } from '../errors/unknown-option.ts';
+import { InvalidArgumentError } from '../errors.ts';
+import { checkName } from '../protocol/arguments.ts';
+import { copyMetadata, injectIntoProperty } from './metadata.ts';
+
+/** The interval of the job, and the options of `Pawl.oncePer`. */
+export interface OncePerOptions extends JobInterval, JobSettings {}
+
+/** The property in which Nest puts the client. So each application in a process uses its own. */
+const CLIENT = 'pawl client of @OncePer';
+
+/**
+ * Makes a method run on one replica for each tick, as `Pawl.oncePer` does. Put it above or below `@Cron`. The method gets the
+ * lease as its argument. A call returns a promise of the method's result, or of `undefined` if the tick is skipped here.
+ *
+ * The application must import `PawlModule`, and Nest must construct the class.
+ *
+ * @param name the name of the job and of its lock
+ * @throws InvalidArgumentError, UnknownOptionError
+ */
+export function OncePer(name: string, options: OncePerOptions) {
+  checkName(name);
+  checkOptions(options, { ...JOB_OPTIONS, everyMs: 1 });
+  const { everyMs, ...settings } = options;
+  checkInterval('everyMs', everyMs);
+  return <Method extends (lease: Lease) => unknown>(
+    prototype: object,
+    key: string | symbol,
+    descriptor: TypedPropertyDescriptor<Method>,
+  ): void => {
+    const method = descriptor?.value;
+    if (typeof method !== 'function' || typeof prototype === 'function')
+      throw new InvalidArgumentError('@OncePer', 'on a method that is not static', String(key));
+    async function once(this: { readonly [CLIENT]?: Pawl }): Promise<unknown> {
+      const pawl = this[CLIENT];
+      if (pawl === undefined) {
+        const expected = 'on a provider that Nest constructs (useClass, not useFactory, useValue or new)';
+        throw new InvalidArgumentError('@OncePer', expected, prototype.constructor.name);
+      }
+      const result = await pawl.oncePer(name, { everyMs }, (lease) => method?.call(this, lease), settings);
+      return result.ran ? result.value : undefined;
+    }
+    Object.defineProperty(once, 'name', { value: method.name });
+    copyMetadata(method, once);
+    injectIntoProperty(prototype.constructor, CLIENT, Pawl);
+    Object.assign(descriptor, { value: once });
+  };
+}

@@ -1,0 +1,71 @@
+import { type ConnectOptions, connect, type Where } from '../client/connect.ts';
+import { Pawl } from '../client/pawl.ts';
+import { InvalidArgumentError } from '../errors.ts';
+import { injectIntoConstructor } from './metadata.ts';
+
+/** The arguments of `connect`. */
+export interface PawlModuleOptions extends ConnectOptions {
+  /** Where the locks are stored. Default: `PAWL_SERVER` or `PAWL_DB`. */
+  readonly where?: Where | undefined;
+}
+
+/** Makes the options from other providers, such as a `ConfigService` or a connection pool. */
+export interface PawlModuleAsyncOptions<Import> {
+  readonly imports?: Import[];
+  /** The providers that `useFactory` gets as its arguments. */
+  readonly inject?: readonly unknown[];
+  readonly useFactory: (...providers: never[]) => PawlModuleOptions | Promise<PawlModuleOptions>;
+}
+
+/** A `DynamicModule` of Nest. */
+export interface PawlDynamicModule<Import = never> {
+  readonly module: typeof PawlModule;
+  readonly global: true;
+  readonly imports: Import[];
+  readonly providers: {
+    readonly provide: symbol | typeof Pawl;
+    useFactory(...providers: never[]): unknown;
+  }[];
+  readonly exports: (typeof Pawl)[];
+}
+
+const OPTIONS = Symbol('the options of PawlModule');
+
+/** A global Nest module. It provides a client under the class `Pawl`, and closes it when the application shuts down. */
+export class PawlModule {
+  readonly #pawl: Pawl;
+
+  constructor(pawl: Pawl) {
+    this.#pawl = pawl;
+  }
+
+  /** Connects when the application starts. The start fails with the errors of `connect`. */
+  static forRoot(options: PawlModuleOptions = {}): PawlDynamicModule {
+    return PawlModule.forRootAsync({ useFactory: () => options });
+  }
+
+  /** As {@link forRoot}, with options from a factory. */
+  static forRootAsync<Import = never>(options: PawlModuleAsyncOptions<Import>): PawlDynamicModule<Import> {
+    const { imports = [], inject = [], useFactory } = options;
+    if (typeof useFactory !== 'function')
+      throw new InvalidArgumentError('useFactory', 'a function', useFactory);
+    injectIntoConstructor(PawlModule, Pawl);
+    const providers = [
+      { provide: OPTIONS, inject, useFactory },
+      { provide: Pawl, inject: [OPTIONS], useFactory: connectWith },
+    ];
+    return { module: PawlModule, global: true, imports, providers, exports: [Pawl] };
+  }
+
+  /** Nest calls this after the schedulers have stopped. */
+  onApplicationShutdown(): Promise<void> {
+    return this.#pawl.close();
+  }
+}
+
+function connectWith(options: PawlModuleOptions): Promise<Pawl> {
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw new InvalidArgumentError('options', 'an object, such as { where: "postgres://…" }', typeof options);
+  const { where, ...rest } = options;
+  return connect(where, rest);
+}

@@ -1,0 +1,95 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { client, running, until } from '../server/setup.ts';
+import { clientOf, PREVIOUS } from './old-clients.ts';
+
+const HOUR = 3_600_000;
+const EVERY = { everyMs: HOUR };
+const never = () => expect.unreachable();
+
+async function bothReleases() {
+  const folder = mkdtempSync(join(tmpdir(), 'pawl-jobs-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const options = { path: join(folder, 'locks.db') };
+  const { pawl: old, engine: oldEngine } = await clientOf(PREVIOUS, 'sqlite', options);
+  const { pawl } = await clientOf('today', 'sqlite', options);
+  const waiting = () => until(async () => (await pawl.inspect('job')).waiting === 1);
+  return { old, oldEngine, pawl, waiting };
+}
+
+describe.each([false, true])(
+  'U3: everyMs beside the ticks of the previous release (takeOver: %s)',
+  (takeOver) => {
+    it.each([-600_000, 600_000])(
+      'runs a tick once, whoever is first, %i ms from the clock',
+      async (offsetMs) => {
+        const { old, pawl } = await bothReleases();
+        const tick = Date.now() + offsetMs;
+        expect(await old.oncePer('a', tick, () => {}, { takeOver })).toMatchObject({ ran: true });
+        expect(await pawl.oncePer('a', EVERY, never, { takeOver })).toEqual({ ran: false, because: 'done' });
+        expect(await pawl.oncePer('b', EVERY, () => {}, { takeOver })).toMatchObject({ ran: true });
+        expect(await old.oncePer('b', tick, never, { takeOver })).toMatchObject({ ran: false });
+        expect(await old.oncePer('b', tick + HOUR, () => {}, { takeOver })).toMatchObject({ ran: true });
+        expect(await pawl.inspect('b')).toMatchObject({
+          doneTickMs: tick + HOUR,
+          job: { lastRun: { outcome: 'succeeded' } },
+        });
+      },
+    );
+
+    it('an old node does not hand the lock to a waiter whose tick it has just done', async () => {
+      const { old, pawl, waiting } = await bothReleases();
+      const lease = await old.acquire('job');
+      const first = old.oncePer('job', Date.now() - 1000, () => {}, { takeOver, waitMs: 60_000 });
+      await waiting();
+      const second = pawl.oncePer('job', EVERY, never, { takeOver, waitMs: 60_000 });
+      await until(async () => (await pawl.inspect('job')).waiting === 2);
+      await lease.release();
+      expect(await Promise.all([first, second])).toMatchObject([{ ran: true }, { because: 'done' }]);
+    });
+
+    it('a run after an old holder is recorded, and an old run does not look lost', async () => {
+      const { old, pawl, waiting } = await bothReleases();
+      const settings = { takeOver, waitMs: 60_000 };
+      const lease = await old.acquire('job');
+      let next: Promise<unknown>;
+      const work = () => {
+        next = old.oncePer('job', Date.now() + HOUR, () => {}, settings);
+        return waiting();
+      };
+      const first = pawl.oncePer('job', EVERY, work, settings);
+      await waiting();
+      await lease.release();
+      expect([await first, await next]).toMatchObject([{ ran: true }, { ran: true }]);
+      expect((await pawl.inspect('job')).job).toMatchObject({
+        running: null,
+        lastRun: { outcome: 'succeeded' },
+      });
+    });
+  },
+);
+
+it('U3: a server of the previous release runs ticks, and the client says what it cannot do', async () => {
+  const { oldEngine } = await bothReleases();
+  const server = await (await PREVIOUS.load('pawl/server')).serve({ engine: oldEngine, port: 0 });
+  onTestFinished(() => server.close());
+  const pawl = await client(server.url);
+  await expect(pawl.oncePer('job', EVERY, never)).rejects.toThrow(/^everyMs .* server is upgraded/);
+  await expect(Array.fromAsync(pawl.jobs())).rejects.toThrow(/^server must be upgraded/);
+  for (const ran of [true, false])
+    expect(await pawl.oncePer('job', 1, () => {}, { takeOver: true })).toMatchObject({ ran });
+});
+
+it('U1: a client of the previous release reports no failure, which shows only with takeOver', async () => {
+  const { server } = await running();
+  const [old, pawl] = [await (await PREVIOUS.load('pawl')).connect(server.url), await client(server.url)];
+  onTestFinished(() => old.close());
+  await expect(old.oncePer('a', 1, never)).rejects.toThrow();
+  await old.oncePer('b', 1, () => {}, { takeOver: true });
+  await expect(old.oncePer('c', 1, never, { takeOver: true })).rejects.toThrow();
+  const jobs = await Array.fromAsync(pawl.jobs());
+  expect(jobs.map(({ lastRun }) => lastRun.outcome)).toEqual(['unknown', 'succeeded', 'failed']);
+  expect(await old.inspect('a')).toMatchObject({ doneTickMs: 1 });
+});
