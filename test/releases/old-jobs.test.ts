@@ -1,9 +1,13 @@
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { haveProgram } from '../engines/server-tools.ts';
 import { client, running, until } from '../server/setup.ts';
 import { clientOf, PREVIOUS } from './old-clients.ts';
+import { ROOT } from './release.ts';
 
 const HOUR = 3_600_000;
 const EVERY = { everyMs: HOUR };
@@ -71,11 +75,31 @@ describe.each([false, true])(
   },
 );
 
-it('U3: a server of the previous release runs ticks, and the client says what it cannot do', async () => {
+async function oldServer() {
   const { oldEngine } = await bothReleases();
   const server = await (await PREVIOUS.load('pawl/server')).serve({ engine: oldEngine, port: 0 });
   onTestFinished(() => server.close());
-  const pawl = await client(server.url);
+  return server;
+}
+
+it.skipIf(!haveProgram('python3'))(
+  'U3: a server of the previous release runs ticks of Python, whose client says what it cannot do',
+  async () => {
+    const program = `import pawl
+with pawl.Client().acquire("job", tick=1, overdue_after=60): print("ran")
+try: pawl.Client().acquire("job", every=60)
+except pawl.InvalidArgumentError as error: print(error)`;
+    const env = { ...process.env, PAWL_SERVER: (await oldServer()).url, PYTHONDONTWRITEBYTECODE: '1' };
+    const { stdout } = await promisify(execFile)('python3', ['-c', program], {
+      cwd: join(ROOT, 'clients/python'),
+      env,
+    });
+    expect(stdout).toMatch(/^ran\nevery .* server is upgraded/);
+  },
+);
+
+it('U3: a server of the previous release runs ticks, and the client says what it cannot do', async () => {
+  const pawl = await client((await oldServer()).url);
   await expect(pawl.oncePer('job', EVERY, never)).rejects.toThrow(/^everyMs .* server is upgraded/);
   await expect(Array.fromAsync(pawl.jobs())).rejects.toThrow(/^server must be upgraded/);
   for (const ran of [true, false])

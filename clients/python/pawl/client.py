@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import ssl
-from datetime import date
+from datetime import date, timedelta
 
+from .errors import InvalidArgumentError
+from .jobs import explain_earlier_server, run_of
 from .lease import PATIENCE, Lease
 from .paths import about_lock
 from .servers import Servers
@@ -44,6 +46,9 @@ class Client:
         permits: int | None = None,
         owner: dict[str, str] | None = None,
         tick: date | int | None = None,
+        every: float | timedelta | None = None,
+        overdue_after: float | timedelta | None = None,
+        record_error: bool = True,
     ) -> Lease:
         """Acquires a lock. Use the lease in a `with` block, or call its `release()`.
 
@@ -55,14 +60,22 @@ class Client:
         owner:   what others see of the holder. Unless given: host and pid.
         tick:    the scheduled time of a job that runs on several machines. One of them gets the lock for it, and the others
                  a TickDoneError. A datetime with a time zone, a date (midnight in UTC), or a whole number such as ms since 1970.
+        every:   in place of `tick`: the shortest gap between two scheduled times, in seconds. Calls less than half of it
+                 apart are one tick.
+        overdue_after: the job shows as overdue if no run succeeds for this long, in seconds.
+        record_error:  whether the server keeps the text of an error that ends the `with` block of a job.
 
         Raises HeldError, AcquireTimeoutError, EngineUnavailableError, and other subclasses of PawlError.
         After an error nothing is held.
         """
-        lease = Lease(self._servers, name, ttl)
-        run = None if tick is None else {"atMs": tick_ms("tick", tick)}
+        run = run_of(name, tick, every, overdue_after)
+        lease = Lease(self._servers, name, ttl, is_job=run is not None, record_error=record_error)
         options = {"mode": "shared" if shared else "exclusive", "permits": permits, "owner": owner, "tick": run}
-        lease._acquire(wait, {key: value for key, value in options.items() if value is not None})
+        try:
+            lease._acquire(wait, {key: value for key, value in options.items() if value is not None})
+        except InvalidArgumentError as error:
+            explain_earlier_server(error)
+            raise
         return lease
 
     def reset_job(self, name: str, done_tick: date | int | None = None) -> int | None:

@@ -11,6 +11,7 @@ import uuid
 
 from .clock import now
 from .errors import EngineUnavailableError, InvalidArgumentError, LeaseLostError, NotHeldError, PawlError, SessionEndedError
+from .jobs import result_of
 from .paths import about_lock
 from .servers import RETRY_PAUSE, Servers
 
@@ -31,7 +32,7 @@ class Lease:
     session gives back all that a lost answer may have left behind, and no lease has to know of another one.
     """
 
-    def __init__(self, servers: Servers, name: str, ttl: float) -> None:
+    def __init__(self, servers: Servers, name: str, ttl: float, is_job: bool = False, record_error: bool = True) -> None:
         #: The lock's name.
         self.name = name
         #: The fencing token: higher than that of each earlier holder. 0 before the lock is granted.
@@ -45,6 +46,10 @@ class Lease:
         self._over = threading.Event()
         self._released = False
         self._pid = os.getpid()
+        self._is_job = is_job
+        self._record_error = record_error
+        #: What the release says about the run of a job.
+        self._report: dict = {}
 
     @property
     def remaining(self) -> float:
@@ -73,7 +78,7 @@ class Lease:
         try:
             self.check()
             self._over.set()
-            body = {"session": self._session, "request": self._request, "token": str(self.token)}
+            body = {"session": self._session, "request": self._request, "token": str(self.token), **self._report}
             about_lock(self.name, "release", body, lambda *call: self._servers.call("POST", *call, PATIENCE))
         except EngineUnavailableError:
             return
@@ -86,6 +91,8 @@ class Lease:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
+        if self._is_job:
+            self._report = {"result": result_of(error, self._record_error)}
         try:
             self.release()
         except PawlError:

@@ -1,0 +1,75 @@
+"""Scheduled jobs against a real server."""
+
+from __future__ import annotations
+
+import json
+import time
+import unittest
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from unittest import mock
+
+import pawl
+
+from .servers import Server
+
+
+class JobsTest(unittest.TestCase):
+    server: Server
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.server = Server()
+        cls.addClassCleanup(cls.server.close)
+
+    def setUp(self) -> None:
+        self.client = pawl.Client(self.server.url, token="all")
+        self.job = self.id().rsplit(".", 1)[1]
+
+    def runs(self, **options: Any) -> bool:
+        try:
+            with self.client.acquire(self.job, **options):
+                return True
+        except pawl.TickDoneError:
+            return False
+
+    def state(self) -> Any:
+        return json.loads(self.server.get(f"/v1/locks/{self.job}"))["job"]
+
+    def test_j1_one_of_several_runs_each_tick_of_an_interval(self) -> None:
+        start = time.time()
+        for minutes, expected in ((0, 1), (29, 0), (59, 1)):
+            with mock.patch("time.time", return_value=start + 60 * minutes), ThreadPoolExecutor(3) as pool:
+                ran = pool.map(lambda every: self.runs(every=every), (3600, 3600.0, timedelta(hours=1)))
+                self.assertEqual(expected, sum(ran), minutes)
+
+    def test_the_end_of_a_with_block_says_how_the_run_ended(self) -> None:
+        self.runs(tick=1, overdue_after=60)
+        self.assertEqual(("succeeded", 60_000), (self.state()["lastRun"]["outcome"], self.state()["overdueAfterMs"]))
+        for tick, record_error, text in ((2, True, "ValueError: " + "x" * 487 + "…"), (3, False, None)):
+            with self.assertRaises(ValueError), self.client.acquire(self.job, tick=tick, record_error=record_error):
+                raise ValueError("x" * 1_000_000)
+            last = self.state()["lastRun"]
+            self.assertEqual(("failed", text), (last["outcome"], last.get("error")))
+        self.client.acquire(self.job, tick=4).release()
+        self.assertEqual("unknown", self.state()["lastRun"]["outcome"])
+
+    def test_an_interval_that_is_none_is_refused(self) -> None:
+        for every in (0, -1, "1h", True, float("nan"), 1e9):
+            with self.assertRaisesRegex(pawl.InvalidArgumentError, "^every must be"):
+                self.runs(every=every)
+        for options in ({"every": 60, "tick": 1}, {"overdue_after": 60}):
+            with self.assertRaises(pawl.InvalidArgumentError):
+                self.runs(**options)
+
+    def test_a_tick_that_looks_like_the_present_time_gets_one_warning(self) -> None:
+        now = int(time.time()) + 0.123
+        with warnings.catch_warnings(record=True) as caught, mock.patch("time.time", return_value=now):
+            warnings.simplefilter("always", RuntimeWarning)
+            self.runs(tick=int(now) * 1000)
+            self.assertEqual([], caught)
+            for _ in range(2):
+                self.runs(tick=datetime.fromtimestamp(now, timezone.utc))
+        self.assertEqual([__file__], [warning.filename for warning in caught])
