@@ -65,7 +65,10 @@ describe('docs/service.md', () => {
     const first = await play('python3', ['-c', snippet('python', readme)]);
     expect(first).toMatch(/^token \d+ for \d+\.\d+ seconds unless renewed\n$/);
 
-    writeFileSync(join(folder, 'program.py'), snippet('python', readme, 1));
+    for (const said of [/^token \d+ sends the report\n$/, /^another machine/])
+      expect(await play('python3', ['-c', snippet('python', readme, 1)])).toMatch(said);
+
+    writeFileSync(join(folder, 'program.py'), snippet('python', readme, 2));
     expect(await play('python3', ['program.py'])).toMatch(/^token \d+ written\n$/);
     // Store a higher token, as if a newer holder had written.
     const change =

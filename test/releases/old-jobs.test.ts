@@ -8,6 +8,8 @@ import { haveProgram } from '../engines/server-tools.ts';
 import { client, running, until } from '../server/setup.ts';
 import { clientOf, PREVIOUS } from './old-clients.ts';
 import { ROOT } from './release.ts';
+import { openWith, TODAY } from './stores.ts';
+import { haveStore, KINDS, startStore } from './test-stores.ts';
 
 const HOUR = 3_600_000;
 const EVERY = { everyMs: HOUR };
@@ -74,6 +76,31 @@ describe.each([false, true])(
     });
   },
 );
+
+for (const kind of KINDS) {
+  it.skipIf(!haveStore(kind))(
+    `U3: in ${kind}, a failed run outlives the writes of the previous release`,
+    async () => {
+      await using store = await startStore(kind);
+      const [old, today] = [await openWith(PREVIOUS.name, store), await openWith(TODAY, store)];
+      try {
+        await expect(today.pawl.oncePer('a/ü', EVERY, () => Promise.reject('no \0 disk'))).rejects.toBe(
+          'no \0 disk',
+        );
+        await old.pawl.withLock('a/ü', () => {});
+        expect(await old.pawl.oncePer('a/ü', Date.now(), never)).toMatchObject({ ran: false });
+        expect(await Array.fromAsync(today.pawl.jobs('a/'))).toMatchObject([
+          { name: 'a/ü', lastRun: { outcome: 'failed', error: 'no \0 disk' } },
+        ]);
+        expect(await today.pawl.oncePer('a/ü', EVERY, never)).toEqual({ ran: false, because: 'done' });
+        await today.pawl.resetJob('a/ü');
+        expect(await Array.fromAsync(today.pawl.jobs())).toEqual([]);
+      } finally {
+        await Promise.all([old.close(), today.close()]);
+      }
+    },
+  );
+}
 
 async function oldServer() {
   const { oldEngine } = await bothReleases();

@@ -11,7 +11,7 @@ import uuid
 
 from .clock import now
 from .errors import EngineUnavailableError, InvalidArgumentError, LeaseLostError, NotHeldError, PawlError, SessionEndedError
-from .jobs import result_of
+from .jobs import result_of, send_release
 from .paths import about_lock
 from .servers import RETRY_PAUSE, Servers
 
@@ -49,7 +49,7 @@ class Lease:
         self._is_job = is_job
         self._record_error = record_error
         #: What the release says about the run of a job.
-        self._report: dict = {}
+        self._result: dict | None = None
 
     @property
     def remaining(self) -> float:
@@ -78,8 +78,8 @@ class Lease:
         try:
             self.check()
             self._over.set()
-            body = {"session": self._session, "request": self._request, "token": str(self.token), **self._report}
-            about_lock(self.name, "release", body, lambda *call: self._servers.call("POST", *call, PATIENCE))
+            body = {"session": self._session, "request": self._request, "token": str(self.token)}
+            send_release(self._send_release, body, self._result)
         except EngineUnavailableError:
             return
         except (NotHeldError, SessionEndedError) as error:
@@ -87,12 +87,15 @@ class Lease:
         finally:
             self._end()
 
+    def _send_release(self, body: dict) -> None:
+        about_lock(self.name, "release", body, lambda *call: self._servers.call("POST", *call, PATIENCE))
+
     def __enter__(self) -> Lease:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
         if self._is_job:
-            self._report = {"result": result_of(error, self._record_error)}
+            self._result = result_of(error, self._record_error)
         try:
             self.release()
         except PawlError:
