@@ -63,8 +63,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'a write does not depend on the versions of its locks',
     file: 'core/draft.ts',
-    from: 'conditions.push({ key, version });',
-    to: '',
+    from: 'version } = lock;\n      conditions.push({ key, version });',
+    to: 'version } = lock;',
   },
   {
     defect: 'sessions need not be alive',
