@@ -1,7 +1,6 @@
 #!/usr/bin/env node
-// Even a very old Node must be able to start this file, so that it can print which version Pawl needs. So use only old syntax and
-// static imports of old modules here.
-import { existsSync } from 'node:fs';
+// Even a very old Node must be able to start this file, so that it can print which version Pawl needs. So use only old syntax here.
+// The file is CommonJS (see package.json beside it), because Node's loader of ES modules is slow to start.
 
 var NEEDED = [20, 19];
 var UNAVAILABLE = 69;
@@ -24,12 +23,7 @@ if (version[0] < NEEDED[0] || (version[0] === NEEDED[0] && version[1] < NEEDED[1
 
 function start() {
   silenceSqliteWarning();
-  var source = new URL('../src/cli/main.ts', import.meta.url);
-  var main =
-    process.features.typescript && existsSync(source)
-      ? source
-      : new URL('../dist/cli/main.js', import.meta.url);
-  import(main.href)
+  load()
     .then((cli) => cli.main(process.argv.slice(2)))
     .then(
       (exitCode) => {
@@ -41,6 +35,24 @@ function start() {
         process.exitCode = 70;
       },
     );
+}
+
+function load() {
+  var fileAt = (path) => require('node:path').join(__dirname, '..', path);
+  var importFile = (path) => import(require('node:url').pathToFileURL(fileAt(path)).href);
+  if (process.features.typescript && require('node:fs').existsSync(fileAt('src/cli/main.ts')))
+    return importFile('src/cli/main.ts');
+  if (process.argv[2] !== 'run') return importFile('dist/cli/main.js');
+  cacheCompiledCode();
+  return Promise.resolve(fileAt('dist/cli/run.cjs')).then(require);
+}
+
+// The cache is in the user's own folder. Node's default is the folder for temporary files, where other users can write.
+function cacheCompiledCode() {
+  var { isAbsolute, join } = require('node:path');
+  var { enableCompileCache } = require('node:module');
+  var folder = process.env.XDG_CACHE_HOME || join(process.env.HOME || '', '.cache');
+  if (enableCompileCache && isAbsolute(folder)) enableCompileCache(join(folder, 'pawl'));
 }
 
 // After a failure, calls to a silent store may still be open. They must not keep the process running beyond `--wait`.

@@ -26,6 +26,24 @@ await build({
 });
 writeFileSync('dist-cjs/package.json', '{ "type": "commonjs" }\n');
 
+// `pawl run` starts from one file, because loading 150 modules takes longer than its work. The other commands stay out.
+await build({
+  entryPoints: ['dist/cli/main.js'],
+  outfile: 'dist/cli/run.cjs',
+  bundle: true,
+  packages: 'external',
+  format: 'cjs',
+  platform: 'node',
+  target: 'node20',
+  minifyWhitespace: true,
+  lineLimit: 200,
+  define: { 'import.meta.url': '__filename' },
+  plugins: [
+    { name: 'only-run', setup: (bundler) => bundler.onResolve({ filter: /^\./ }, leaveOutOtherCommands) },
+  ],
+  logLevel: 'warning',
+});
+
 // The declarations name what they need, so that a user's `lib` and `types` settings need not.
 for (const path of filesIn('dist-cjs', '.d.ts')) {
   const text = readFileSync(path, 'utf8');
@@ -33,6 +51,12 @@ for (const path of filesIn('dist-cjs', '.d.ts')) {
   const needs = ['lib="es2022"', 'lib="esnext.disposable"'];
   if (/\bBuffer\b(?!['"])|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
   writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
+}
+
+/** @type {(found: import('esbuild').OnResolveArgs) => import('esbuild').OnResolveResult | undefined} */
+function leaveOutOtherCommands({ kind, importer, path }) {
+  const isCommand = kind === 'dynamic-import' && importer.endsWith(join('cli', 'main.js'));
+  return isCommand && path !== './run.js' ? { path, external: true } : undefined;
 }
 
 /** @type {(folder: string, ending: string) => string[]} */

@@ -116,7 +116,8 @@ export class SystemClock implements Clock {
       if (options.keepProcess === false) handle.unref();
     };
     arm();
-    return { cancel: () => clearTimeout(handle) };
+    // Node keeps a list of timers for each delay. It drops an empty list, and must make it again, unless the timer is unref'd.
+    return { cancel: () => clearTimeout(handle.unref()) };
   }
 }
 

@@ -86,6 +86,7 @@ export class CommandQueue<P extends Pending> {
  * Within a group, the commands keep their order.
  */
 export function groupByTouch<P extends Pending>(pending: readonly P[]): P[][] {
+  if (pending.length === 1) return [[...pending]];
   const parent = pending.map((_, i) => i);
   const find = (i: number): number => {
     let root = i;
