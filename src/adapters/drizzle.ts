@@ -13,7 +13,7 @@ export interface SyncDrizzle extends Drizzle {
 }
 
 export type DrizzleTransaction<D> = D extends {
-  transaction(work: (tx: infer Tx, ...rest: never[]) => never, ...rest: never[]): unknown;
+  transaction(work: (tx: infer Tx) => never, ...rest: never[]): unknown;
 }
   ? Tx
   : never;

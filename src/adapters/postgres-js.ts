@@ -43,6 +43,9 @@ interface Options {
   readonly connection?: { readonly role?: unknown; readonly options?: unknown };
 }
 
+const VERSION_3 =
+  'After a broken connection, postgres.js 3 sends the statements of a transaction outside of it. Use lease.transaction, or postgres.js 4.';
+
 export const postgresJs: Adapter<SqlHandle> = {
   name: 'postgres (postgres.js)',
   ended: /\bCONNECT(ION)?_(CLOSED|ENDED|DESTROYED|TIMEOUT)\b/,
@@ -54,6 +57,7 @@ export const postgresJs: Adapter<SqlHandle> = {
       owner: sql,
       // The result of `reserve` is a single connection.
       inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
+      unfenceable: has(sql, 'savepoint') && !has(sql, 'begin') ? VERSION_3 : undefined,
       ...statements(sql),
       transaction: (body, guard) => transact(sql, body, guard),
       ...(options === undefined ? {} : { source: () => sourceOf(options) }),
@@ -78,11 +82,20 @@ async function transact<T>(
     checkAlive();
     guard.check(text);
   };
-  // The result is wrapped, because `begin` would treat an array as a list of queries.
-  const begun = sql.begin('ISOLATION LEVEL READ COMMITTED', async (tx) => ({
-    result: await body(guarded(tx, check, fail), { ...statements(guarded(tx, checkAlive)), isWatched: true }),
-  }));
-  begun.catch(fail);
+  let isClosed = false;
+  const begun = sql.begin('ISOLATION LEVEL READ COMMITTED', async (tx) => {
+    const inside = { ...statements(guarded(tx, checkAlive)), isWatched: true };
+    // After a lost connection, version 3 would send COMMIT or ROLLBACK to the closed socket, which ends the process.
+    const result = await body(guarded(tx, check, fail), inside).finally(
+      () => isClosed && new Promise(() => {}),
+    );
+    // The result is wrapped, because `begin` would treat an array as a list of queries.
+    return { result };
+  });
+  begun.catch((error) => {
+    isClosed = true;
+    fail(error);
+  });
   return (await begun).result;
 }
 

@@ -56,6 +56,8 @@ export interface SqlHandle<Tx = unknown> extends SqlStatements {
   transaction<T>(body: (tx: Tx, inside: SqlTransaction) => Promise<T>, guard: StatementGuard): Promise<T>;
   /** For a transaction: runs a statement on another connection. MySQL needs this to create a table without a commit. */
   outside?(text: string): Promise<unknown>;
+  /** For a transaction: why `lease.fence` cannot protect it, and what to do instead. */
+  readonly unfenceable?: string | undefined;
   /** For a transaction: keeps the process alive if the server ends its connection, as Postgres does after the idle limit. */
   surviveLoss?(): Promise<void> | void;
   /** How an engine opens connections of its own to the same database. */

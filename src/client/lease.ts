@@ -2,6 +2,7 @@ import type { Mode } from '../core/records.ts';
 import { LeaseLostError } from '../errors.ts';
 import type { Check, Checks } from '../fences/bearer.ts';
 import type { FileChange, FileData } from '../fences/files/index.ts';
+import type { MongodbClient } from '../fences/mongodb/types.ts';
 import {
   type FencedDatabase,
   fencedTransaction,
@@ -266,7 +267,7 @@ export class LeaseSet extends Held {
   }
 
   /** Like {@link Lease.transaction}, but checks the token of each lock. Not for Redis, which can check only one token. */
-  async transaction<D extends SqlDatabase, T extends WorkResult<D>>(
+  async transaction<D extends SqlDatabase | MongodbClient, T extends WorkResult<D>>(
     db: D,
     work: Work<D, T>,
     place?: TokenPlace<D>,

@@ -167,6 +167,7 @@ export function fenceTransaction(tx: unknown, checksOf: () => Checks, place: obj
 function fence(tx: unknown, checks: Checks, place: object): Promise<void> | void {
   const [{ resource }] = checks;
   const [handle, tokens] = tokensOf(resource, tx, place);
+  if ('unfenceable' in handle && handle.unfenceable) throw new FenceUsageError(resource, handle.unfenceable);
   if (tokens.fence !== undefined) return tokens.fence(handle, checks);
   throw new FenceUsageError(
     resource,
