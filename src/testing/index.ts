@@ -14,6 +14,14 @@ export {
   type WriterProcess,
   writeWithoutEnd,
 } from './conformance/index.ts';
+export {
+  type FenceClient,
+  type FenceConformanceOptions,
+  type FenceFeature,
+  type FenceRoute,
+  type FenceSubject,
+  fenceConformance,
+} from './fence-conformance/index.ts';
 export { checkHistory, type EffectSeen, type GrantSeen, type History } from './history.ts';
 export {
   type AcquireOperation,

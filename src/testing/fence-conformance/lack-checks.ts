@@ -1,0 +1,116 @@
+import { equal, ok } from 'node:assert/strict';
+import { inspect } from 'node:util';
+import { isPawlError } from '../../errors.ts';
+import { fence, inOwnTransaction } from './fence-call-checks.ts';
+import { cutDuringWork, SHORT_TTL_MS } from './network-checks.ts';
+import type { FenceFeature } from './subject.ts';
+import {
+  type FenceCheck,
+  increment,
+  inTime,
+  outcomeOf,
+  RESOURCE,
+  refused,
+  retrying,
+  type Trial,
+  transact,
+  wait,
+} from './trial.ts';
+
+/** For each feature, what must be true of a subject that says it lacks the feature. */
+export const lackChecks: Readonly<Record<FenceFeature, FenceCheck['run']>> = {
+  async support(trial) {
+    await refusesWork(trial, async (db, work) => transact(await trial.lease(7n), db, work));
+  },
+
+  async asyncWork(trial) {
+    await refusesWork(trial, async (db, work) => transact(await trial.lease(7n), db, async (tx) => work(tx)));
+  },
+
+  async severalLocks(trial) {
+    const leases = await (await trial.locks(7n)).acquireAll([`${RESOURCE}a`, `${RESOURCE}b`]);
+    await refusesWork(trial, (db, work) => transact(leases, db, work));
+  },
+
+  async transactions(trial) {
+    const [older, newer] = [await trial.client(), await trial.client()];
+    const [stale, current] = [await trial.lease(7n), await trial.lease(8n)];
+    const gate = trial.gate();
+    let kept: unknown;
+    const first = outcomeOf(() =>
+      transact(current, newer.db, async (tx) => {
+        kept = tx;
+        const value = await newer.read(tx);
+        await gate.pass();
+        return newer.write(tx, value + 1);
+      }),
+    );
+    await gate.reachedBy(first);
+    // The fence was raised before the read, and locks nothing: the refusal comes while the newer holder still works.
+    await refused('PAWL_STALE_TOKEN', () => transact(stale, older.db, (tx) => older.write(tx, 666)));
+    await inTime(trial.subject.raise(RESOURCE, 9n));
+    gate.open();
+    ok((await inTime(first)).failed, 'A holder that was overtaken reported success.');
+    await trial.expectValue(0, 'A stale write landed');
+    await refused('PAWL_FENCE_USAGE', () => newer.read(kept));
+  },
+
+  async server(trial) {
+    equal(trial.subject.server, undefined);
+    // A synchronous library can wait only inside a transaction of its own.
+    if ((await trial.client()).transaction !== undefined) await blocksUntilItGoesOn(trial);
+  },
+
+  fenceCallTimeout: blocksUntilItGoesOn,
+
+  async reconnection(trial) {
+    const [{ client }, lease] = [await cutDuringWork(trial), await trial.lease(8n)];
+    const next = await inTime(outcomeOf(() => transact(lease, client.db, (tx) => increment(client, tx))));
+    ok(next.failed && isPawlError(next.error), inspect(next));
+    const other = await trial.client();
+    await inTime(retrying(() => transact(lease, other.db, (tx) => increment(other, tx))));
+    await trial.expectValue(1, 'Only the new client could write');
+  },
+
+  async savepoints(trial) {
+    equal((await trial.client()).savepoint, undefined);
+  },
+
+  async fenceCall(trial) {
+    const [client, lease] = [await trial.client(), await trial.lease(7n)];
+    const call = (tx: unknown) => fence(lease, tx);
+    await refused('PAWL_FENCE_USAGE', () => client.transaction?.(call) ?? call(client.db));
+  },
+
+  async forget(trial) {
+    await refused('PAWL_FENCE_USAGE', () => trial.subject.forget(7n));
+  },
+};
+
+/** A holder that waits in its transaction for longer than its TTL keeps the next one out, and neither update is lost. */
+async function blocksUntilItGoesOn(trial: Trial): Promise<void> {
+  const [older, newer, gate] = [await trial.client(), await trial.client(), trial.gate()];
+  const [stale, current] = [await trial.lease(7n, RESOURCE, SHORT_TTL_MS), await trial.lease(8n)];
+  await trial.subject.raise(RESOURCE, 6n);
+  const first = outcomeOf(() =>
+    inOwnTransaction(stale, older, async (tx) => {
+      await increment(older, tx);
+      await gate.pass();
+    }),
+  );
+  await gate.reachedBy(first);
+  const second = outcomeOf(() => retrying(() => transact(current, newer.db, (tx) => increment(newer, tx))));
+  equal(await Promise.race([second, wait(SHORT_TTL_MS + 1500)]), undefined, 'The next holder did not wait.');
+  gate.open();
+  for (const outcome of await inTime(Promise.all([first, second]))) ok(!outcome.failed, inspect(outcome));
+  await trial.expectValue(2, 'An update was lost');
+}
+
+async function refusesWork(
+  trial: Trial,
+  call: (db: object, work: (tx: unknown) => unknown) => Promise<unknown>,
+): Promise<void> {
+  const client = await trial.client();
+  await refused('PAWL_FENCE_USAGE', () => call(client.db, (tx) => client.write(tx, 1)));
+  await trial.expectValue(0, 'A refused work wrote');
+}

@@ -1,0 +1,109 @@
+import { ok } from 'node:assert/strict';
+import { inspect } from 'node:util';
+import type { Lease } from '../../client/lease.ts';
+import type { FenceClient } from './subject.ts';
+import {
+  expectRetryable,
+  type FenceCheck,
+  hasCode,
+  increment,
+  inTime,
+  type Outcome,
+  outcomeOf,
+  retrying,
+  type Trial,
+  transact,
+  wait,
+} from './trial.ts';
+
+export const SHORT_TTL_MS = 3000;
+
+/** Runs `work` in a fenced transaction of `client`. */
+type Fenced = (lease: Lease, client: FenceClient, work: (tx: unknown) => Promise<unknown>) => unknown;
+
+/**
+ * Stops a holder inside its transaction, lets the next one write, and continues the first.
+ *
+ * @returns how the call of the stopped holder ended
+ */
+export async function overtakeStoppedHolder(trial: Trial, fenced: Fenced): Promise<Outcome> {
+  const [{ client: older, proxy }, newer] = [await trial.clientBehindProxy(), await trial.client()];
+  await transact(await trial.lease(6n), newer.db, (tx) => newer.write(tx, 0));
+  const [gate, stale, current] = [
+    trial.gate(),
+    await trial.lease(7n, undefined, SHORT_TTL_MS),
+    await trial.lease(8n),
+  ];
+  const first = outcomeOf(() =>
+    fenced(stale, older, async (tx) => {
+      await older.write(tx, 100);
+      const resumed = gate.pass();
+      proxy.stopClient(resumed);
+      await resumed;
+      // Careless work tries again. By then, its library may have another connection.
+      await outcomeOf(() => older.write(tx, 666));
+      return older.write(tx, 666);
+    }),
+  );
+  await gate.reachedBy(first);
+  await inTime(retrying(() => transact(current, newer.db, (tx) => increment(newer, tx))));
+  gate.open();
+  const outcome = await inTime(first);
+  await trial.expectValue(1, 'A write of the stopped holder landed');
+  return outcome;
+}
+
+/** Cuts the connection in the middle of the work. @returns the client, and what the number is afterwards */
+export async function cutDuringWork(trial: Trial): Promise<{ client: FenceClient; value: number }> {
+  const [{ client, proxy }, lease] = [await trial.clientBehindProxy(), await trial.lease(7n)];
+  const outcome = await inTime(
+    outcomeOf(() =>
+      transact(lease, client.db, async (tx) => {
+        await client.write(tx, 100);
+        proxy.cut();
+        await wait(200);
+        return client.write(tx, 1);
+      }),
+    ),
+  );
+  if (outcome.failed) expectRetryable(outcome);
+  const value = outcome.failed ? 0 : 1;
+  await trial.expectValue(value, `The call ended with ${inspect(outcome)}`);
+  return { client, value };
+}
+
+/** Checks a client whose connection stalls or breaks. */
+export const networkChecks: readonly FenceCheck[] = [
+  {
+    name: 'L1, S7: a holder that is stopped inside its transaction blocks the next only for a while, and writes nothing',
+    needs: ['server'],
+    async run(trial) {
+      expectRetryable(
+        await overtakeStoppedHolder(trial, (lease, client, work) => transact(lease, client.db, work)),
+      );
+    },
+  },
+  {
+    name: 'C5: if the answer to the commit is lost, the call succeeds or throws WriteUnknownError, and has written once',
+    needs: ['server'],
+    async run(trial) {
+      const [{ client, proxy }, lease] = [await trial.clientBehindProxy(), await trial.lease(7n)];
+      proxy.loseAnswer(async () => (await trial.subject.value()) !== 0);
+      const outcome = await inTime(
+        outcomeOf(() => transact(lease, client.db, (tx) => increment(client, tx))),
+      );
+      ok(!proxy.isArmed, `No answer came after a commit: ${inspect(outcome)}`);
+      ok(!outcome.failed || hasCode(outcome, 'PAWL_WRITE_UNKNOWN'), inspect(outcome));
+      await trial.expectValue(1, 'The work was repeated');
+    },
+  },
+  {
+    name: 'C5: if the connection breaks during the work, the error is retryable, and the next call works',
+    needs: ['server', 'reconnection'],
+    async run(trial) {
+      const [{ client, value }, lease] = [await cutDuringWork(trial), await trial.lease(8n)];
+      await inTime(retrying(() => transact(lease, client.db, (tx) => increment(client, tx))));
+      await trial.expectValue(value + 1, 'The next transaction went wrong');
+    },
+  },
+];

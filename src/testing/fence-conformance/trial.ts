@@ -1,0 +1,183 @@
+import { equal, fail, ok } from 'node:assert/strict';
+import { inspect } from 'node:util';
+import { withResolvers } from '../../builtins.ts';
+import type { Lease } from '../../client/lease.ts';
+import { open } from '../../client/open.ts';
+import type { Pawl } from '../../client/pawl.ts';
+import { sleep, systemClock, within } from '../../clock.ts';
+import { memoryEngine } from '../../engines/memory/index.ts';
+import { isPawlError } from '../../errors.ts';
+import { isPromise } from '../../fences/bearer.ts';
+import type { Token } from '../../token.ts';
+import { FaultProxy } from './proxy.ts';
+import type { FenceClient, FenceFeature, FenceRoute, FenceSubject } from './subject.ts';
+
+/** All resources begin with this. It is a hash tag, so in a Redis cluster they share a slot with the key `{invoice}`. */
+export const RESOURCE = '{invoice}';
+/** Longer than any check takes, so that no call succeeds only because a lease has ended. */
+const LONG_TTL_MS = 120_000;
+/** How long a call may take, also on a busy machine. It is below the 30 s and more after which databases give up by default. */
+const PATIENCE_MS = 25_000;
+
+export interface FenceCheck {
+  readonly name: string;
+  readonly needs?: readonly FenceFeature[];
+  run(trial: Trial): Promise<void>;
+}
+
+export type Outcome = { readonly failed: false; value: unknown } | { readonly failed: true; error: unknown };
+
+/** One check on one database. It closes everything that the check has opened. */
+export class Trial {
+  readonly subject: FenceSubject;
+  readonly #closers: (() => unknown)[] = [];
+
+  constructor(subject: FenceSubject) {
+    this.subject = subject;
+  }
+
+  async client(route: FenceRoute = {}): Promise<FenceClient> {
+    const client = await this.subject.connect(route);
+    this.#closers.push(() => client.close());
+    return client;
+  }
+
+  async clientBehindProxy(): Promise<{ client: FenceClient; proxy: FaultProxy }> {
+    const proxy = new FaultProxy(this.subject.server ?? fail('The subject has no `server`.'));
+    this.#closers.push(() => proxy.close());
+    return { client: await this.client({ proxyPort: await proxy.listen() }), proxy };
+  }
+
+  /** A store of locks whose next grant has `token`. */
+  async locks(token: Token): Promise<Pawl> {
+    const engine = memoryEngine();
+    await engine.raiseVersion?.(token - 1n);
+    const pawl = open(engine, {}, () => engine.close());
+    this.#closers.push(() => pawl.close());
+    return pawl;
+  }
+
+  /** Each lease comes from a store of its own. So, like a paused holder, it never learns of a newer one. */
+  async lease(token: Token, name = RESOURCE, ttlMs = LONG_TTL_MS): Promise<Lease> {
+    const lease = await (await this.locks(token)).acquire(name, { ttlMs });
+    equal(lease.token, token);
+    return lease;
+  }
+
+  /** A point at which work waits until the check lets it go on, or ends. */
+  gate(): Gate {
+    const gate = new Gate();
+    this.#closers.push(() => gate.open());
+    return gate;
+  }
+
+  async expectValue(value: number, why: string): Promise<void> {
+    const found = await this.subject.value();
+    equal(found, value, `${why}: the database has ${found}, not ${value}.`);
+  }
+
+  async close(): Promise<void> {
+    // A client with a broken connection may fail to close, or wait for ever.
+    for (const close of this.#closers.toReversed()) await within(systemClock, 3000, outcomeOf(close));
+    await this.subject.stop();
+  }
+}
+
+export class Gate {
+  readonly #reached = withResolvers<void>();
+  readonly #opened = withResolvers<void>();
+
+  /** Called by the work. */
+  pass(): Promise<void> {
+    this.#reached.resolve();
+    return this.#opened.promise;
+  }
+
+  /** Waits until the work of `call` is at the gate. */
+  async reachedBy(call: Promise<Outcome>): Promise<void> {
+    const early = await inTime(Promise.race([this.#reached.promise, call]));
+    if (early !== undefined) fail(`The call ended before its work was done: ${inspect(early)}`);
+  }
+
+  open(): void {
+    this.#opened.resolve();
+  }
+}
+
+/** `lease.transaction`, for a client whose type is not known. */
+export function transact(
+  holder: { transaction(db: never, work: never): Promise<unknown> },
+  db: unknown,
+  work: (tx: unknown) => unknown,
+): Promise<unknown> {
+  return holder.transaction(db as never, work as never);
+}
+
+/** Adds 1 to the number by a read and a write. */
+export function increment(client: FenceClient, tx: unknown): unknown {
+  return andThen(client.read(tx), (value) => client.write(tx, value + 1));
+}
+
+/** Like `then`, but synchronous for a synchronous library. */
+export function andThen<T>(value: T | PromiseLike<T>, next: (value: T) => unknown): unknown {
+  return isPromise(value) ? Promise.resolve(value as PromiseLike<T>).then(next) : next(value as T);
+}
+
+/** Calls `call` again while it fails with a retryable error other than a stale token, as users are told to. */
+export async function retrying(call: () => Promise<unknown>): Promise<unknown> {
+  const untilMs = systemClock.monotonicMs() + PATIENCE_MS;
+  for (;;) {
+    const outcome = await outcomeOf(call);
+    if (!outcome.failed) return outcome.value;
+    const { error } = outcome;
+    const mayRetry = isPawlError(error) && error.retryable && !hasCode(outcome, 'PAWL_STALE_TOKEN');
+    if (!mayRetry || systemClock.monotonicMs() > untilMs) throw error;
+    await wait(50);
+  }
+}
+
+export async function outcomeOf(call: () => unknown): Promise<Outcome> {
+  try {
+    return { failed: false, value: await call() };
+  } catch (error) {
+    return { failed: true, error };
+  }
+}
+
+export function hasCode(outcome: Outcome, ...codes: string[]): boolean {
+  return outcome.failed && isPawlError(outcome.error) && codes.includes(outcome.error.code);
+}
+
+/** Asserts that `call` fails with Pawl's error `code`. @returns the error */
+export async function refused(code: string, call: () => unknown): Promise<unknown> {
+  const outcome = await inTime(outcomeOf(call));
+  ok(outcome.failed && hasCode(outcome, code), `Expected ${code}, but got ${inspect(outcome)}`);
+  return outcome.error;
+}
+
+/** Asserts that a call failed with an error of Pawl that says to try again. */
+export function expectRetryable(outcome: Outcome): void {
+  const isRetryable = outcome.failed && isPawlError(outcome.error) && outcome.error.retryable;
+  ok(isRetryable, `Expected a retryable error of Pawl, but got ${inspect(outcome)}`);
+}
+
+export async function inTime<T>(call: Promise<T>): Promise<T> {
+  const result = await within(systemClock, PATIENCE_MS, call);
+  return result === undefined ? fail(`A call still waits after ${PATIENCE_MS} ms.`) : result.value;
+}
+
+export function wait(ms: number): Promise<void> {
+  return sleep(systemClock, ms);
+}
+
+/** The client, with a method that is optional only if `lacks` says so. */
+export function must<K extends keyof FenceClient>(
+  client: FenceClient,
+  method: K,
+): Pick<Required<FenceClient>, K> {
+  ok(
+    client[method] !== undefined,
+    `The client has no method \`${method}\`, and \`lacks\` does not explain it.`,
+  );
+  return client as Required<FenceClient>;
+}
