@@ -43,6 +43,8 @@ export default defineConfig({
           exclude: LONG,
           globalSetup: 'test/libraries/install.ts',
           maxConcurrency: 16,
+          // Many tests share each process.
+          testTimeout: 180_000,
         },
       },
       { test: { name: 'long', include: LONG } },

@@ -1,31 +1,18 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { Cluster, Redis } from 'ioredis';
 import OldestRedis from 'ioredis-oldest';
 import { createCluster, createSentinel } from 'redis';
 import oldest from 'redis-oldest';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
 import { RedisCluster } from '../engines/redis-cluster.ts';
+import { RedisSentinel } from '../engines/redis-sentinel.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
-import { freePort } from '../engines/server-tools.ts';
 
 const host = '127.0.0.1';
 
-class Sentinel extends LocalServer {
-  async start(primary: number): Promise<void> {
-    this.port = await freePort();
-    mkdirSync(this.data, { recursive: true });
-    const file = join(this.data, 'sentinel.conf');
-    writeFileSync(file, `bind ${host}\nport ${this.port}\nsentinel monitor main ${host} ${primary} 1\n`);
-    await this.run('redis-server', [file, '--sentinel'], /\+monitor/);
-  }
-}
-
 describe.skipIf(!haveRedis())('Redis as a cluster, and behind Sentinel', () => {
-  const [cluster, primary, sentinel] = [new RedisCluster(), new RedisServer(), new Sentinel('Sentinel')];
+  const [cluster, primary, sentinel] = [new RedisCluster(), new RedisServer(), new RedisSentinel()];
   const clients = [];
   beforeAll(() => Promise.all([cluster.start(), primary.start().then(() => sentinel.start(primary.port))]));
   afterAll(async () => {

@@ -1,0 +1,78 @@
+import { BUSY_TIMEOUT_MS, byHand, READ, statements } from './sql.ts';
+
+const ignore = () => {};
+const query = (tx, text) => tx.query(text);
+const pgMethods = (db) => ({
+  ...statements(db, query),
+  read: async (tx) => (await tx.query(READ)).rows[0].total,
+  close: () => db.end(),
+});
+
+export async function pgPool({ url }, from = 'pg') {
+  const { default: pg } = await import(from);
+  const pool = new pg.Pool({ connectionString: url }).on('error', ignore);
+  return {
+    ...pgMethods(pool),
+    async transaction(work) {
+      const connection = (await pool.connect()).on('error', ignore);
+      await byHand(connection, query, work).finally(() => connection.release());
+    },
+  };
+}
+
+export async function pgClient({ url }) {
+  const { default: pg } = await import('pg');
+  const client = new pg.Client({ connectionString: url }).on('error', ignore);
+  await client.connect();
+  return { ...pgMethods(client), transaction: (work) => byHand(client, query, work) };
+}
+
+export async function postgresJs({ url }, from = 'postgres') {
+  const { default: postgres } = await import(from);
+  const sql = postgres(url, { onnotice: ignore });
+  return {
+    ...statements(sql, (tx, text) => tx.unsafe(text)),
+    read: async (tx) => (await tx`SELECT total FROM invoice WHERE id = ${1}`)[0].total,
+    transaction: (work) => sql.begin(work),
+    savepoint: (tx, work) => tx.savepoint(work),
+    close: () => sql.end({ timeout: 0 }),
+  };
+}
+
+export async function mysql2({ url }, from = 'mysql2') {
+  const { default: mysql } = await import(`${from}/promise`);
+  const pool = mysql.createPool(url);
+  return {
+    ...statements(pool, query),
+    read: async (tx) => (await tx.execute(READ))[0][0].total,
+    async transaction(work) {
+      const connection = await pool.getConnection();
+      await byHand(connection, query, work).finally(() => connection.release());
+    },
+    close: () => pool.end(),
+  };
+}
+
+function synchronous(db) {
+  const exec = (tx, text) => tx.exec(text);
+  return {
+    ...statements(db, exec),
+    read: (tx) => tx.prepare(READ).get().total,
+    transaction: (work) => byHand(db, exec, work, 'BEGIN IMMEDIATE'),
+    close: () => db.close(),
+  };
+}
+
+export async function nodeSqlite({ url }) {
+  const { DatabaseSync } = await import('node:sqlite');
+  return synchronous(new DatabaseSync(url, { timeout: BUSY_TIMEOUT_MS }));
+}
+
+export async function openBetterSqlite(path: string) {
+  const { default: Database } = await import('better-sqlite3');
+  return new Database(path, { timeout: BUSY_TIMEOUT_MS });
+}
+
+export async function betterSqlite({ url }) {
+  return synchronous(await openBetterSqlite(url));
+}

@@ -1,0 +1,27 @@
+import { EntitySchema } from '@mikro-orm/core';
+import { BUSY_TIMEOUT_MS, statements } from './sql.ts';
+
+export async function mikroOrm({ dialect, url }) {
+  const { MikroORM } = await import(`@mikro-orm/${dialect === 'postgres' ? 'postgresql' : dialect}`);
+  const Invoice = new EntitySchema({
+    name: 'Invoice',
+    properties: { id: { type: 'number', primary: true }, total: { type: 'number' } },
+  });
+  const where = dialect === 'sqlite' ? { dbName: url } : { clientUrl: url };
+  const orm = await MikroORM.init({ ...where, entities: [Invoice], ensureDatabase: false });
+  const db = orm.em.fork();
+  if (dialect === 'sqlite') await db.execute(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
+  return {
+    ...statements(db, (em, text) => em.execute(text)),
+    // Without `refresh`, as users write it: an entity that an earlier transaction has loaded must not be taken for current.
+    read: async (em) => (await em.findOneOrFail(Invoice, 1)).total,
+    async write(em, total) {
+      (await em.findOneOrFail(Invoice, 1, { refresh: true })).total = total;
+      await em.flush();
+    },
+    transaction: (work) => orm.em.fork().transactional(work),
+    // MikroORM keeps the changes of a failed savepoint in its identity map.
+    savepoint: (em, work) => em.transactional(work).finally(() => em.clear()),
+    close: () => orm.close(true),
+  };
+}

@@ -1,0 +1,24 @@
+import { DataTypes, Sequelize } from 'sequelize';
+import { statements } from './sql.ts';
+
+export async function sequelize({ dialect, url }) {
+  const db =
+    dialect === 'sqlite'
+      ? new Sequelize({
+          dialect,
+          storage: url,
+          dialectModule: await import('./sqlite3-api.ts'),
+          logging: false,
+        })
+      : new Sequelize(url, { logging: false });
+  const options = { tableName: 'invoice', timestamps: false };
+  const Invoice = db.define('invoice', { total: DataTypes.INTEGER }, options);
+  return {
+    ...statements(db, (tx, text) => db.query(text, tx === db ? {} : { transaction: tx })),
+    read: async (transaction) => (await Invoice.findByPk(1, { transaction })).total,
+    write: (transaction, total) => Invoice.update({ total }, { where: { id: 1 }, transaction }),
+    transaction: (work) => db.transaction(work),
+    savepoint: (transaction, work) => db.transaction({ transaction }, work),
+    close: () => db.close(),
+  };
+}

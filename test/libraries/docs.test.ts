@@ -1,0 +1,87 @@
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { cellTables } from './cell-table.ts';
+import { HOST } from './databases/database.ts';
+import { mongodbDeployment } from './databases/mongodb.ts';
+import { postgres } from './databases/postgres.ts';
+import { redisDeployment } from './databases/redis.ts';
+import { sqlite } from './databases/sqlite.ts';
+
+const run = promisify(execFile);
+const here = import.meta.dirname;
+const read = (path: string) => readFileSync(join(here, path), 'utf8');
+const page = read('../../docs/libraries.md');
+
+const folder = mkdtempSync(join(here, '.snippets-'));
+symlinkSync(join(here, 'generated/postgresql'), join(folder, 'generated'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const examples = page.split(/^## /m).flatMap((section) =>
+  [...section.matchAll(/^```\w*\n(.*?)^```/gms)].map(([, program], index) => {
+    const [title] = section.split('\n');
+    const file = `${title.replaceAll(/\W/g, '-')}-${index}.ts`;
+    writeFileSync(join(folder, file), program);
+    return { title, file, program };
+  }),
+);
+
+describe.concurrent('docs/libraries.md', () => {
+  it('has the cells that run, as `node test/libraries/cell-table.ts` prints them', () => {
+    expect(page).toContain(cellTables().join('\n\n'));
+  });
+
+  it('names the oldest versions that run, and peerDependencies begins at them', () => {
+    const { peerDependencies } = JSON.parse(read('../../package.json'));
+    const aliases = [...read('package.json').matchAll(/"npm:(.+)@(.+)"/g)];
+    expect(aliases.length).toBeGreaterThan(0);
+    for (const [, name, version] of aliases) {
+      expect(page).toContain(`\`${name}\` ${version}`);
+      if (name in peerDependencies)
+        expect(peerDependencies[name]).toBe(`>=${version.replace(/(\.0)+$/, '')}`);
+    }
+  });
+
+  it("tx has each library's own type, other objects are refused, and the examples compile", async () => {
+    const config = { extends: '../types/tsconfig.json', include: ['*.ts', '../types'] };
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
+    const { stdout } = await run(join(here, '../../node_modules/.bin/tsc'), ['-p', folder]).catch(
+      (error) => error,
+    );
+    expect(stdout).toBe('');
+  }, 300_000);
+
+  const deployments = {
+    DATABASE_URL: postgres,
+    MONGO_URL: mongodbDeployment(),
+    REDIS_URL: redisDeployment('cluster'),
+    'node:sqlite': sqlite,
+  };
+  describe.each(Object.entries(deployments))('with %s', (variable, deployment) => {
+    beforeAll(() => deployment.have() && deployment.start(), 600_000);
+    afterAll(() => deployment.stop());
+    it.skipIf(!deployment.have()).each(examples.filter(({ program }) => program.includes(variable)))(
+      'the example of $title runs',
+      async ({ file }) => {
+        const database = await (await deployment.reserve())();
+        const { url, entryPort } = await database.address();
+        const env = {
+          ...process.env,
+          [variable]: url ?? `redis://${HOST}:${entryPort}`,
+          LOCKS: `${file}.db`,
+        };
+        const running = run(process.execPath, ['--conditions=pawl-source', file], { cwd: folder, env });
+        const { stdout } = await running.finally(() => database.stop());
+        expect(stdout).toMatch(deployment === sqlite ? /pass [1-9]\d+\n.*fail 0/ : /total: 100\b/);
+      },
+      180_000,
+    );
+  });
+
+  it('has no example that does not run', () => {
+    const runs = ({ program }) => Object.keys(deployments).some((variable) => program.includes(variable));
+    expect(examples.filter((example) => !runs(example))).toEqual([]);
+  });
+});
