@@ -50,6 +50,9 @@ interface Pool extends PostgresPool, Pick<PostgresConnection, 'query'> {
   off(event: 'error', listener: () => void): unknown;
 }
 
+/** Each transaction asks for the handle of its pool again. */
+const handles = new WeakMap<object, SqlHandle>();
+
 export const pg: Adapter<SqlHandle> = {
   name: 'pg',
   ended: /Connection terminated|Client was closed|Client has encountered a connection error/,
@@ -59,7 +62,13 @@ export const pg: Adapter<SqlHandle> = {
     if (has<PostgresConnection>(client, 'getTypeParser')) return pgConnection(client);
     if (!('totalCount' in client)) return undefined;
     const pool = client as Pool;
-    return { ...pgPool(pool), ...statements(pool), source: () => sourceOf(pool) };
+    const handle = handles.get(pool) ?? {
+      ...pgPool(pool),
+      ...statements(pool),
+      source: () => sourceOf(pool),
+    };
+    handles.set(pool, handle);
+    return handle;
   },
 };
 

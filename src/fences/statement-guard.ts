@@ -50,7 +50,7 @@ export class Guard implements StatementGuard {
         this.#own = undefined;
       });
     };
-    return Object.create(inside, { change: { value: change } });
+    return { ...inside, rows: (text, values) => inside.rows(text, values), change };
   }
 
   /** Called when the library has ended the transaction. Leaves its objects as they were. */

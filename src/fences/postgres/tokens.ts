@@ -27,6 +27,8 @@ export class PostgresTokens {
   readonly schema: string;
   readonly #options: PostgresFenceOptions;
   #installed: Installed | undefined;
+  /** The resource and token of the last check. */
+  #last = '';
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: PostgresFenceOptions) {
@@ -97,7 +99,9 @@ export class PostgresTokens {
     // Write the numbers as quoted strings. A cast or a default value would double the cost of the check.
     const given = `${textValue(resource)}, '${token}'`;
     const honour = `CALL ${schema}.honour(${given}${floor === 0n ? '' : `, '${floor}'`})`;
-    const canAdmit = floor === 0n && this.#installed?.canAdmit === true;
+    // `honour` is quicker for a token that is already stored.
+    const canAdmit = floor === 0n && this.#installed?.canAdmit === true && given !== this.#last;
+    this.#last = given;
     const limited = canAdmit
       ? [`CALL ${schema}.admit(${given}, '${idleMs}')`]
       : [`SELECT ${limitIdleTime(idleMs)}`, honour];
