@@ -9,10 +9,11 @@ export function queueOf(schema: string, resource: string): string {
   return `hashtextextended(${resource}, hashtext('${schema}'))`;
 }
 
+const IDLE_LIMIT = "'idle_in_transaction_session_timeout'";
+
 /** The end of a SELECT that sets the idle limit of the present transaction. A lower limit of the connection stays. */
 export function limitIdleTime(ms: string | number): string {
-  const setting = "'idle_in_transaction_session_timeout'";
-  return `set_config(${setting}, CAST(${ms} AS text), true) WHERE CAST(current_setting(${setting}) AS interval) NOT BETWEEN '1 ms' AND ${ms} * interval '1 ms'`;
+  return `set_config(${IDLE_LIMIT}, CAST(${ms} AS text), true) WHERE CAST(current_setting(${IDLE_LIMIT}) AS interval) NOT BETWEEN '1 ms' AND ${ms} * interval '1 ms'`;
 }
 
 /**
@@ -111,7 +112,6 @@ END $$;
 CREATE OR REPLACE PROCEDURE ${schema}.admit(of_resource text, of_token bigint, idle_ms int) LANGUAGE plpgsql AS $$
 DECLARE
   highest bigint;
-  is_guarded boolean;
 BEGIN
   INSERT INTO ${schema}.token AS t (resource, token)
     SELECT of_resource, of_token FROM (
@@ -120,17 +120,17 @@ BEGIN
         AND current_setting('transaction_isolation') = 'read committed'
         AND NOT EXISTS (SELECT FROM ${schema}.token s WHERE s.resource = of_resource AND s.token >= of_token)
     ) AS in_turn
-    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token >= t.token
-    RETURNING t.guarded INTO is_guarded;
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token >= t.token;
   IF FOUND THEN
+    PERFORM set_config(${IDLE_LIMIT}, idle_ms::text, true) FROM ${schema}.token t
+      WHERE t.resource = '' AND t.token <= of_token AND NOT t.guarded AND current_setting(${IDLE_LIMIT}) = '0';
+    IF FOUND THEN RETURN; END IF;
     SELECT t.token INTO highest FROM ${schema}.token t WHERE t.resource = '' AND t.token > of_token;
     IF FOUND THEN
       ${refuse};
     END IF;
   END IF;
-  IF is_guarded IS NOT FALSE THEN
-    CALL ${schema}.honour(of_resource, of_token);
-  END IF;
+  CALL ${schema}.honour(of_resource, of_token);
   PERFORM ${limitIdleTime('idle_ms')};
 END $$;
 `;
