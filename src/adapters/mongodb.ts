@@ -68,6 +68,14 @@ function mayHideDatabase(client: Driver): boolean {
   return options?.driverInfo?.name === 'Mongoose' && !/:\/\/[^/]*\/[^?]/.test(s?.url ?? '');
 }
 
+export function isDatabaseName(name: unknown): name is string {
+  return typeof name === 'string' && /^[^/\\. "$\0]{1,63}$/.test(name);
+}
+
+export function isCollectionName(name: unknown): name is string {
+  return typeof name === 'string' && /^[^$\0]+$/.test(name);
+}
+
 /** Whether a session's transaction has not sent anything yet, and so has no snapshot. */
 export function isUnused(session: MongoSession): boolean {
   return (session as { transaction?: { isStarting?: boolean } }).transaction?.isStarting === true;

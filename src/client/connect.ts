@@ -1,7 +1,7 @@
 import { handleOf, sourceOf } from '../adapters/list.ts';
 import type { Engine } from '../engines/engine.ts';
+import type { MongodbEngineClient } from '../engines/mongodb/index.ts';
 import type { PostgresPool, PostgresSource } from '../engines/postgres/connection.ts';
-
 import type { RedisEngineClient } from '../engines/redis/connection.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors.ts';
@@ -16,10 +16,11 @@ export type Where =
   | readonly string[]
   | (PostgresPool & { readonly options: object })
   | PostgresSource
+  | MongodbEngineClient
   | RedisEngineClient
   | Engine;
 
-const FORMS = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of Postgres or Redis`;
+const FORMS = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of Postgres, MongoDB or Redis`;
 
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
@@ -29,10 +30,10 @@ export interface ConnectOptions extends OpenOptions, ServerOptions {}
  *
  * `where` says where the locks are stored:
  *
- * - An address: `postgres://…`, `redis://…`, `etcd://HOST:PORT`, `zookeeper://HOST:PORT`, the path of an SQLite file, or
+ * - An address: `postgres://…`, `mongodb://…`, `redis://…`, `etcd://HOST:PORT`, `zookeeper://HOST:PORT`, the path of an SQLite file, or
  *   `http://…` for a Pawl server (`pawl serve`). If several Pawl servers share a store, pass a list of addresses. If one server
  *   fails, the client uses the next.
- * - A database client of your program: a `Pool` of `pg`, a client of `postgres`, `ioredis` or `redis`, or Prisma, Drizzle, Knex
+ * - A database client of your program: a `Pool` of `pg`, a client of `postgres`, `mongodb`, Mongoose, `ioredis` or `redis`, or Prisma, Drizzle, Knex
  *   or TypeORM on Postgres. For Postgres, install `pg`: Pawl opens its own connections with it.
  * - An engine, such as `await postgresEngine({ pool, schema })` of `pawl/engines/postgres`, if you need the engine's options.
  * - Nothing: then the environment variable `PAWL_SERVER` or `PAWL_DB` must have the address.
@@ -76,6 +77,10 @@ async function engineOf(client: Exclude<Where, string | readonly string[]>): Pro
   if (handle === undefined) return undefined;
   if (handle.dialect === 'redis')
     return (await import('../engines/redis/index.ts')).redisEngine({ client: client as RedisEngineClient });
+  if (handle.dialect === 'mongodb')
+    return (await import('../engines/mongodb/index.ts')).mongodbEngine({
+      client: client as MongodbEngineClient,
+    });
   const source = sourceOf(handle, 'postgres');
   if ('reason' in source)
     throw new InvalidArgumentError('where', `${FORMS} (${source.reason})`, 'another client');

@@ -57,6 +57,20 @@ export const mysqlGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+export const mongodbGuarantees: EngineGuarantees = {
+  engine: 'mongodb',
+  survives: 'the loss of f of 2f+1 members',
+  expiryDecidedBy: "the primary's clock, corrected if it jumps",
+  tokensRestOn: 'the highest version that the transaction sees, and the clock',
+  wakeUp: 'a change stream',
+  durable: true,
+  mutualExclusion: 'yes',
+  needsFencing: true,
+  minTtlMs: 50,
+  // A client that dies inside a commit keeps its session until its transaction is evicted.
+  sweepMs: 750,
+};
+
 export const redisGuarantees: EngineGuarantees = {
   engine: 'redis',
   survives:
@@ -134,6 +148,7 @@ export const allGuarantees: readonly EngineGuarantees[] = [
   sqliteGuarantees,
   postgresGuarantees,
   mysqlGuarantees,
+  mongodbGuarantees,
   redisGuarantees,
   etcdGuarantees,
   zookeeperGuarantees,

@@ -22,6 +22,7 @@ const STORES: readonly {
 }[] = [
   { schemes: ['postgres', 'postgresql'], form: 'postgres://…', open: openPostgres },
   { schemes: ['mysql', 'mariadb'], form: 'mysql://…, mariadb://…', open: openMysql },
+  { schemes: ['mongodb', 'mongodb+srv'], form: 'mongodb://…, mongodb+srv://…', open: openMongodb },
   { schemes: ['redis', 'rediss'], form: 'redis://…, rediss://…', open: openRedis },
   { schemes: ['etcd', 'etcds'], form: 'etcd://HOST:PORT,…, etcds://…', open: openEtcd },
   { schemes: ['zookeeper'], form: 'zookeeper://HOST:PORT,…/PATH', open: openZookeeper },
@@ -60,6 +61,12 @@ async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
 
 async function openMysql({ url }: UrlAddress): Promise<OpenedStore> {
   return alone(await (await import('./mysql/index.ts')).mysqlEngine({ client: url }));
+}
+
+async function openMongodb(address: UrlAddress): Promise<OpenedStore> {
+  const { clientFor } = await import('./mongodb/from-address.ts');
+  const { mongodbEngine } = await import('./mongodb/index.ts');
+  return alone(await mongodbEngine({ client: await clientFor('address', address) }));
 }
 
 async function openRedis(address: UrlAddress): Promise<OpenedStore> {

@@ -258,6 +258,8 @@ it('engines shows the same table as data and in words', async () => {
     'memory',
     'sqlite',
     'postgres',
+    'mysql',
+    'mongodb',
     'redis',
     'etcd',
     'zookeeper',

@@ -1,5 +1,11 @@
 import { handleOf } from '../../adapters/list.ts';
-import { failureOf, type MongoHandle, type MongoSession } from '../../adapters/mongodb.ts';
+import {
+  failureOf,
+  isCollectionName,
+  isDatabaseName,
+  type MongoHandle,
+  type MongoSession,
+} from '../../adapters/mongodb.ts';
 import type { Token } from '../../token.ts';
 import {
   type Bearer,
@@ -114,10 +120,10 @@ export class TransactionFence {
   constructor(options: MongodbFenceOptions) {
     checkRules(options, { database: 1, collection: 1 });
     const { database, collection = 'pawl_fence', ...rules } = options;
-    if (database !== undefined && (typeof database !== 'string' || !/^[^/\\. "$\0]{1,63}$/.test(database))) {
+    if (database !== undefined && !isDatabaseName(database)) {
       throw new FenceUsageError('mongodb', 'The option "database" must be the name of a MongoDB database.');
     }
-    if (typeof collection !== 'string' || !/^[^$\0]+$/.test(collection)) {
+    if (!isCollectionName(collection)) {
       throw new FenceUsageError(
         'mongodb',
         'The option "collection" must be the name of a MongoDB collection.',

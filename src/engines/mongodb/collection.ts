@@ -1,0 +1,144 @@
+import type { Document } from 'mongodb';
+import { StoreUnusableError } from '../../errors.ts';
+import { unavailable } from '../failures.ts';
+import { checkFormat } from '../format.ts';
+import { type Connection, DURABLY, type Run } from './connection.ts';
+import { codeOf, UNAUTHORIZED } from './failures.ts';
+
+/* All documents of a store are in one collection, so that one command can read or write all kinds. See docs/formats.md. */
+
+/** The format of the documents. It changes only if older code could misread them. */
+export const FORMAT = 1;
+/** Counts the additions to {@link FORMAT} that older code can ignore. */
+const REVISION = 1;
+
+const META = 'meta';
+export const ENTRY = 'entry/';
+export const SESSION = 'session/';
+export const GUARD = 'guard/';
+export const COMMIT = 'commit/';
+
+const INDEXED = ['lastVersion', 'dueMs', 'renewedMs'] as const;
+
+/** The server's wall clock in ms, as an expression. */
+const WALL_MS = { $toDouble: '$$NOW' };
+
+/** A query for the document with the lowest (1) or highest (-1) value in a field. */
+export function firstBy(field: (typeof INDEXED)[number], order: 1 | -1): Document[] {
+  return [{ $match: { [field]: { $gte: 0 } } }, { $sort: { [field]: order } }, { $limit: 1 }];
+}
+
+export function withIds(prefix: string, names: Iterable<string>): Document {
+  return { _id: { $in: Array.from(names, (name) => prefix + name) } };
+}
+
+export interface Snapshot {
+  /** The store's time in ms, with its correction. See `store-clock.ts`. */
+  readonly storeMs: number;
+  readonly correction: number;
+  /** The documents that each query has found. */
+  readonly found: readonly (readonly Document[])[];
+}
+
+/** The collection of a store. */
+export class Collection {
+  readonly connection: Connection;
+  readonly name: string;
+  readonly #where: string;
+  #correction = 0;
+
+  constructor(connection: Connection, name: string) {
+    this.connection = connection;
+    this.name = name;
+    this.#where = `The collection ${connection.database}.${name}`;
+  }
+
+  /**
+   * The store's time in ms as an expression, for updates. They cannot read the correction, so this has the one that the engine last
+   * saw. A correction only falls, so an old one never lets a session expire early.
+   */
+  get storeMs(): Document {
+    return { $add: [WALL_MS, this.#correction] };
+  }
+
+  /** Checks the server, and creates the collection if necessary. Several engines may do this at the same time. */
+  async prepare(): Promise<void> {
+    const { command } = this.connection;
+    checkServer(await command({ hello: 1 }));
+    try {
+      const { cursor } = await command({ find: this.name, filter: { _id: META } });
+      if (cursor.firstBatch.length === 0) await this.#create();
+    } catch (error) {
+      if (codeOf((error as Error).cause) !== UNAUTHORIZED) throw error;
+      const detail = `it is empty, or this account has no rights in it. Run "pawl migrate" once with an account that may create indexes, and grant the rights that docs/engines.md lists`;
+      throw new StoreUnusableError(this.#where, detail, { cause: error });
+    }
+  }
+
+  /**
+   * Runs queries with one command. In a transaction, they see one snapshot.
+   *
+   * @param queries an aggregation pipeline for each.
+   * @throws StoreVersionError, StoreCorruptError
+   */
+  async snapshot(run: Run, queries: readonly Document[][]): Promise<Snapshot> {
+    const lookups = queries.map((pipeline, i) => ({
+      $lookup: { from: this.name, pipeline, as: `found${i}` },
+    }));
+    const pipeline = [{ $match: { _id: META } }, { $set: { wallMs: WALL_MS } }, ...lookups];
+    const [meta] = (await run({ aggregate: this.name, pipeline, cursor: {} })).cursor.firstBatch;
+    if (meta === undefined) {
+      const advice = 'Run "pawl migrate" to create it again.';
+      throw unavailable('MongoDB', `the collection ${this.name} was dropped`, 'definite', undefined, advice);
+    }
+    checkFormat(this.#where, String(meta.format), FORMAT);
+    const correction = Number(meta.correctionMs);
+    this.#correction = correction;
+    return { storeMs: meta.wallMs + correction, correction, found: queries.map((_, i) => meta[`found${i}`]) };
+  }
+
+  /** Sets the store's time back, if the correction is still the one that the caller saw. */
+  correct(seen: number, aheadMs: number): Promise<Document> {
+    return this.update({
+      q: { _id: META, correctionMs: seen },
+      u: { $set: { correctionMs: seen - aheadMs } },
+    });
+  }
+
+  /** Runs one update statement outside any transaction. */
+  update(statement: Document): Promise<Document> {
+    return this.connection.command({ update: this.name, updates: [statement], writeConcern: DURABLY });
+  }
+
+  async #create(): Promise<void> {
+    const { command } = this.connection;
+    const indexes = INDEXED.map((name) => ({ name, key: { [name]: 1 }, sparse: true }));
+    await command({ createIndexes: this.name, indexes, writeConcern: DURABLY });
+    const { cursor } = await command({ listIndexes: this.name });
+    if (cursor.firstBatch.some((index: Document) => index.collation !== undefined)) {
+      const detail =
+        'it has a collation, but names must compare byte by byte. Drop it, and Pawl creates it again';
+      throw new StoreUnusableError(this.#where, detail);
+    }
+    const meta = { format: FORMAT, revision: REVISION, correctionMs: 0 };
+    await this.update({ q: { _id: META }, u: { $setOnInsert: meta }, upsert: true });
+  }
+}
+
+/** @param hello the server's answer to the command `hello`. */
+function checkServer({ msg, setName, isreplicaset, isWritablePrimary }: Document): void {
+  if (msg === 'isdbgrid') {
+    const detail =
+      'it is a sharded cluster, whose shards have different clocks. Keep the locks in a replica set';
+    throw new StoreUnusableError('This MongoDB', detail);
+  }
+  if (setName === undefined && isreplicaset !== true) {
+    const detail =
+      'it is a single server, which has no transactions. Start it with --replSet, and call rs.initiate(). One member is enough';
+    throw new StoreUnusableError('This MongoDB', detail);
+  }
+  if (isWritablePrimary !== true) {
+    const advice = 'Check that the replica set is initiated, and name its members without directConnection.';
+    throw unavailable('MongoDB', 'this server is not the primary', 'definite', undefined, advice);
+  }
+}

@@ -1,0 +1,183 @@
+import { randomInt } from 'node:crypto';
+import type { Document } from 'mongodb';
+import { StoreUnusableError } from '../../errors.ts';
+import { MAX_TOKEN } from '../../token.ts';
+import {
+  type CommitResult,
+  type ConditionalWrite,
+  changesNothing,
+  type Version,
+  whyRefused,
+} from '../engine.ts';
+import { FIRST_MS, VERSIONS_PER_MS } from '../versions.ts';
+import { COMMIT, type Collection, ENTRY, firstBy, SESSION, withIds } from './collection.ts';
+import type { Transaction } from './connection.ts';
+import { tooLarge } from './failures.ts';
+import { storedMessage } from './inboxes.ts';
+import { guard, type Sessions, stateOf } from './sessions.ts';
+
+/** A commit notes its version in one of this many documents, chosen at random. So unrelated commits rarely meet. */
+const COMMIT_DOCUMENTS = 1024;
+/** A command can have 16 MiB. */
+const MOST_BYTES = 15_000_000;
+/** More than MongoDB needs around one text, in bytes. */
+const BYTES_AROUND = 160;
+
+/**
+ * Commits batches, each in one transaction. The transaction reads a snapshot, and writes every document that its result depends
+ * on. If another transaction has written one of them since, MongoDB refuses the write, also if the document was created and deleted.
+ *
+ * A new version is higher than all in the snapshot. A commit that the snapshot lacks has not finished, and has no key in common
+ * with this one. So no counter is needed.
+ */
+export class Commits {
+  readonly #collection: Collection;
+  readonly #sessions: Sessions;
+  /** The last version that this engine has chosen. */
+  #last = 0n;
+
+  constructor(collection: Collection, sessions: Sessions) {
+    this.#collection = collection;
+    this.#sessions = sessions;
+  }
+
+  async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    if (batch.length === 0) return [];
+    if (bytesOf(batch) > MOST_BYTES) throw tooLarge();
+    for (;;) {
+      const answer = await this.#collection.connection.commit((transaction) => this.#try(transaction, batch));
+      if ('results' in answer) return answer.results;
+      await this.#sessions.settle(answer.doubtful);
+    }
+  }
+
+  /** @returns the last version before. */
+  raise(version: Version): Promise<Version> {
+    const collection = this.#collection;
+    return collection.connection.transaction(async ({ run }) => {
+      const before = lastVersionOf((await collection.snapshot(run, [LAST_VERSION])).found[0]);
+      if (version > before) await run({ update: collection.name, updates: [noted(version, [])] });
+      return before;
+    });
+  }
+
+  /** @returns `doubtful` if some sessions must be ended or corrected first. */
+  async #try(
+    { run, abandon }: Transaction,
+    batch: readonly ConditionalWrite[],
+  ): Promise<{ results: CommitResult[] } | { doubtful: string[] }> {
+    const sessions = [...new Set(batch.flatMap(({ alive }) => alive))];
+    const _id = {
+      $in: [...withIds(ENTRY, batch.flatMap(keysOf))._id.$in, ...withIds(SESSION, sessions)._id.$in],
+    };
+    const needed = [{ $match: { _id } }, { $project: { version: 1, ended: 1, dueMs: 1, renewedMs: 1 } }];
+    const { storeMs, found } = await this.#collection.snapshot(run, [needed, LAST_VERSION]);
+    const stored = new Map(found[0]?.map((document) => [document._id, document]));
+    const state = (id: string) => stateOf(stored.get(SESSION + id), storeMs);
+    const doubtful = sessions.filter((id) => state(id) === 'expired' || state(id) === 'early');
+    if (doubtful.length > 0) {
+      abandon();
+      return { doubtful };
+    }
+    const changes = new Changes((key) => stored.get(ENTRY + key)?.version ?? null, lastVersionOf(found[1]));
+    const results = batch.map(
+      (write) =>
+        whyRefused(
+          write,
+          (id) => state(id) === 'alive',
+          (key) => changes.versionOf(key),
+        ) ?? changes.add(write, (last) => this.#versionAfter(last, storeMs)),
+    );
+    if (results.every(({ kind }) => kind === 'conflict')) abandon();
+    for (const command of changes.commands(this.#collection.name)) await run(command);
+    return { results };
+  }
+
+  /** Versions also follow the clock. So they still rise if the store loses commits, as after a restore or a forced reconfiguration. */
+  #versionAfter(last: Version, storeMs: number): Version {
+    const byClock = BigInt(Math.floor(storeMs) - FIRST_MS) * BigInt(VERSIONS_PER_MS);
+    this.#last = [last, byClock].reduce((a, b) => (a > b ? a : b), this.#last) + 1n;
+    if (this.#last > MAX_TOKEN)
+      throw new StoreUnusableError('The MongoDB store', 'it has used up all tokens');
+    return this.#last;
+  }
+}
+
+/** What the accepted writes of a batch do to a snapshot. */
+class Changes {
+  readonly #storedVersionOf: (key: string) => Version | null;
+  /** The new state of each changed key. `null` if it is deleted. */
+  readonly #entries = new Map<string, { value: string; version: Version } | null>();
+  readonly #checked = new Set<string>();
+  readonly #sessions = new Set<string>();
+  readonly #messages: Document[] = [];
+  #version: Version;
+  #hasNewVersion = false;
+
+  constructor(storedVersionOf: (key: string) => Version | null, lastVersion: Version) {
+    this.#storedVersionOf = storedVersionOf;
+    this.#version = lastVersion;
+  }
+
+  versionOf(key: string): Version | null {
+    return this.#entries.has(key) ? (this.#entries.get(key)?.version ?? null) : this.#storedVersionOf(key);
+  }
+
+  add(write: ConditionalWrite, versionAfter: (last: Version) => Version): CommitResult {
+    if (write.puts.length + write.messages.length > 0) {
+      this.#version = versionAfter(this.#version);
+      this.#hasNewVersion = true;
+    }
+    const version = this.#version;
+    if (!changesNothing(write)) {
+      for (const key of keysOf(write)) this.#checked.add(key);
+      for (const id of write.alive) this.#sessions.add(id);
+    }
+    for (const { key, value } of write.puts) this.#entries.set(key, { value, version });
+    for (const key of write.deletes) this.#entries.set(key, null);
+    for (const message of write.messages) this.#messages.push(storedMessage(message, version));
+    return { kind: 'committed', version };
+  }
+
+  *commands(collection: string): Iterable<Document> {
+    const updates = Array.from(this.#sessions, guard);
+    const deleted: string[] = [];
+    for (const key of this.#checked) {
+      const q = { _id: ENTRY + key };
+      const [entry, isStored] = [this.#entries.get(key), this.#storedVersionOf(key) !== null];
+      if (entry) updates.push({ q, u: entry, upsert: true });
+      // MongoDB sees no conflict with what a transaction has only read. So write it, and create a missing document for a moment.
+      else if (entry === undefined || !isStored)
+        updates.push({ q, u: { $inc: { checks: 1 } }, upsert: true });
+      if (this.versionOf(key) === null) deleted.push(key);
+    }
+    if (this.#hasNewVersion) updates.push(noted(this.#version, this.#messages));
+    if (updates.length > 0) yield { update: collection, updates };
+    if (deleted.length > 0) yield { delete: collection, deletes: [{ q: withIds(ENTRY, deleted), limit: 0 }] };
+  }
+}
+
+const LAST_VERSION = [...firstBy('lastVersion', -1), { $project: { _id: 0, lastVersion: 1 } }];
+
+function lastVersionOf(found: readonly Document[] | undefined): Version {
+  return found?.[0]?.lastVersion ?? 0n;
+}
+
+/** An update that stores the version of a commit. The change streams of other engines get its messages. */
+function noted(lastVersion: Version, messages: readonly Document[]): Document {
+  return { q: { _id: COMMIT + randomInt(COMMIT_DOCUMENTS) }, u: { lastVersion, messages }, upsert: true };
+}
+
+function keysOf({ conditions, puts, deletes }: ConditionalWrite): string[] {
+  return [...conditions.map(({ key }) => key), ...puts.map(({ key }) => key), ...deletes];
+}
+
+function bytesOf(batch: readonly ConditionalWrite[]): number {
+  const texts = batch.flatMap((write) => [
+    ...keysOf(write),
+    ...write.alive,
+    ...write.puts.map(({ value }) => value),
+    ...write.messages.map(({ text }) => text),
+  ]);
+  return texts.reduce((sum, text) => sum + Buffer.byteLength(text) + BYTES_AROUND, 0);
+}

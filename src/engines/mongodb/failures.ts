@@ -1,0 +1,80 @@
+import { type ErrorOutcome, InvalidArgumentError, PawlError } from '../../errors.ts';
+import { messageOf, unavailable } from '../failures.ts';
+
+export const UNAUTHORIZED = 13;
+const AUTHENTICATION_FAILED = 18;
+/** Another transaction has written the document. */
+export const WRITE_CONFLICT = 112;
+const NO_SUCH_TRANSACTION = 251;
+/** Another engine has killed the session while a command of it began. */
+const INTERRUPTED = 11601;
+const NOT_PRIMARY = new Set([189, 10107, 11602, 13435, 13436]);
+/** A document, a `$lookup` or a transaction is too large. */
+const TOO_LARGE = new Set([10334, 4568, 388]);
+
+/** The server's error code. `NaN` for other errors. */
+export function codeOf(error: unknown): number {
+  return Number((error as { code?: unknown } | undefined)?.code);
+}
+
+function hasLabel(error: unknown, label: string): boolean {
+  return (error as { hasErrorLabel?(label: string): boolean } | undefined)?.hasErrorLabel?.(label) === true;
+}
+
+function nameOf(error: unknown): string {
+  return String((error as { name?: unknown } | undefined)?.name);
+}
+
+export function isNotPrimary(error: unknown): boolean {
+  return NOT_PRIMARY.has(codeOf(error));
+}
+
+/** Whether a transaction has surely not committed, even if its commit was sent. Without the label, a failover can undo this answer. */
+export function isAborted(error: unknown): boolean {
+  return codeOf(error) === NO_SUCH_TRANSACTION && hasLabel(error, 'TransientTransactionError');
+}
+
+/** Whether a second attempt may succeed, perhaps on a new primary. */
+export function isTransient(error: unknown): boolean {
+  if (nameOf(error) === 'MongoServerSelectionError') return false;
+  return (
+    hasLabel(error, 'TransientTransactionError') ||
+    isNotPrimary(error) ||
+    codeOf(error) === INTERRUPTED ||
+    /Network|PoolCleared|ClientClosed|NotConnected/.test(nameOf(error))
+  );
+}
+
+/** Whether a command has surely not run. */
+export function isRefusal(error: unknown): boolean {
+  return codeOf(error) === UNAUTHORIZED || nameOf(error) === 'MongoServerSelectionError';
+}
+
+export function tooLarge(): InvalidArgumentError {
+  return new InvalidArgumentError('the call', 'small enough for one command of MongoDB', 'larger');
+}
+
+/** Converts an error of the driver to an error of Pawl. */
+export function toPawlError(error: unknown, outcome: ErrorOutcome): PawlError {
+  if (error instanceof PawlError) return error;
+  if (TOO_LARGE.has(codeOf(error)) && outcome === 'definite') return tooLarge();
+  // The server's refusal quotes the whole command.
+  const said = messageOf(error).replace(/ to execute command \{ (\w+).*/s, ' to execute "$1"');
+  return unavailable('MongoDB', said, outcome, error, adviceFor(error));
+}
+
+function adviceFor(error: unknown): string | undefined {
+  if (isNotPrimary(error)) return 'Name the members of the replica set, without directConnection.';
+  if (nameOf(error) === 'MongoServerSelectionError')
+    return 'Check that the replica set has a primary, and that this machine reaches it under its name in the set.';
+  switch (codeOf(error)) {
+    case UNAUTHORIZED:
+      return 'Grant the rights that docs/engines.md lists.';
+    case AUTHENTICATION_FAILED:
+      return 'Check the user, the password and authSource.';
+    case WRITE_CONFLICT:
+      return 'Another transaction keeps the locks. If Pawl uses several accounts, grant them inprog and killAnySession.';
+    default:
+      return undefined;
+  }
+}

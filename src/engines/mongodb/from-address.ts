@@ -1,0 +1,37 @@
+import type { MongoClient } from 'mongodb';
+import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
+import { notInstalled } from '../driver.ts';
+import { messageOf } from '../failures.ts';
+
+/**
+ * Makes a client for `mongodb://…` or `mongodb+srv://…`. It is not connected yet.
+ *
+ * @throws InvalidArgumentError, which never shows a password; StoreUnusableError if the driver is not installed
+ */
+export async function clientFor(parameter: string, { scheme, url }: UrlAddress): Promise<MongoClient> {
+  const [, account = '', hosts = '', rest = ''] = /:\/\/([^/?#]*@)?([^/?#]*)(.*)/s.exec(url) ?? [];
+  // The driver takes what follows the first `@` for a host.
+  if (/@./s.test(account)) throw wrongAddress(parameter, PERCENT_ENCODED, url);
+  const isValid = (host: string) => {
+    try {
+      checkDriverUrl(parameter, { scheme, url: `${scheme}://${account}${host}${rest}` });
+      return host !== '';
+    } catch {
+      return false;
+    }
+  };
+  if (!hosts.split(',').every(isValid)) {
+    const expected = rest.includes('@') ? PERCENT_ENCODED : `a URL such as ${scheme}://HOST/DATABASE`;
+    throw wrongAddress(parameter, expected, url);
+  }
+  const { MongoClient } = await import('mongodb').catch(notInstalled('mongodb'));
+  try {
+    return new MongoClient(url);
+  } catch (error) {
+    const said = messageOf(error);
+    if (/URI malformed|unescaped/i.test(said)) throw wrongAddress(parameter, PERCENT_ENCODED, url);
+    // The driver may quote the address, or a part of it.
+    const [reason] = said.split(/ ["']?(?:mongodb|\S*@)/);
+    throw wrongAddress(parameter, `a connection string of MongoDB (${reason})`, url);
+  }
+}

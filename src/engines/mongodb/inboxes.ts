@@ -1,0 +1,123 @@
+import type { Document } from 'mongodb';
+import type { Clock } from '../../clock.ts';
+import type { Message, Version } from '../engine.ts';
+import { inTime } from '../failures.ts';
+import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
+import { Reconnection } from '../reconnection.ts';
+import type { Collection } from './collection.ts';
+import { send } from './connection.ts';
+import { Turns } from './turns.ts';
+
+/** An element of the field `messages`, which any new or replaced document can have. */
+export function storedMessage({ inbox, text }: Message, version: Version): Document {
+  return { inbox, payload: `${version} ${text}` };
+}
+
+/**
+ * A change stream of the messages to some inboxes. The driver's own class does not tell when the server has begun to watch.
+ *
+ * @returns when the server has begun.
+ * @throws errors of the driver
+ */
+export async function openStream(
+  { connection, name }: Collection,
+  inboxes: readonly string[],
+): Promise<Stream> {
+  const client = await connection.client();
+  const session = client.startSession();
+  const run = (command: Document) => send(client, connection.database, command, session);
+  const pipeline = [
+    { $changeStream: {} },
+    { $match: { 'fullDocument.messages.inbox': { $in: inboxes } } },
+    { $project: { 'fullDocument.messages': 1 } },
+  ];
+  try {
+    const { id } = (await run({ aggregate: name, pipeline, cursor: { batchSize: 0 } })).cursor;
+    return {
+      inboxes,
+      next: async () => {
+        const { cursor } = await run({ getMore: id, collection: name });
+        return cursor.nextBatch.flatMap((change: Document) => change.fullDocument.messages);
+      },
+      // The session is busy while `next` waits, so the cursor is killed from outside.
+      close: () =>
+        void send(client, connection.database, { killCursors: name, cursors: [id] })
+          .finally(() => session.endSession())
+          .catch(leaveToThePoll),
+    };
+  } catch (error) {
+    await session.endSession();
+    throw error;
+  }
+}
+
+interface Stream {
+  readonly inboxes: readonly string[];
+  /** Waits some seconds for messages. */
+  next(): Promise<Document[]>;
+  close(): void;
+}
+
+/** Delivers messages between engines through one change stream. The server sends an engine only the commits that concern it. */
+export class Inboxes extends ChannelInboxes {
+  readonly #collection: Collection;
+  readonly #clock: Clock;
+  readonly #inboxes = new Set<string>();
+  readonly #streams: Reconnection<void>;
+  #stream: Stream | undefined;
+
+  constructor(collection: Collection, clock: Clock) {
+    super();
+    this.#collection = collection;
+    this.#clock = clock;
+    const turns = new Turns(1);
+    // Subscriptions of the same moment share one stream.
+    const open = () => Promise.resolve().then(() => turns.run(() => this.#open()));
+    this.#streams = new Reconnection({ clock, open, isNeeded: () => this.#inboxes.size > 0 });
+  }
+
+  close(): void {
+    this.forgetListeners();
+    this.#inboxes.clear();
+    this.#replace(undefined);
+  }
+
+  protected override channelOf(inbox: string): string {
+    return inbox;
+  }
+
+  /** A stream cannot change its filter, so a new inbox needs a new stream. */
+  protected override listen(inbox: string): Promise<unknown> {
+    this.#inboxes.add(inbox);
+    this.#streams.lost();
+    return inTime(this.#clock, this.#streams.get());
+  }
+
+  protected override async unlisten(inbox: string): Promise<void> {
+    this.#inboxes.delete(inbox);
+  }
+
+  async #open(): Promise<void> {
+    const inboxes = [...this.#inboxes];
+    if (inboxes.every((inbox) => this.#stream?.inboxes.includes(inbox))) return;
+    const stream = await openStream(this.#collection, inboxes);
+    this.#replace(stream);
+    void this.#follow(stream);
+  }
+
+  async #follow(stream: Stream): Promise<void> {
+    try {
+      while (this.#stream === stream)
+        for (const { inbox, payload } of await stream.next()) this.hear(inbox, String(payload));
+    } catch {
+      if (this.#stream !== stream) return;
+      this.#replace(undefined);
+      this.#streams.lost();
+    }
+  }
+
+  #replace(stream: Stream | undefined): void {
+    this.#stream?.close();
+    this.#stream = stream;
+  }
+}

@@ -1,0 +1,203 @@
+import type { MongoClient } from 'mongodb';
+import { handleOf } from '../../adapters/list.ts';
+import { isCollectionName, isDatabaseName } from '../../adapters/mongodb.ts';
+import { type Clock, systemClock } from '../../clock.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { EndingsFeed, PROMPT_MS } from '../endings-feed.ts';
+import type {
+  CommitResult,
+  ConditionalWrite,
+  Engine,
+  Entry,
+  Finding,
+  ReadQuery,
+  ReadResult,
+  Version,
+} from '../engine.ts';
+import { mongodbGuarantees } from '../guarantees.ts';
+import { type InboxListener, OwnInboxes } from '../inboxes.ts';
+import { trialFindings } from '../trial.ts';
+import { checkVersionFloor } from '../versions.ts';
+import { Collection } from './collection.ts';
+import { Commits } from './commit.ts';
+import { Connection } from './connection.ts';
+import { list, read } from './entries.ts';
+import { toPawlError } from './failures.ts';
+import { mongodbFindings } from './findings.ts';
+import { Inboxes } from './inboxes.ts';
+import { Sessions, SHORT_SESSIONS } from './sessions.ts';
+
+export { mongodbGuarantees } from '../guarantees.ts';
+
+/** A `MongoClient` of `mongodb`, a `Connection` of Mongoose, or `mongoose` itself. */
+export interface MongodbEngineClient {
+  startSession(...args: never[]): unknown;
+}
+
+export interface MongodbEngineOptions {
+  /**
+   * The engine copies the servers, the account and the TLS settings of this client, and opens its own connections. So renewals never
+   * wait behind your queries, and your read preference and write concern do not apply.
+   */
+  readonly client: MongodbEngineClient;
+  /** Default: the client's database. */
+  readonly database?: string;
+  /** The collection for the locks. The engine creates it if it does not exist. Default `pawl_locks`. */
+  readonly collection?: string;
+  readonly clock?: Clock;
+}
+
+/**
+ * Creates an engine that stores locks in a MongoDB replica set. Its connections keep the process running until you close it.
+ *
+ * @throws InvalidArgumentError, StoreVersionError, StoreUnusableError, EngineUnavailableError
+ */
+export async function mongodbEngine(options: MongodbEngineOptions): Promise<Engine> {
+  checkOptions(options, { client: 1, database: 1, collection: 1, clock: 1 });
+  const { collection = 'pawl_locks', clock = systemClock } = options;
+  const handle = handleOf(options.client);
+  if (handle?.dialect !== 'mongodb' || handle.session !== undefined)
+    throw new InvalidArgumentError(
+      'client',
+      'a MongoClient, or mongoose or one of its connections',
+      options.client,
+    );
+  const found = await handle.connect().catch((error) => Promise.reject(toPawlError(error, 'definite')));
+  if (found === undefined)
+    throw new InvalidArgumentError('client', 'connected: call connect of Mongoose first', 'not connected');
+  const { database = found.db?.databaseName } = options;
+  if (!isDatabaseName(database))
+    throw new InvalidArgumentError('database', 'the name of a MongoDB database', database);
+  if (!isCollectionName(collection))
+    throw new InvalidArgumentError('collection', 'the name of a MongoDB collection', collection);
+  const connection = new Connection(found.client as MongoClient, database, collection, clock);
+  const engine = new MongodbEngine(new Collection(connection, collection), clock);
+  try {
+    await engine.start();
+  } catch (error) {
+    await engine.close();
+    throw error;
+  }
+  return engine;
+}
+
+class MongodbEngine implements Engine {
+  readonly guarantees = mongodbGuarantees;
+  readonly #clock: Clock;
+  readonly #collection: Collection;
+  readonly #sessions: Sessions;
+  readonly #commits: Commits;
+  readonly #inboxes: Inboxes;
+  readonly #ownInboxes = new OwnInboxes();
+  readonly #endings: EndingsFeed;
+  #closing: Promise<void> | undefined;
+
+  constructor(collection: Collection, clock: Clock) {
+    this.#clock = clock;
+    this.#collection = collection;
+    this.#sessions = new Sessions(collection, clock);
+    this.#commits = new Commits(collection, this.#sessions);
+    this.#inboxes = new Inboxes(collection, clock);
+    this.#endings = new EndingsFeed({
+      clock,
+      look: () => this.#sessions.look(),
+      hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
+    });
+  }
+
+  /** Prepares the collection. Also reads the server's clock, so that the engine notices later jumps of that clock. */
+  async start(): Promise<void> {
+    await this.#collection.prepare();
+    await this.#sessions.timed([]);
+  }
+
+  async read(query: ReadQuery): Promise<ReadResult> {
+    await this.#ready();
+    return read(this.#collection, query);
+  }
+
+  async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
+    await this.#ready();
+    return list(this.#collection, prefix, limit, after);
+  }
+
+  async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    await this.#ready();
+    return this.#ownInboxes.commit(batch, (rest) => this.#commits.commit(rest));
+  }
+
+  async openSession(id: string, ttlMs: number): Promise<boolean> {
+    await this.#ready();
+    const isOpen = await this.#sessions.open(id, ttlMs);
+    if (ttlMs < PROMPT_MS) this.#endings.expect(ttlMs);
+    return isOpen;
+  }
+
+  async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    this.#checkOpen();
+    return this.#sessions.renew(ids);
+  }
+
+  async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    await this.#ready();
+    return this.#sessions.timesLeft(ids);
+  }
+
+  async endSession(id: string): Promise<void> {
+    await this.#ready();
+    await this.#sessions.end(id);
+  }
+
+  watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
+    this.#checkOpen();
+    return this.#endings.watch(listener, lazy);
+  }
+
+  /** A failover loses no commit that a majority has, so deleted entries do not come back. */
+  async forgetSessions(ids: readonly string[]): Promise<void> {
+    await this.#ready();
+    await this.#sessions.forget(ids);
+  }
+
+  subscribe(inbox: string, listener: InboxListener): () => void {
+    this.#checkOpen();
+    return this.#ownInboxes.subscribe(inbox, listener, this.#inboxes.subscribe(inbox, listener));
+  }
+
+  async raiseVersion(version: Version): Promise<Version> {
+    checkVersionFloor(version);
+    await this.#ready();
+    return this.#commits.raise(version);
+  }
+
+  async check(): Promise<readonly Finding[]> {
+    await this.#ready();
+    return [
+      ...(await mongodbFindings(this.#collection, this.#clock)),
+      ...(await trialFindings(this, 10_000)),
+    ];
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#end();
+    return this.#closing;
+  }
+
+  async #end(): Promise<void> {
+    this.#endings.close();
+    this.#ownInboxes.close();
+    this.#inboxes.close();
+    await this.#collection.connection.close();
+  }
+
+  /** When a call returns, all earlier subscriptions must be active. So each call waits for them first. */
+  #ready(): Promise<unknown> {
+    this.#checkOpen();
+    return this.#inboxes.ready;
+  }
+
+  #checkOpen(): void {
+    if (this.#closing !== undefined) throw new ClosedError('The MongoDB engine');
+  }
+}

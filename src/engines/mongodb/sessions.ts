@@ -1,0 +1,172 @@
+import type { Document } from 'mongodb';
+import type { Clock } from '../../clock.ts';
+import { CLEAN_UP_MS, type EndingsLook, PROMPT_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { StoreClock } from '../store-clock.ts';
+import { type Collection, firstBy, GUARD, SESSION, type Snapshot, withIds } from './collection.ts';
+import { DURABLY } from './connection.ts';
+import { storedMessage } from './inboxes.ts';
+
+/** When an engine opens a session with a short TTL, it tells the other engines through this inbox. */
+export const SHORT_SESSIONS = 'short sessions';
+/** Shortest pause between two searches for ended sessions, in ms. */
+const SHORTEST_PAUSE_MS = 50;
+/** Largest jump back of the server's clock that Pawl ignores, in ms. */
+const STEP_BACK_MS = 1000;
+
+/** What a session's document says at a time. A session is `early` if its last renewal seems to be in the future. */
+export function stateOf(
+  session: Document | undefined,
+  storeMs: number,
+): 'ended' | 'expired' | 'early' | 'alive' {
+  if (session === undefined || session.ended) return 'ended';
+  if (session.dueMs <= storeMs) return 'expired';
+  return session.renewedMs > storeMs + STEP_BACK_MS ? 'early' : 'alive';
+}
+
+/**
+ * An update that changes the guard of a session. A commit that needs the session writes its guard, and so does the end of the
+ * session. So one of the two comes first. Renewals do not write the guard, and so never wait for a commit.
+ */
+export function guard(id: string): Document {
+  return { q: { _id: GUARD + id }, u: { $inc: { writes: 1 } }, upsert: true };
+}
+
+/** The sessions of a store. `dueMs` is the time at which a live session expires, or at which an ended one is reported. */
+export class Sessions {
+  readonly #collection: Collection;
+  readonly #storeClock: StoreClock;
+
+  constructor(collection: Collection, clock: Clock) {
+    this.#collection = collection;
+    this.#storeClock = new StoreClock(clock);
+  }
+
+  async open(id: string, ttlMs: number): Promise<boolean> {
+    const { storeMs } = this.#collection;
+    const messages =
+      ttlMs < PROMPT_MS ? [storedMessage({ inbox: SHORT_SESSIONS, text: `${ttlMs}` }, 0n)] : [];
+    const session = { ended: false, ttlMs, renewedMs: storeMs, dueMs: { $add: [storeMs, ttlMs] }, messages };
+    const unlessItExists = [{ $replaceWith: { $mergeObjects: [session, '$$ROOT'] } }];
+    const { upserted } = await this.#collection.update({
+      q: { _id: SESSION + id },
+      u: unlessItExists,
+      upsert: true,
+    });
+    return upserted !== undefined || (await this.renew([id], ttlMs)).size > 0;
+  }
+
+  /** @param ttlMs a new TTL. @returns the sessions that were alive. */
+  async renew(ids: readonly string[], ttlMs?: number): Promise<ReadonlySet<string>> {
+    const alive = new Set(ids);
+    while (alive.size > 0) {
+      const { storeMs } = this.#collection;
+      // Two renewals can overtake each other. And only a write that changes something shows that the server is still the primary.
+      const renewed = {
+        ttlMs: ttlMs ?? '$ttlMs',
+        renewedMs: { $max: ['$renewedMs', storeMs] },
+        renewals: { $add: [{ $ifNull: ['$renewals', 0] }, 1] },
+      };
+      const { n } = await this.#collection.update({
+        q: { ...withIds(SESSION, alive), ended: false, $expr: { $gt: ['$dueMs', storeMs] } },
+        u: [{ $set: renewed }, { $set: { dueMs: { $add: ['$renewedMs', '$ttlMs'] } } }],
+        multi: true,
+      });
+      if (n === alive.size) break;
+      const living = await this.settle([...alive]);
+      for (const id of alive) if (!living.has(id)) alive.delete(id);
+    }
+    return alive;
+  }
+
+  async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
+    const { connection } = this.#collection;
+    const { storeMs, found } = await this.#collection.snapshot(connection.command, [byIds(ids)]);
+    const living = found.flat().filter(({ ended, dueMs }) => !ended && dueMs > storeMs);
+    return new Map(living.map((session) => [idOf(session), session.dueMs - storeMs]));
+  }
+
+  /** Ends those of the sessions that have expired, and gives early ones their TTL from now. @returns those that are alive. */
+  async settle(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    const { storeMs: trustedMs } = await this.timed([]);
+    const hasExpired = ({ dueMs, ended }: Document, storeMs: number) =>
+      !ended && dueMs <= Math.min(trustedMs, storeMs);
+    const { others } = await this.#end(byIds(ids), hasExpired, 0);
+    return new Set(others.filter(({ ended }) => !ended).map(idOf));
+  }
+
+  async end(id: string): Promise<void> {
+    await this.#end(byIds([id]), ({ ended }) => !ended, 0);
+  }
+
+  /** Ends expired sessions, and takes ended ones for this engine to clean up. If there are none, this is one read. */
+  async look(): Promise<EndingsLook> {
+    const { storeMs: trustedMs, found } = await this.timed([firstBy('dueMs', 1), firstBy('renewedMs', -1)]);
+    const [next, latest] = found.map(([first]) => first);
+    if (next === undefined) return { ended: [], nextMs: undefined };
+    if (next.dueMs > trustedMs && stateOf(latest, trustedMs) !== 'early')
+      return { ended: [], nextMs: Math.max(SHORTEST_PAUSE_MS, next.dueMs - trustedMs) };
+    const $or = [{ dueMs: { $lte: trustedMs } }, { renewedMs: { $gt: trustedMs + STEP_BACK_MS } }];
+    const isDue = ({ dueMs }: Document, storeMs: number) => dueMs <= Math.min(trustedMs, storeMs);
+    const { chosen } = await this.#end([{ $match: { $or } }, { $limit: TAKEN_AT_ONCE }], isDue, CLEAN_UP_MS);
+    return { ended: chosen.map(idOf), nextMs: SHORTEST_PAUSE_MS };
+  }
+
+  async forget(ids: readonly string[]): Promise<void> {
+    const { connection, name } = this.#collection;
+    const deletes = [withIds(GUARD, ids), { ...withIds(SESSION, ids), ended: true }].map((q) => ({
+      q,
+      limit: 0,
+    }));
+    await connection.command({ delete: name, deletes, writeConcern: DURABLY });
+  }
+
+  /** Runs queries outside a transaction. If the server's clock has jumped forward, corrects the store's time first. */
+  timed(queries: readonly Document[][]): Promise<Snapshot> {
+    const collection = this.#collection;
+    return this.#storeClock.ask({
+      ask: async (latestMs) => {
+        const snapshot = await collection.snapshot(collection.connection.command, queries);
+        return { ...snapshot, value: snapshot.storeMs > latestMs ? undefined : snapshot };
+      },
+      correct: (correction, aheadMs) => collection.correct(correction, aheadMs),
+    });
+  }
+
+  /**
+   * Ends the chosen ones among the sessions that a query finds. Gives the early ones among the others their TTL from now.
+   *
+   * @param reportInMs when to report the chosen sessions.
+   */
+  #end(
+    query: Document[],
+    isChosen: (session: Document, storeMs: number) => boolean,
+    reportInMs: number,
+  ): Promise<{ chosen: Document[]; others: Document[] }> {
+    const collection = this.#collection;
+    return collection.connection.transaction(async ({ run }) => {
+      const { storeMs, found } = await collection.snapshot(run, [query]);
+      const chosen = found.flat().filter((session) => isChosen(session, storeMs));
+      const others = found.flat().filter((session) => !isChosen(session, storeMs));
+      const fromNow = [
+        { $set: { renewedMs: collection.storeMs, dueMs: { $add: [collection.storeMs, '$ttlMs'] } } },
+      ];
+      const updates = [
+        ...chosen.map(({ _id }) => ({ q: { _id }, u: { ended: true, dueMs: storeMs + reportInMs } })),
+        ...chosen.filter(({ ended }) => !ended).map((session) => guard(idOf(session))),
+        ...others
+          .filter((each) => stateOf(each, storeMs) === 'early')
+          .map(({ _id }) => ({ q: { _id }, u: fromNow })),
+      ];
+      if (updates.length > 0) await run({ update: collection.name, updates });
+      return { chosen, others };
+    });
+  }
+}
+
+function byIds(ids: readonly string[]): Document[] {
+  return [{ $match: withIds(SESSION, ids) }];
+}
+
+function idOf({ _id }: Document): string {
+  return _id.slice(SESSION.length);
+}
