@@ -37,6 +37,7 @@ export class Reconnection<C> {
   lost(): void {
     this.#connection = undefined;
     const { clock, isNeeded } = this.#options;
+    if (!isNeeded()) return;
     const open = () => {
       this.#timer = undefined;
       if (isNeeded()) this.get().catch(leaveToReconnection);

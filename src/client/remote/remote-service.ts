@@ -1,5 +1,5 @@
 import { withResolvers } from '../../builtins.ts';
-import { type Clock, sleep } from '../../clock.ts';
+import type { Clock, Timer } from '../../clock.ts';
 import type { EngineGuarantees } from '../../engines/engine.ts';
 import {
   ClosedError,
@@ -21,7 +21,7 @@ import {
 } from '../../protocol/messages.ts';
 import type { LockService } from '../../protocol/service.ts';
 import { CLOSE_CODES, type Closing, type Transport } from '../../protocol/transport.ts';
-import { settle } from '../retries.ts';
+import { retry } from '../retries.ts';
 import { Requests } from './requests.ts';
 
 /** How long the client waits for the server's first message on a new connection, in ms. */
@@ -67,8 +67,10 @@ export class RemoteService implements LockService {
   readonly #requests: Requests;
   readonly #greeting = withResolvers<void>();
   readonly #listeners = new Map<string, Listener>();
-  /** Sessions whose events the client has asked for, while the server has not answered yet. */
-  readonly #subscribing = new Set<string>();
+  /** Sessions whose events the client has asked for, while the server has not answered yet, with the retries of that call. */
+  readonly #subscribing = new Map<string, Timer>();
+  /** Ends the wait for a greeting, or the pause between two rounds of connection attempts. */
+  #stopConnecting: (() => void) | undefined;
   #guarantees: EngineGuarantees | undefined;
   #current: Transport | undefined;
   #connecting = false;
@@ -133,6 +135,8 @@ export class RemoteService implements LockService {
 
   async close(): Promise<void> {
     this.#closed = true;
+    this.#stopConnecting?.();
+    for (const retries of this.#subscribing.values()) retries.cancel();
     this.#requests.flush();
     this.#current?.close(1000, '');
     this.#current = undefined;
@@ -145,9 +149,8 @@ export class RemoteService implements LockService {
   /** Asks the server to send the events of a session. Retries, because a busy server may refuse. */
   #subscribe(session: string): void {
     if (this.#subscribing.has(session)) return;
-    this.#subscribing.add(session);
     let isLate = false;
-    const goOn = () => {
+    const mayRetry = () => {
       isLate = true;
       return this.#listeners.has(session);
     };
@@ -156,10 +159,9 @@ export class RemoteService implements LockService {
       // The first attempt failed, so the client may have missed events until now.
       if (isHeard && isLate) this.#listeners.get(session)?.onInterrupted();
     };
-    settle(this.#options.clock, () => this.ask({ method: 'listen', session }), goOn).then(
-      () => over(true),
-      () => over(false),
-    );
+    const listen = () => this.ask({ method: 'listen', session });
+    const reply = { answered: () => over(true), failed: () => over(false) };
+    this.#subscribing.set(session, retry(this.#options.clock, listen, mayRetry, reply));
   }
 
   #connect(): void {
@@ -171,7 +173,7 @@ export class RemoteService implements LockService {
   }
 
   async #tryServers(): Promise<void> {
-    const { urls, dialer, clock } = this.#options;
+    const { urls, dialer } = this.#options;
     let mismatches = 0;
     for (let failures = 0; !this.#closed; ) {
       const url = urls[this.#attempts++ % urls.length] ?? '';
@@ -193,8 +195,18 @@ export class RemoteService implements LockService {
       const round = failures / urls.length - 1;
       const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(round, 10));
       // A random pause, so that not all clients of a failed server reconnect at the same time.
-      await sleep(clock, Math.ceil(pauseMs * (0.5 + Math.random() / 2)), { keepProcess: false });
+      if (!this.#closed) await this.#pause(Math.ceil(pauseMs * (0.5 + Math.random() / 2)));
     }
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#options.clock.setTimer(delayMs, resolve, { keepProcess: false });
+      this.#stopConnecting = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 
   /** The server refuses this client. A retry would not help, so all waiting calls fail. */
@@ -212,6 +224,10 @@ export class RemoteService implements LockService {
       reject(new EngineUnavailableError('The server did not greet.', 'definite'));
     };
     const timer = this.#options.clock.setTimer(HELLO_LIMIT_MS, silent, { keepProcess: false });
+    this.#stopConnecting = () => {
+      timer.cancel();
+      if (this.#current !== transport) transport.close(1000, '');
+    };
     const onMessage = (message: Message) => {
       // An old connection may still receive answers. Ignore them, because each connection numbers its calls from 0.
       const isCurrent = this.#current === transport;

@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../../clock.ts';
+import { type Clock, type Timer, within } from '../../clock.ts';
 import { EngineUnavailableError, InvalidArgumentError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
 import { leaveToReconnection, Reconnection } from '../reconnection.ts';
@@ -162,7 +162,7 @@ export class MainConnection {
     this.#pinger?.cancel();
     const connection = this.#connection;
     if (connection === undefined) return;
-    await Promise.race([connection.closeSession(), sleep(this.clock, FAREWELL_MS, { keepProcess: false })]);
+    await within(this.clock, FAREWELL_MS, connection.closeSession());
     connection.drop();
   }
 

@@ -1,0 +1,80 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { Redis } from 'ioredis';
+import pg from 'pg';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect, systemClock } from '../../src/index.ts';
+import { memoryEngine } from '../../src/testing/index.ts';
+import { haveStore, KINDS, startStore } from '../releases/test-stores.ts';
+import { running, until } from '../server/setup.ts';
+
+/** Records where each timer was set that has neither fired nor been cancelled. */
+function pendingTimers(clock) {
+  const pending = new Set();
+  const setTimer = clock.setTimer.bind(clock);
+  const spy = vi.spyOn(clock, 'setTimer').mockImplementation((delayMs, fire, options) => {
+    const origin = new Error(`A timer of ${delayMs} ms`);
+    pending.add(origin);
+    const timer = setTimer(delayMs, () => pending.delete(origin) && fire(), options);
+    return { cancel: () => pending.delete(origin) && timer.cancel() };
+  });
+  onTestFinished(() => spy.mockRestore());
+  return () => [...pending].map(({ stack }) => stack);
+}
+
+const listenersOf = (emitter) => emitter.eventNames().map((name) => [name, emitter.listenerCount(name)]);
+
+/** Closes a client that holds one lock and waits for another one. */
+async function expectNothingLeft(where, { emitters = [], clock = systemClock, beforeClose = () => {} } = {}) {
+  const timers = pendingTimers(clock);
+  const disable = vi.spyOn(AsyncLocalStorage.prototype, 'disable');
+  onTestFinished(() => disable.mockRestore());
+  const listeners = () => [process, ...emitters].map(listenersOf);
+  const before = listeners();
+
+  const pawl = await connect(where, { clock });
+  await pawl.withLock('x', () => {});
+  await pawl.acquire('x');
+  const waiting = pawl.acquire('x').catch((error) => error.code);
+  await until(async () => (await pawl.inspect('x')).waiting === 1);
+  expect(timers()).not.toEqual([]);
+  await beforeClose();
+  await pawl.close();
+
+  expect(await waiting).toBe('PAWL_CLOSED');
+  expect(timers()).toEqual([]);
+  expect(listeners()).toEqual(before);
+  expect(disable).toHaveBeenCalled();
+}
+
+describe('`close()` leaves no timer, listener or async context', () => {
+  const SCHEMES = { etcd: 'etcd://', zookeeper: 'zookeeper://' };
+
+  it('in memory', () => expectNothingLeft(memoryEngine()));
+
+  for (const kind of KINDS) {
+    it.skipIf(!haveStore(kind))(`with the address of ${kind}`, async () => {
+      await using store = await startStore(kind);
+      await expectNothingLeft((SCHEMES[kind] ?? '') + store.address.replace('http://', ''));
+    });
+  }
+
+  it.skipIf(!haveStore('postgres'))('with the user’s pool of pg', async () => {
+    await using store = await startStore('postgres');
+    const pool = new pg.Pool({ connectionString: store.address });
+    await expectNothingLeft(pool, { emitters: [pool] }).finally(() => pool.end());
+  });
+
+  it.skipIf(!haveStore('redis'))('with the user’s client of ioredis', async () => {
+    await using store = await startStore('redis');
+    const redis = new Redis(store.address);
+    await redis.ping();
+    await expectNothingLeft(redis, { emitters: [redis] }).finally(() => redis.disconnect());
+  });
+
+  it.each(['runs', 'has stopped'])('with a server that %s', async (how) => {
+    const { server } = await running();
+    // The server's timers are on the system's clock, so the client gets another one.
+    const clock = new systemClock.constructor();
+    await expectNothingLeft(server.url, { clock, beforeClose: () => how === 'runs' || server.close() });
+  });
+});
