@@ -123,8 +123,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'a release does not let the next in, and nobody looks',
     file: 'core/leave.ts',
-    from: 'for (const name of held) replaceHolder(draft.lock(name), command);',
-    to: '',
+    from: 'wallMs);\n    replaceHolder(lock, command);',
+    to: 'wallMs);',
   },
   {
     defect: 'a renewal gives back nothing that its client does not know',
