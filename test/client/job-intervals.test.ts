@@ -25,14 +25,14 @@ function scheduled(zone: string, from: string, days: number, fits: RegExp): numb
 
 describe('oncePer with everyMs', () => {
   it.each([
-    ['daily, as summer time begins', 'Europe/Berlin', '2026-03-26', 7, /03:00/, DAY, [23, 24]],
-    ['daily, as summer time ends', 'Europe/Berlin', '2026-10-22', 7, /03:00/, DAY, [24, 25]],
-    ['daily, across the middle of a UTC day', 'America/New_York', '2026-03-05', 7, /07:00/, DAY, [23, 24]],
-    ['daily, across the end of a UTC day', 'America/New_York', '2026-10-29', 7, /20:00/, DAY, [24, 25]],
-    ['daily in a zone of quarter hours', 'Asia/Kathmandu', '2026-06-01', 4, /03:00/, DAY, [24]],
-    ['hourly at minute 30, as summer time begins', 'Europe/Berlin', '2026-03-29', 1, /:30/, HOUR, [1]],
-    ['hourly at minute 30, as summer time ends', 'Europe/Berlin', '2026-10-25', 1, /:30/, HOUR, [1]],
-    ['at 09:00 and 17:00', 'Europe/Berlin', '2026-03-27', 4, /(09|17):00/, 8 * HOUR, [8, 15, 16]],
+    ['daily, as summer time begins', 'Europe/Berlin', '2025-03-27', 7, /03:00/, DAY, [23, 24]],
+    ['daily, as summer time ends', 'Europe/Berlin', '2025-10-23', 7, /03:00/, DAY, [24, 25]],
+    ['daily, across the middle of a UTC day', 'America/New_York', '2025-03-06', 7, /07:00/, DAY, [23, 24]],
+    ['daily, across the end of a UTC day', 'America/New_York', '2025-10-30', 7, /20:00/, DAY, [24, 25]],
+    ['daily in a zone of quarter hours', 'Asia/Kathmandu', '2025-06-01', 4, /03:00/, DAY, [24]],
+    ['hourly at minute 30, as summer time begins', 'Europe/Berlin', '2025-03-30', 1, /:30/, HOUR, [1]],
+    ['hourly at minute 30, as summer time ends', 'Europe/Berlin', '2025-10-26', 1, /:30/, HOUR, [1]],
+    ['at 09:00 and 17:00', 'Europe/Berlin', '2025-03-28', 4, /(09|17):00/, 8 * HOUR, [8, 15, 16]],
   ])('J1: each tick runs once: %s', async (_, zone, from, days, fits, everyMs, gaps) => {
     const ticks = scheduled(zone, from, days, fits);
     const hours = ticks.slice(1).map((atMs, i) => (atMs - ticks[i]) / HOUR);
@@ -63,7 +63,7 @@ describe('oncePer with everyMs', () => {
         const world = new World();
         const replicas = [world.process(), world.process(), world.process()];
         for (const [i, lateMs] of ticks.entries()) {
-          const atMs = Date.UTC(2026, 5, 1) + phase + i * HOUR;
+          const atMs = Date.UTC(2025, 5, 1) + phase + i * HOUR;
           const calls = replicas.map((replica, n) => callAt(replica, atMs + lateMs[n], HOUR, { takeOver }));
           expect((await world.settle(Promise.all(calls))).filter(({ ran }) => ran)).toHaveLength(1);
         }
@@ -103,9 +103,9 @@ describe('oncePer with everyMs', () => {
   });
 
   it.each([
-    ['the scheduled time', Date.UTC(2026, 5, 1, 3), 0, DAY],
-    ['the date', Date.UTC(2026, 5, 1), 23.5 * HOUR, DAY],
-    ['the hour', Date.UTC(2026, 5, 1, 3), 45 * MINUTE, HOUR],
+    ['the scheduled time', Date.UTC(2025, 5, 1, 3), 0, DAY],
+    ['the date', Date.UTC(2025, 5, 1), 23.5 * HOUR, DAY],
+    ['the hour', Date.UTC(2025, 5, 1, 3), 45 * MINUTE, HOUR],
   ])(
     'J1: a job whose tick was %s moves to everyMs, and runs nothing twice',
     async (_, tickMs, afterMs, everyMs) => {
