@@ -21,6 +21,10 @@ describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
       await (await released(release)).raise(resource, 10n);
       expect(await redisFence(redis).highest(resource)).toBe(10n);
       await expect(redisFence(redis).raise(resource, 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+      await redisFence(redis).raise(resource, 11n);
+      await expect((await released(release)).raise(resource, 10n)).rejects.toMatchObject({
+        code: 'PAWL_STALE_TOKEN',
+      });
     }
   });
 

@@ -5,7 +5,7 @@ export interface Sources {
   readonly key: string;
   /** Has the lowest token that `forget` still allows. It counts for resources without a key of their own. */
   readonly floor: string;
-  /** The key of the release 4c317ed, if it differs. */
+  /** The key of the release 4c317ed, if it differs. If it exists, it rises too, so that processes of that release see new tokens. */
   readonly renamed: string | undefined;
   /**
    * The same keys without the client's `keyPrefix`, where the releases put them through some drivers. They do not count if

@@ -38,7 +38,7 @@ end
 local own = read(KEYS[1])
 local checks = ARGV[2]
 if checks and not own then read(sources.floor) end
-if sources.renamed then read(sources.renamed) end
+local renamed = sources.renamed and read(sources.renamed)
 local bare, mirror = sources.unprefixed
 if bare and (bare.shared or not own) and type(redis.pcall('GET', bare.layout)) ~= 'string' then
   local found = read(bare.key, true)
@@ -69,6 +69,7 @@ if highest and lower(token, highest) then return { 'stale', highest } end
 if lower(highest or '0', ARGV[3]) then return { 'jump', highest or '0' } end
 if own ~= token then redis.call('SET', KEYS[1], token) end
 if mirror then redis.call('SET', mirror, token) end
+if renamed then redis.call('SET', sources.renamed, token) end
 local answers = { 'done' }
 local at = 4
 while ARGV[at] do
