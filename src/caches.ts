@@ -26,3 +26,15 @@ export function remember<V>(
   cache.set(key, value);
   dropOldest(cache, most);
 }
+
+/** Makes a function that prepares a store only once. All calls share one attempt. After a failure, the next call tries again. */
+export function preparingOnce(prepare: () => Promise<void>): () => Promise<void> {
+  let prepared: Promise<void> | undefined;
+  return () => {
+    prepared ??= prepare().catch((error) => {
+      prepared = undefined;
+      throw error;
+    });
+    return prepared;
+  };
+}

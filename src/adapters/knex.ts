@@ -68,7 +68,7 @@ export const knex: Adapter<SqlHandle> = {
         if (typeof config.connection !== 'function' && config.pool?.afterCreate === undefined)
           return { settings: { ...settings, password: settings.password } };
         return unsupported(
-          'Pawl\'s own connections cannot use "afterCreate", or a function as "connection". Pass a Pool of pg.',
+          'Pawl\'s own connections cannot use "afterCreate", or a function as "connection". Pass a pool of the driver.',
         );
       },
     };

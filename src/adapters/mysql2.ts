@@ -28,7 +28,7 @@ export type Mysql2Transaction<D> = D extends MysqlPool ? Awaited<ReturnType<D['g
 
 interface Connection extends MysqlClient {
   /** The connection with callbacks. */
-  readonly connection?: { readonly _pool?: { promise(): MysqlClient } | null };
+  readonly connection?: { readonly config?: object; readonly _pool?: { promise(): MysqlClient } | null };
   on?(event: 'error', listener: () => void): unknown;
   off?(event: 'error', listener: () => void): unknown;
 }
@@ -55,11 +55,14 @@ export function mysqlPool(pool: MysqlPool): SqlHandle {
     const connection = await pool.getConnection();
     return connection.query(text, values).finally(() => connection.release());
   };
+  const settings = (pool as { pool?: { config?: { connectionConfig?: object } } }).pool?.config
+    ?.connectionConfig;
   return {
     dialect: 'mysql',
     owner: pool,
     inTransaction: false,
     ...statements({ query }),
+    ...(settings ? { source: () => ({ settings }) } : {}),
     async transaction(body, guard) {
       const connection = await pool.getConnection();
       let isBroken = false;
@@ -72,13 +75,14 @@ export function mysqlPool(pool: MysqlPool): SqlHandle {
 
 /** The handle of anything that runs statements as a connection of `mysql2/promise` does. */
 export function mysqlConnection(client: Connection): SqlHandle {
-  const pool = client.connection?._pool;
+  const { _pool: pool, config: settings } = client.connection ?? {};
   const isOpen = async () => isInTransaction((await client.query('DO 0'))[0]) === true;
   return {
     dialect: 'mysql',
     owner: pool ?? client,
     inTransaction: undefined,
     ...statements(client),
+    ...(settings ? { source: () => ({ settings }) } : {}),
     transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
     ...(pool ? { outside: (text) => pool.promise().query(text) } : {}),
   };

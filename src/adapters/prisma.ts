@@ -76,6 +76,10 @@ export const prisma: Adapter<SqlHandle> = {
       },
       outside: async (text) => client._originalClient.$executeRawUnsafe(text),
       source() {
+        if (dialect === 'mysql')
+          return unsupported(
+            'On MySQL, Prisma does not show its settings. Pass the address of its database.',
+          );
         const { externalPool, config } = client._engineConfig.adapter ?? {};
         const pool = openDriver(externalPool) as SqlHandle | undefined;
         if (pool?.source !== undefined) return pool.source();

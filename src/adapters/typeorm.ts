@@ -19,7 +19,7 @@ interface Runner {
 
 interface Source {
   readonly options: { readonly type: string };
-  readonly driver: { readonly master?: unknown };
+  readonly driver: { readonly master?: unknown; readonly pool?: { promise?(): unknown } };
   readonly manager: Manager;
   createQueryRunner(): Runner;
 }
@@ -60,7 +60,7 @@ export const typeorm: Adapter<SqlHandle> = {
         change: async (text, values) => (await query(text, values)).affected ?? 0,
       };
     };
-    const pool = openDriver(source.driver.master) as SqlHandle | undefined;
+    const pool = openDriver(source.driver.master ?? source.driver.pool?.promise?.()) as SqlHandle | undefined;
     return {
       dialect,
       owner: source,

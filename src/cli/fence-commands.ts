@@ -38,7 +38,7 @@ export const FENCE_COMMANDS = {
         type: 'text',
         value: 'DATABASE',
         required: true,
-        meaning: 'the database of the table: a SQLite file, or postgres://…',
+        meaning: 'the database of the table: a SQLite file, postgres://…, or for clean also mysql://…',
       },
       table: { type: 'text', value: 'NAME', meaning: 'the table, for install and remove' },
       resource: {
@@ -53,7 +53,7 @@ export const FENCE_COMMANDS = {
       fence: {
         type: 'text',
         value: 'NAME',
-        meaning: 'the schema (Postgres) or table (SQLite) of the fence',
+        meaning: 'the schema (Postgres) or table (SQLite, MySQL) of the fence',
         otherwise: 'pawl_fence',
       },
       locks: {

@@ -1,4 +1,4 @@
-import { handleOf, sourceOf } from '../adapters/list.ts';
+import { handleOf, type MysqlDriver, sourceOf } from '../adapters/list.ts';
 import type { Engine } from '../engines/engine.ts';
 import type { MongodbEngineClient } from '../engines/mongodb/index.ts';
 import type { PostgresPool, PostgresSource } from '../engines/postgres/connection.ts';
@@ -16,11 +16,12 @@ export type Where =
   | readonly string[]
   | (PostgresPool & { readonly options: object })
   | PostgresSource
+  | MysqlDriver
   | MongodbEngineClient
   | RedisEngineClient
   | Engine;
 
-const FORMS = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of Postgres, MongoDB or Redis`;
+const FORMS = `the address of a server or a store (http://…, ${ADDRESS_FORMS}), an engine, or a client of Postgres, MySQL, MongoDB or Redis`;
 
 /** Options of {@link connect}. Only for a Pawl server: `token` and `tls`. Only without a server: `sign` and `maxWaiters`. */
 export interface ConnectOptions extends OpenOptions, ServerOptions {}
@@ -30,11 +31,12 @@ export interface ConnectOptions extends OpenOptions, ServerOptions {}
  *
  * `where` says where the locks are stored:
  *
- * - An address: `postgres://…`, `mongodb://…`, `redis://…`, `etcd://HOST:PORT`, `zookeeper://HOST:PORT`, the path of an SQLite file, or
- *   `http://…` for a Pawl server (`pawl serve`). If several Pawl servers share a store, pass a list of addresses. If one server
- *   fails, the client uses the next.
- * - A database client of your program: a `Pool` of `pg`, a client of `postgres`, `mongodb`, Mongoose, `ioredis` or `redis`, or Prisma, Drizzle, Knex
- *   or TypeORM on Postgres. For Postgres, install `pg`: Pawl opens its own connections with it.
+ * - An address: `postgres://…`, `mysql://…`, `mongodb://…`, `redis://…`, `etcd://HOST:PORT`, `zookeeper://HOST:PORT`, the path
+ *   of an SQLite file, or `http://…` for a Pawl server (`pawl serve`). If several Pawl servers share a store, pass a list of
+ *   addresses. If one server fails, the client uses the next.
+ * - A database client of your program: a `Pool` of `pg`, a client of `postgres`, `mysql2/promise`, `mongodb`, Mongoose, `ioredis`
+ *   or `redis`, Drizzle, Knex or TypeORM on Postgres or MySQL, or Prisma on Postgres. For Postgres, install `pg`: Pawl opens its own
+ *   connections with it.
  * - An engine, such as `await postgresEngine({ pool, schema })` of `pawl/engines/postgres`, if you need the engine's options.
  * - Nothing: then the environment variable `PAWL_SERVER` or `PAWL_DB` must have the address.
  *
@@ -81,9 +83,11 @@ async function engineOf(client: Exclude<Where, string | readonly string[]>): Pro
     return (await import('../engines/mongodb/index.ts')).mongodbEngine({
       client: client as MongodbEngineClient,
     });
-  const source = sourceOf(handle, 'postgres');
+  const source = sourceOf(handle, handle.dialect === 'mysql' ? 'mysql' : 'postgres');
   if ('reason' in source)
     throw new InvalidArgumentError('where', `${FORMS} (${source.reason})`, 'another client');
+  if (handle.dialect === 'mysql')
+    return (await import('../engines/mysql/index.ts')).mysqlEngine({ client: client as MysqlDriver });
   return (await import('../engines/postgres/index.ts')).postgresEngine({ pool: client as PostgresSource });
 }
 

@@ -13,15 +13,3 @@ export function checkFormat(where: string, found: string, known: number): void {
   if (!/^[1-9]\d{0,8}$/.test(found)) throw new StoreCorruptError(where, `its format number is "${found}"`);
   if (Number(found) > known) throw new StoreVersionError(where, Number(found), known);
 }
-
-/** Makes a function that prepares a store only once. All calls share one attempt. After a failure, the next call tries again. */
-export function preparingOnce(prepare: () => Promise<void>): () => Promise<void> {
-  let prepared: Promise<void> | undefined;
-  return () => {
-    prepared ??= prepare().catch((error) => {
-      prepared = undefined;
-      throw error;
-    });
-    return prepared;
-  };
-}

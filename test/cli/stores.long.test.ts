@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { open } from '../../src/client/open.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
 import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
+import { MYSQL_SERVERS } from '../engines/mysql-fixture.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { freePort } from '../engines/server-tools.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../engines/zookeeper-server.ts';
@@ -43,6 +44,14 @@ describe('every command works', () => {
     await everyCommandWorks(bench, 'postgres', address, /ok +fsync on/);
   });
 
+  it.each(MYSQL_SERVERS)('on $kind', async ({ kind, Server }) => {
+    const server = new Server();
+    onTestFinished(() => server.stop());
+    await server.start();
+    const address = server.address.replace('mysql', kind.toLowerCase());
+    await everyCommandWorks(bench, 'mysql', address, /warning +innodb_flush_log_at_trx_commit 0/);
+  });
+
   it.skipIf(!haveEtcd())('on etcd', async () => {
     const server = new EtcdServer();
     onTestFinished(() => server.stop());
@@ -60,7 +69,7 @@ describe('every command works', () => {
   });
 });
 
-it.each(['etcd://127.0.0.1:PORT', 'zookeeper://127.0.0.1:PORT'])(
+it.each(['etcd://127.0.0.1:PORT', 'mysql://127.0.0.1:PORT/test', 'zookeeper://127.0.0.1:PORT'])(
   'L5: where nobody listens at %s it says so and does not hang',
   async (form) => {
     const address = form.replace('PORT', String(await freePort()));

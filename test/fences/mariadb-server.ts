@@ -13,8 +13,12 @@ export function haveMariadb(): boolean {
 
 /** A MariaDB server for one test. */
 export class MariadbServer extends LocalServer {
-  constructor() {
+  readonly #more: readonly string[];
+
+  /** @param more more options for `mariadbd` */
+  constructor(more: readonly string[] = []) {
     super('MariaDB', 'nobody');
+    this.#more = more;
   }
 
   /** The address of the database `test` on this server. */
@@ -22,8 +26,10 @@ export class MariadbServer extends LocalServer {
     return `mysql://root@127.0.0.1:${this.port}/test`;
   }
 
+  /** Starts the server. After `kill`, starts it again with its data and its port. */
   async start(): Promise<void> {
-    this.port = await freePort();
+    const isNew = this.port === 0;
+    this.port ||= await freePort();
     const { data, spawnOptions: options } = this;
     // Users need no password, because the server listens only on this machine and only during the test. The server does not use
     // the kernel's asynchronous I/O, because all servers of the machine share its limit.
@@ -35,9 +41,10 @@ export class MariadbServer extends LocalServer {
     ];
     const install = [...common, '--auth-root-authentication-method=normal'];
     const version = execFileSync('mariadbd', ['--no-defaults', '--version'], { encoding: 'utf8' });
-    madeOnce(`${version.trim()}.2.${options.uid ?? ''}`, data, () =>
-      execFileSync('mariadb-install-db', install, { ...options, stdio: ['ignore', 'ignore', 'pipe'] }),
-    );
+    if (isNew)
+      madeOnce(`${version.trim()}.2.${options.uid ?? ''}`, data, () =>
+        execFileSync('mariadb-install-db', install, { ...options, stdio: ['ignore', 'ignore', 'pipe'] }),
+      );
     const args = [
       ...common,
       `--port=${this.port}`,
@@ -45,6 +52,7 @@ export class MariadbServer extends LocalServer {
       `--socket=${join(this.folder, 'mysqld.sock')}`,
       `--pid-file=${join(this.folder, 'mysqld.pid')}`,
       '--innodb-flush-log-at-trx-commit=0',
+      ...this.#more,
     ];
     await this.run('mariadbd', args, /ready for connections/);
   }

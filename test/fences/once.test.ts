@@ -6,11 +6,13 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
+import { createPool, type Pool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
 import {
   memoryOnceStore,
+  mysqlOnceStore,
   type OnceOptions,
   type OnceStore,
   once,
@@ -19,6 +21,7 @@ import {
 } from '../../src/fences/once/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
+import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-once-'));
 let pool: pg.Pool | undefined;
@@ -34,7 +37,16 @@ beforeAll(async () => {
   await database.create();
   pool = new pg.Pool({ connectionString: database.url });
 }, 90_000);
+const mariadb = new MariadbServer();
+let mysqlPool: Pool | undefined;
+beforeAll(async () => {
+  if (!haveMariadb()) return;
+  await mariadb.start();
+  mysqlPool = createPool(mariadb.address);
+}, 90_000);
 afterAll(async () => {
+  await mysqlPool?.end();
+  await mariadb.stop();
   await pool?.end();
   rmSync(folder, { recursive: true, force: true });
 });
@@ -47,6 +59,7 @@ const stores: [string, boolean, () => OnceStore][] = [
     havePostgres(),
     () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` }),
   ],
+  ['in MariaDB', haveMariadb(), () => mysqlOnceStore(mysqlPool as Pool, { table: `test.once_${next()}` })],
 ];
 
 const REPEAT: OnceOptions = { onCrash: 'repeat' };

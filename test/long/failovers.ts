@@ -1,8 +1,9 @@
 /**
- * Causes real failovers under load: `node test/long/failovers.ts [--store redis|postgres] [--rounds 40] [--seconds 600]`. Exits
+ * Causes real failovers under load: `node test/long/failovers.ts [--store redis|postgres|mysql] [--rounds 40] [--seconds 600]`. Exits
  * with 1 if a token was not higher than all earlier ones, or if a lock stayed closed.
  */
 import { parseArgs } from 'node:util';
+import { MysqlPair } from '../engines/mysql-pair.ts';
 import { PostgresPair } from '../engines/postgres-pair.ts';
 import { RedisPair } from '../engines/redis-pair.ts';
 import { type ReplicatedStore, sufferFailovers } from '../faults/failovers.ts';
@@ -12,6 +13,7 @@ const stores: Readonly<
 > = {
   redis: () => new RedisPair(),
   postgres: () => new PostgresPair(),
+  mysql: () => new MysqlPair(),
 };
 
 const { values } = parseArgs({

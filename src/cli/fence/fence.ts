@@ -5,7 +5,8 @@ import { withPawl } from '../store.ts';
 import { print } from '../terminal.ts';
 import { printable, toJson } from '../text.ts';
 import { UsageError } from '../usage-error.ts';
-import { type GuardedDatabase, withDatabase } from './guarded-database.ts';
+import type { GuardedDatabase } from './guarded-database.ts';
+import { withDatabase } from './with-database.ts';
 
 type Options = Parsed<'fence'>['options'];
 

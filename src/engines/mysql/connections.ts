@@ -1,3 +1,4 @@
+import { withResolvers } from '../../builtins.ts';
 import { type Clock, within } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
@@ -27,10 +28,7 @@ class Pool {
       this.#free -= 1;
       return;
     }
-    let admit = () => {};
-    const admitted = new Promise<void>((resolve) => {
-      admit = resolve;
-    });
+    const { promise: admitted, resolve: admit } = withResolvers<void>();
     this.#waiting.add(admit);
     await within(clock, ANSWER_LIMIT_MS, admitted);
     if (this.#waiting.delete(admit)) throw notConnected(`no free connection within ${ANSWER_LIMIT_MS} ms`);

@@ -32,7 +32,7 @@ function creation({ entry, session, message, meta }: Tables): string[] {
     table(
       meta,
       `id INT PRIMARY KEY, format INT NOT NULL, revision INT NOT NULL, correction_ms BIGINT NOT NULL DEFAULT 0,
-      server_id BIGINT NOT NULL DEFAULT -1, base_count BIGINT NOT NULL DEFAULT 0, base_version BIGINT NOT NULL DEFAULT 0`,
+      server BIGINT NOT NULL DEFAULT -1, base_count BIGINT NOT NULL DEFAULT 0, base_version BIGINT NOT NULL DEFAULT 0`,
     ),
     `INSERT IGNORE INTO ${meta} (id, format, revision) VALUES (1, ${FORMAT}, ${REVISION})`,
   ];

@@ -47,12 +47,9 @@ export function settingsOfClient(client: unknown): Settings {
     new InvalidArgumentError('client', `${expected} (${why})`, 'another client');
   const source = sourceOf(handle, 'mysql');
   if ('reason' in source) throw refusal(source.reason);
-  // The driver `mariadb` of Prisma takes an address in place of its settings, and `true` for TLS.
-  if (typeof source.settings === 'string') return settingsOfAddress('client', source.settings);
   const all: Settings = { ...source.settings };
   if (all.stream && typeof all.stream !== 'function')
     throw refusal('Pawl opens connections of its own, so "stream" must be a function.');
   if (!all.database && !all.uri) throw refusal('Its settings name no database.');
-  const copied = Object.fromEntries(COPIED.filter((name) => all[name]).map((name) => [name, all[name]]));
-  return all.ssl === true ? { ...copied, ssl: { verifyIdentity: true } } : copied;
+  return Object.fromEntries(COPIED.filter((name) => all[name]).map((name) => [name, all[name]]));
 }

@@ -17,12 +17,14 @@ export const WINDOW = 2 ** 20;
 /** A longer step can be from a later start of the server. */
 const SAME_START = 2 ** 23;
 
+/** MariaDB has no `server_uuid`, and the members of a cluster may have the same `server_id`. */
+const SERVER = `CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port))`;
 /** The server's next count. The highest byte of `UUID_SHORT` is a part of the server's id. */
 const NEXT_COUNT = 'CAST(UUID_SHORT() & ~0 >> 8 AS SIGNED)';
 
 /** SQL on `meta` for the step of a count. -1 if the base is from another server. */
 export function stepOf(count = NEXT_COUNT): string {
-  return `IF(server_id = @@server_id, ${count} - base_count, -1)`;
+  return `IF(server = ${SERVER}, ${count} - base_count, -1)`;
 }
 
 /** SQL on `meta` for a version that is at least each earlier one, and below each later one. Negative steps become huge. */
@@ -48,7 +50,7 @@ export async function moveBase(database: Database, least: Version = 0n): Promise
       `SELECT id INTO @locked FROM ${meta} FOR UPDATE`,
       `SET @count = ${NEXT_COUNT}`,
       `SELECT ${presentVersion('@count')}, ${stepOf('@count')} BETWEEN 1 AND ${SAME_START} INTO @before, @same FROM ${meta}`,
-      `UPDATE ${meta} SET base_version = GREATEST(${least}, IF(@same, @before, ${jumped})), base_count = @count, server_id = @@server_id`,
+      `UPDATE ${meta} SET base_version = GREATEST(${least}, IF(@same, @before, ${jumped})), base_count = @count, server = ${SERVER}`,
     ]),
     'SELECT @before - 1',
   ]);

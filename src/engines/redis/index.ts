@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
+import { preparingOnce } from '../../caches.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
@@ -17,7 +18,7 @@ import {
   type Version,
 } from '../engine.ts';
 import { inTime, messageOf } from '../failures.ts';
-import { checkFormat, preparingOnce } from '../format.ts';
+import { checkFormat } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';

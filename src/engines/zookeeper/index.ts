@@ -1,6 +1,6 @@
+import { preparingOnce } from '../../caches.ts';
 import { BaseEngine } from '../base-engine.ts';
 import type { Engine } from '../engine.ts';
-import { preparingOnce } from '../format.ts';
 import { zookeeperGuaranteesFor } from '../guarantees.ts';
 import { Commits } from './commit.ts';
 import { Endings } from './endings.ts';

@@ -2,11 +2,12 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
+import { preparingOnce } from '../../caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { postgresHandle } from '../postgres/client.ts';
 import { firstText } from '../sql.ts';
-import { type OnceRow, onceStatements, stateOf } from './sql.ts';
+import { checkOutsideTransaction, type OnceRow, onceStatements, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
 /** A pool or client of `pg`. */
@@ -39,20 +40,10 @@ export function postgresOnceStore(
 ): PostgresOnceStore {
   const sql = onceStatements(table, '(extract(epoch from clock_timestamp()) * 1000)::bigint');
   const client = postgresHandle(table, db);
-  if (client.inTransaction === true)
-    throw new FenceUsageError(
-      table,
-      'The store of once needs a client without a transaction, because a rollback would lose its records.',
-    );
-  let made: Promise<void> | undefined;
+  checkOutsideTransaction(table, client);
+  const prepare = preparingOnce(() => makeTable(client, table, sql.create));
   const rows = async <Row>(text: string, ...values: unknown[]): Promise<Row[]> => {
-    made ??= makeTable(client, table, sql.create);
-    try {
-      await made;
-    } catch (error) {
-      made = undefined;
-      throw error;
-    }
+    await prepare();
     return (await client.rows(text, values)) as Row[];
   };
   return {

@@ -1,3 +1,4 @@
+import type { SqlHandle } from '../../adapters/sql.ts';
 import { FenceUsageError } from '../errors.ts';
 import { formatComment } from '../format.ts';
 import { QUALIFIED_NAME } from '../sql.ts';
@@ -27,12 +28,7 @@ export interface OnceStatements {
  * @param now an SQL expression for the present time, in ms since 1970
  */
 export function onceStatements(table: string, now: string): OnceStatements {
-  if (typeof table !== 'string' || !QUALIFIED_NAME.test(table)) {
-    throw new FenceUsageError(
-      String(table),
-      'The table of records must be a name of letters, digits and "_".',
-    );
-  }
+  checkOnceTable(table);
   const alias = 'old';
   return {
     create: `CREATE TABLE IF NOT EXISTS ${table}
@@ -51,6 +47,21 @@ export function onceStatements(table: string, now: string): OnceStatements {
     unfinished: `SELECT key, run FROM ${table} WHERE done = 0 AND until <= ${now} ORDER BY key`,
     deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= ${now}`,
   };
+}
+
+/** @throws FenceUsageError */
+export function checkOnceTable(table: unknown): void {
+  if (typeof table === 'string' && QUALIFIED_NAME.test(table)) return;
+  throw new FenceUsageError(String(table), 'The table of records must be a name of letters, digits and "_".');
+}
+
+/** @throws FenceUsageError */
+export function checkOutsideTransaction(table: string, client: SqlHandle): void {
+  if (client.inTransaction !== true) return;
+  throw new FenceUsageError(
+    table,
+    'The store of once needs a client without a transaction, because a rollback would lose its records.',
+  );
 }
 
 /** A row that the statement `look` returns. */

@@ -5,6 +5,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { EtcdServer } from '../../engines/etcd-server.ts';
 import { PostgresServer } from '../../engines/postgres-server.ts';
 import { RedisServer } from '../../engines/redis-server.ts';
+import { MysqlServer } from '../../fences/mysql-server.ts';
 import { pause } from './cage.ts';
 
 /** A store for one run, and the faults that it can have. */
@@ -18,7 +19,13 @@ export interface ChaosStore {
 }
 
 /** Functions that start a store, by its name. `runCaged` ends the store after the run. */
-export const STORES: Readonly<Record<string, () => Promise<ChaosStore>>> = { sqlite, redis, postgres, etcd };
+export const STORES: Readonly<Record<string, () => Promise<ChaosStore>>> = {
+  sqlite,
+  redis,
+  postgres,
+  mysql,
+  etcd,
+};
 
 async function sqlite(): Promise<ChaosStore> {
   const path = join(tmpdir(), 'locks.db');
@@ -76,6 +83,27 @@ async function postgres(): Promise<ChaosStore> {
         await server.kill();
         await pause(forMs);
         await server.start();
+      },
+    },
+  };
+}
+
+async function mysql(): Promise<ChaosStore> {
+  const server = new MysqlServer(['--innodb-flush-log-at-trx-commit=1', '--sync-binlog=1']);
+  await server.start();
+  return {
+    ports: [server.port],
+    address: ([port]) => `mysql://root@127.0.0.1:${port}/test`,
+    injuries: {
+      'MySQL is killed and started again': async (forMs) => {
+        await server.kill();
+        await pause(forMs);
+        await server.start();
+      },
+      'MySQL stands still': async (forMs) => {
+        server.signal('SIGSTOP');
+        await pause(forMs);
+        server.signal('SIGCONT');
       },
     },
   };

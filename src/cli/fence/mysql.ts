@@ -1,0 +1,32 @@
+import { notInstalled } from '../../engines/driver.ts';
+import { settingsOfAddress } from '../../engines/mysql/settings.ts';
+import { mysqlFence } from '../../fences/mysql/index.ts';
+import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
+import { type GuardedDatabase, withoutGuards } from './guarded-database.ts';
+
+/** Opens a database of MySQL or MariaDB, calls `work`, and closes it. */
+export async function withMysql<T>(
+  address: string,
+  table = DEFAULT_TABLE,
+  work: (database: GuardedDatabase) => Promise<T>,
+): Promise<T> {
+  const settings = settingsOfAddress('db', address);
+  const fence = mysqlFence({ table });
+  const { createPool } = (await import('mysql2').catch(notInstalled('mysql2'))).default;
+  const pool = createPool({ ...settings }).promise();
+  try {
+    return await work({
+      ...withoutGuards('MySQL'),
+      forget: (below) => fence.forget(pool, below),
+      highest: async () => {
+        await fence.migrate(pool);
+        const [rows] = await pool.query(
+          `SELECT CAST(COALESCE(MAX(token), 0) AS CHAR) AS highest FROM ${table} WHERE resource <> ''`,
+        );
+        return firstToken(table, rows as { highest: string }[]) ?? 0n;
+      },
+    });
+  } finally {
+    await pool.end().catch(() => {});
+  }
+}

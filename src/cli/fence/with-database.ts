@@ -1,0 +1,111 @@
+import { existsSync } from 'node:fs';
+import { isError } from '../../builtins.ts';
+import { notInstalled } from '../../engines/driver.ts';
+import { StoreUnusableError } from '../../errors.ts';
+import { FenceError } from '../../fences/errors.ts';
+import { DEFAULT_SCHEMA } from '../../fences/postgres/schema.ts';
+import { checkFenceTable, DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
+import { hasTable } from '../../fences/sqlite/client.ts';
+import { checkDriverUrl, readAddress, wrongAddress } from '../../input/address.ts';
+import { openSqlite } from '../../sqlite-driver.ts';
+import type { GuardedDatabase } from './guarded-database.ts';
+
+/** The forms of a database address that `pawl fence` accepts. Error messages show this text. */
+export const DATABASE_FORMS = 'a SQLite file that is there, postgres://…, or mysql://…';
+
+/**
+ * Opens a database, calls `work`, and closes the database.
+ *
+ * @param address the path of a SQLite file, or the address of a database.
+ * @param fence the schema (Postgres) or table (SQLite, MySQL) of the fence; `undefined` for the default one.
+ * @throws InvalidArgumentError if the address has another form; StoreUnusableError if the database cannot be used or refuses a
+ *   statement.
+ */
+export async function withDatabase<T>(
+  address: string,
+  fence: string | undefined,
+  work: (database: GuardedDatabase) => Promise<T>,
+): Promise<T> {
+  const place = readAddress('db', address);
+  try {
+    if (place.scheme === undefined) return await withSqlite(place.path, fence, work);
+    if (['mysql', 'mariadb'].includes(place.scheme))
+      return await (await import('./mysql.ts')).withMysql(place.url, fence, work);
+    if (!['postgres', 'postgresql'].includes(place.scheme))
+      throw wrongAddress('db', DATABASE_FORMS, place.url);
+    checkDriverUrl('db', place);
+    return await withPostgres(place.url, fence, work);
+  } catch (error) {
+    // Errors of Pawl stay as they are. An error with any other code comes from the database.
+    if (error instanceof FenceError || !isError(error) || !('code' in error)) throw error;
+    if (String(error.code).startsWith('PAWL_')) throw error;
+    throw new StoreUnusableError('The database', error.message || String(error.code), { cause: error });
+  }
+}
+
+function highestIn(table: string): string {
+  return `SELECT CAST(coalesce(max(token), 0) AS text) AS highest FROM ${table} WHERE resource <> ''`;
+}
+
+async function withSqlite<T>(
+  path: string,
+  fenceTable: string | undefined,
+  work: (database: GuardedDatabase) => Promise<T>,
+): Promise<T> {
+  // SQLite would create a missing file, and nobody would notice a wrong path.
+  if (!existsSync(path))
+    throw new StoreUnusableError(`"${path}"`, 'there is no such file; check the path of --db');
+  const { guardReport, installGuard, removeGuard, sqliteFence } = await import(
+    '../../fences/sqlite/index.ts'
+  );
+  const table = fenceTable ?? DEFAULT_TABLE;
+  const own = { fenceTable: table };
+  const db = openSqlite(path);
+  try {
+    db.exec('PRAGMA busy_timeout = 5000');
+    return await work({
+      install: async (options) => installGuard(db, { ...options, ...own }),
+      remove: async (table) => removeGuard(db, { table, ...own }),
+      report: async () => guardReport(db, own),
+      forget: async (below) => sqliteFence(db, { table }).forget(below),
+      highest: async () => {
+        checkFenceTable(table);
+        const rows = hasTable(db, table) ? db.prepare(highestIn(table)).all() : [];
+        return firstToken(table, rows) ?? 0n;
+      },
+    });
+  } finally {
+    db.close();
+  }
+}
+
+async function withPostgres<T>(
+  address: string,
+  schema: string | undefined,
+  work: (database: GuardedDatabase) => Promise<T>,
+): Promise<T> {
+  const { Client } = (await import('pg').catch(notInstalled('pg'))).default;
+  const { guardReport, installGuard, postgresFence, removeGuard } = await import(
+    '../../fences/postgres/index.ts'
+  );
+  const own = schema === undefined ? {} : { schema };
+  const client = new Client({ connectionString: address, application_name: 'pawl fence' });
+  // If the connection breaks, the running query fails with the same error. Without this handler, the error would end the process.
+  client.on('error', () => {});
+  try {
+    await client.connect();
+    return await work({
+      install: (options) => installGuard(client, { ...options, ...own }),
+      remove: (table) => removeGuard(client, { table, ...own }),
+      report: () => guardReport(client, own),
+      forget: (below) => postgresFence(own).forget(client, below),
+      highest: async () => {
+        await postgresFence(own).migrate(client);
+        const table = `${schema ?? DEFAULT_SCHEMA}.token`;
+        return firstToken(table, (await client.query(highestIn(table))).rows) ?? 0n;
+      },
+    });
+  } finally {
+    await client.end().catch(() => {});
+  }
+}
