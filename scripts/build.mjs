@@ -26,7 +26,7 @@ await build({
 });
 writeFileSync('dist-cjs/package.json', '{ "type": "commonjs" }\n');
 
-// `pawl run` starts from one file, because loading 150 modules takes longer than its work. The other commands stay out.
+// `pawl run` starts from one file, because loading its modules takes longer than its work. The other commands stay out.
 await build({
   entryPoints: ['dist/cli/main.js'],
   outfile: 'dist/cli/run.cjs',
