@@ -1,6 +1,5 @@
 import type { Clock } from '../clock.ts';
 import { ClosedError } from '../errors.ts';
-import { ClaimedEndings, type EndedSessions } from './claimed-endings.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -12,6 +11,7 @@ import type {
   ReadResult,
   Version,
 } from './engine.ts';
+import { type EndedSessions, ExpiryClaims } from './expiry-claims.ts';
 import { type InboxListener, OwnInboxes } from './inboxes.ts';
 
 /** The parts of an engine. Use them for a store that reports an ended session to all engines. */
@@ -39,7 +39,7 @@ export interface EngineParts {
     end(id: string): Promise<void>;
     forget(ids: readonly string[]): Promise<void>;
   };
-  readonly endings: EndedSessions;
+  readonly expiredSessions: EndedSessions;
   readonly inboxes: {
     /** Resolves when all subscriptions are active. */
     readonly ready: Promise<unknown>;
@@ -58,7 +58,7 @@ export class BaseEngine implements Engine {
   readonly maxConditions: number;
   readonly timesLeft?: NonNullable<Engine['timesLeft']>;
   readonly #parts: EngineParts;
-  readonly #endings: ClaimedEndings;
+  readonly #expiredSessions: ExpiryClaims;
   readonly #ownInboxes = new OwnInboxes();
   #closing: Promise<void> | undefined;
 
@@ -67,7 +67,7 @@ export class BaseEngine implements Engine {
     this.guarantees = parts.guarantees;
     this.commitsAtOnce = parts.commitsAtOnce ?? 1;
     this.maxConditions = parts.maxConditions ?? Number.POSITIVE_INFINITY;
-    this.#endings = new ClaimedEndings(parts.endings, parts.clock);
+    this.#expiredSessions = new ExpiryClaims(parts.expiredSessions, parts.clock);
     const { sessions } = parts;
     if (sessions.timesLeft === undefined) return;
     this.timesLeft = async (ids) => (await this.#ready()).sessions.timesLeft?.(ids) ?? new Map();
@@ -106,7 +106,7 @@ export class BaseEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#endings.watch(listener, lazy);
+    return this.#expiredSessions.watch(listener, lazy);
   }
 
   async forgetSessions(ids: readonly string[]): Promise<void> {
@@ -132,7 +132,7 @@ export class BaseEngine implements Engine {
   }
 
   async #close(): Promise<void> {
-    this.#endings.close();
+    this.#expiredSessions.close();
     this.#ownInboxes.close();
     await this.#parts.close();
   }

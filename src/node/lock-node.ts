@@ -63,7 +63,7 @@ export class LockNode implements LockService {
   readonly #waitingRoom: WaitingRoom;
   readonly #listeners = new Map<string, (event: SessionEvent) => void>();
   readonly #unsubscribe: () => void;
-  #stopEndings: (() => void) | undefined;
+  #stopWatching: (() => void) | undefined;
   readonly #tellEnded: (sessions: readonly string[]) => void;
 
   /**
@@ -199,7 +199,7 @@ export class LockNode implements LockService {
   /** Waits for running clean-ups, then stops the node. Sessions stay alive, so clients can continue at another node. */
   async close(): Promise<void> {
     this.#unsubscribe();
-    this.#stopEndings?.();
+    this.#stopWatching?.();
     this.#waitingRoom.close();
     await this.#cleanup.close();
     this.#committer.close();
@@ -260,9 +260,9 @@ export class LockNode implements LockService {
    * @param lazy whether reports may come late. False while a client waits for a lock at this node.
    */
   #watchEndings(lazy: boolean): void {
-    const stop = this.#stopEndings;
+    const stop = this.#stopWatching;
     try {
-      this.#stopEndings = this.#engine.watchEndings((sessions) => this.#onEnded(sessions), { lazy });
+      this.#stopWatching = this.#engine.watchEndings((sessions) => this.#onEnded(sessions), { lazy });
     } catch (error) {
       // The engine is already closed, so it has nothing to report.
       if (!(error instanceof ClosedError)) throw error;

@@ -117,7 +117,7 @@ export class CallHandler {
     const outcome = await node.giveUp(id, [name], keepGrant);
     if (keepGrant && outcome.was === 'held') return outcome;
     sessions.over(id);
-    if (outcome.was !== 'elsewhere') metrics.endings.add(1, 'cancelled');
+    if (outcome.was !== 'elsewhere') metrics.endedRequests.add(1, 'cancelled');
     return outcome;
   }
 
@@ -125,7 +125,7 @@ export class CallHandler {
   async endSession(session: string): Promise<void> {
     const { node, sessions, metrics } = this.#options;
     await node.ask({ method: 'closeSession', session });
-    metrics.endings.add(sessions.ended(session), 'closed');
+    metrics.endedRequests.add(sessions.ended(session), 'closed');
   }
 
   /** Begins a step of a handover: the export of a lease, its resumption, or the closing of the session that it has left. */
@@ -215,7 +215,7 @@ export class CallHandler {
       case 'release':
         if ((answer as AnswerOf<'release'>).kind === 'released') {
           sessions.use(call.session, principal);
-          metrics.endings.add(call.grants.length, 'released');
+          metrics.endedRequests.add(call.grants.length, 'released');
           const nowMs = clock.monotonicMs();
           for (const { name, token } of call.grants) events.note('released', name, nowMs, token);
         }
@@ -229,7 +229,7 @@ export class CallHandler {
         else sessions.ended(call.session);
         return answer;
       case 'closeSession':
-        metrics.endings.add(sessions.ended(call.session), 'closed');
+        metrics.endedRequests.add(sessions.ended(call.session), 'closed');
         return answer;
       case 'cancel':
         this.#noteCancelled(call, (answer as AnswerOf<'cancel'>).was);
@@ -241,7 +241,7 @@ export class CallHandler {
         return answer;
       }
       case 'breakHold':
-        if ((answer as AnswerOf<'breakHold'>).kind === 'broken') metrics.endings.add(1, 'broken');
+        if ((answer as AnswerOf<'breakHold'>).kind === 'broken') metrics.endedRequests.add(1, 'broken');
         return answer;
       case 'resetJob': {
         const { previousTickMs } = answer as AnswerOf<'resetJob'>;
@@ -304,7 +304,7 @@ export class CallHandler {
   #noteCancelled(call: CallOf<'cancel'>, was: string): void {
     const { sessions, metrics, log } = this.#options;
     sessions.over(call, false, { outcome: 'cancelled' });
-    metrics.endings.add(1, 'cancelled');
+    metrics.endedRequests.add(1, 'cancelled');
     if (!call.orphaned || was === 'nothing') return;
     metrics.orphans.add();
     log.note('warn', 'orphanGivenBack', { locks: call.names, was });

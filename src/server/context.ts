@@ -26,7 +26,7 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
     maxWaiters: limits.waitersPerLock,
     sign,
     onEnded: (ended) => {
-      for (const session of ended) metrics.endings.add(sessions.ended(session), 'expired');
+      for (const session of ended) metrics.endedRequests.add(sessions.ended(session), 'expired');
     },
     onCommit: (writes, tookMs) => {
       metrics.commitSeconds.observe(tookMs / 1000);

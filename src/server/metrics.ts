@@ -97,7 +97,12 @@ const MOST_RELEASES = 1000;
 export class ServerMetrics {
   readonly grants = new Counter('pawl_grants_total', 'Locks that were granted.');
   readonly waits = new Counter('pawl_waits_total', 'Acquires that had to wait in a queue.');
-  readonly endings = new Counter('pawl_endings_total', 'Grants and waits that ended.', 'reason', REASONS);
+  readonly endedRequests = new Counter(
+    'pawl_endings_total',
+    'Grants and waits that ended.',
+    'reason',
+    REASONS,
+  );
   readonly refused = new Counter('pawl_refused_total', 'Requests answered with an error.', 'code', CODES);
   readonly orphans = new Counter(
     'pawl_orphans_total',

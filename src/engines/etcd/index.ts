@@ -7,9 +7,9 @@ import type { Engine } from '../engine.ts';
 import { etcdGuarantees } from '../guarantees.ts';
 import { commitBatch, MAX_CONDITIONS } from './commit.ts';
 import { EtcdConnection } from './connection.ts';
-import { Endings } from './endings.ts';
 import type { EtcdTls } from './endpoints.ts';
 import { Entries } from './entries.ts';
+import { ExpiredSessions } from './expired-sessions.ts';
 import { etcdFindings } from './findings.ts';
 import { Floors } from './floor.ts';
 import { Inboxes } from './inboxes.ts';
@@ -86,7 +86,7 @@ function engineOn(connection: EtcdConnection, layout: Layout): Engine {
     entries: new Entries(connection, layout, floors),
     commit: (batch) => commitBatch(connection, layout, floors, messageLeases, batch),
     sessions,
-    endings: new Endings(connection, layout, watches),
+    expiredSessions: new ExpiredSessions(connection, layout, watches),
     inboxes: new Inboxes(layout, watches),
     raiseVersion: (version) => floors.raise(version),
     check: () => etcdFindings(connection, engine),

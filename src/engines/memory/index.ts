@@ -1,7 +1,6 @@
 import { type Clock, systemClock, type Timer } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, EngineUnavailableError } from '../../errors.ts';
-import { EndingsFeed, type EndingsLook } from '../endings-feed.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -11,6 +10,7 @@ import type {
   ReadResult,
   Version,
 } from '../engine.ts';
+import { ExpiryFeed, type ExpirySearch } from '../expiry-feed.ts';
 import { memoryGuarantees } from '../guarantees.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { MemoryFaults } from './faults.ts';
@@ -40,7 +40,7 @@ class MemoryEngine implements Engine {
   readonly #store: MemoryStore;
   readonly #clock: Clock;
   readonly #faults: MemoryFaults;
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   readonly #stops = new Set<() => void>();
   #timer: Timer | undefined;
   #closed = false;
@@ -53,9 +53,9 @@ class MemoryEngine implements Engine {
     this.#store = store;
     this.#clock = clock;
     this.#faults = faults;
-    this.#endings = new EndingsFeed({ clock, look: () => this.#run('watchEndings', () => this.#look()) });
+    this.#expiryFeed = new ExpiryFeed({ clock, look: () => this.#run('watchEndings', () => this.#look()) });
     this.#stops.add(store.onOpened(() => this.#armExpiry()));
-    this.#stops.add(store.onEnded(() => this.#endings.lookWithin(0)));
+    this.#stops.add(store.onEnded(() => this.#expiryFeed.lookWithin(0)));
   }
 
   read(query: ReadQuery): Promise<ReadResult> {
@@ -91,7 +91,7 @@ class MemoryEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => void, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#remember(this.#endings.watch(listener, lazy));
+    return this.#remember(this.#expiryFeed.watch(listener, lazy));
   }
 
   forgetSessions(ids: readonly string[], unless?: string): Promise<void> {
@@ -138,7 +138,7 @@ class MemoryEngine implements Engine {
     };
   }
 
-  #look(): EndingsLook {
+  #look(): ExpirySearch {
     // If the store is unreachable, this engine cannot remove the locks of ended sessions. So leave these sessions to other
     // engines.
     if (this.#faults.unreachable)

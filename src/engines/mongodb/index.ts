@@ -4,7 +4,6 @@ import { isCollectionName, isDatabaseName } from '../../adapters/mongodb.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
-import { EndingsFeed, PROMPT_MS } from '../endings-feed.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -15,6 +14,7 @@ import type {
   ReadResult,
   Version,
 } from '../engine.ts';
+import { ExpiryFeed, PROMPT_MS } from '../expiry-feed.ts';
 import { mongodbGuarantees } from '../guarantees.ts';
 import { type InboxListener, OwnInboxes } from '../inboxes.ts';
 import { trialFindings } from '../trial.ts';
@@ -90,7 +90,7 @@ class MongodbEngine implements Engine {
   readonly #commits: Commits;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   #closing: Promise<void> | undefined;
 
   constructor(collection: Collection, clock: Clock) {
@@ -99,7 +99,7 @@ class MongodbEngine implements Engine {
     this.#sessions = new Sessions(collection, clock);
     this.#commits = new Commits(collection, this.#sessions);
     this.#inboxes = new Inboxes(collection, clock);
-    this.#endings = new EndingsFeed({
+    this.#expiryFeed = new ExpiryFeed({
       clock,
       look: () => this.#sessions.look(),
       hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
@@ -130,7 +130,7 @@ class MongodbEngine implements Engine {
   async openSession(id: string, ttlMs: number): Promise<boolean> {
     await this.#ready();
     const isOpen = await this.#sessions.open(id, ttlMs);
-    if (ttlMs < PROMPT_MS) this.#endings.expect(ttlMs);
+    if (ttlMs < PROMPT_MS) this.#expiryFeed.expect(ttlMs);
     return isOpen;
   }
 
@@ -151,7 +151,7 @@ class MongodbEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#endings.watch(listener, lazy);
+    return this.#expiryFeed.watch(listener, lazy);
   }
 
   /** A failover loses no commit that a majority has, so deleted entries do not come back. */
@@ -185,7 +185,7 @@ class MongodbEngine implements Engine {
   }
 
   async #end(): Promise<void> {
-    this.#endings.close();
+    this.#expiryFeed.close();
     this.#ownInboxes.close();
     this.#inboxes.close();
     await this.#collection.connection.close();

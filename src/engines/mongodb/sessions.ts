@@ -1,6 +1,6 @@
 import type { Document } from 'mongodb';
 import type { Clock } from '../../clock.ts';
-import { CLEAN_UP_MS, type EndingsLook, PROMPT_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { CLEAN_UP_MS, type ExpirySearch, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { StoreClock } from '../store-clock.ts';
 import { type Collection, firstBy, GUARD, SESSION, type Snapshot, withIds } from './collection.ts';
 import { DURABLY } from './connection.ts';
@@ -99,7 +99,7 @@ export class Sessions {
   }
 
   /** Ends expired sessions, and takes ended ones for this engine to clean up. If there are none, this is one read. */
-  async look(): Promise<EndingsLook> {
+  async look(): Promise<ExpirySearch> {
     const { storeMs: trustedMs, found } = await this.timed([firstBy('dueMs', 1), firstBy('renewedMs', -1)]);
     const [next, latest] = found.map(([first]) => first);
     if (next === undefined) return { ended: [], nextMs: undefined };

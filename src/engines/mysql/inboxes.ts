@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../clock.ts';
-import type { EndingsFeed } from '../endings-feed.ts';
+import type { ExpiryFeed } from '../expiry-feed.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
 import type { Database } from './database.ts';
 import { BY_ID, bytes, idIn } from './sql.ts';
@@ -22,7 +22,7 @@ const KEPT_MS = 60_000;
  */
 export class Inboxes {
   readonly #database: Database;
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   readonly #clock: Clock;
   readonly #listeners = new Subscribers<InboxListener>();
   readonly #inboxes = new Set<string>();
@@ -31,9 +31,9 @@ export class Inboxes {
   #isPolling = false;
   #isClosed = false;
 
-  constructor(database: Database, endings: EndingsFeed, clock: Clock) {
+  constructor(database: Database, expiredSessions: ExpiryFeed, clock: Clock) {
     this.#database = database;
-    this.#endings = endings;
+    this.#expiryFeed = expiredSessions;
     this.#clock = clock;
   }
 
@@ -73,13 +73,13 @@ export class Inboxes {
   }
 
   get #pauses(): { readonly first: number; readonly longest: number } {
-    return this.#endings.isPrompt ? PAUSES.waiting : PAUSES.idle;
+    return this.#expiryFeed.isPrompt ? PAUSES.waiting : PAUSES.idle;
   }
 
   #wait(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    if (this.#isClosed || (this.#inboxes.size === 0 && !this.#endings.isPrompt)) return;
+    if (this.#isClosed || (this.#inboxes.size === 0 && !this.#expiryFeed.isPrompt)) return;
     this.#timer = this.#clock.setTimer(this.#pauseMs, () => void this.poll(), { keepProcess: false });
   }
 
@@ -87,9 +87,9 @@ export class Inboxes {
     const { message, session } = this.#database.tables;
     const [messages = [], due = []] = await this.#database.run([
       `SELECT id, version, place, value FROM ${message} WHERE ${idIn([...this.#inboxes])} ORDER BY id, version, place LIMIT ${READ_AT_ONCE}`,
-      ...(this.#endings.isPrompt ? [`SELECT 1 FROM ${session} WHERE due_ms <= @now LIMIT 1`] : []),
+      ...(this.#expiryFeed.isPrompt ? [`SELECT 1 FROM ${session} WHERE due_ms <= @now LIMIT 1`] : []),
     ]);
-    if (due.length > 0) this.#endings.lookWithin(0);
+    if (due.length > 0) this.#expiryFeed.lookWithin(0);
     if (messages.length === 0) return;
     for (const [inbox = '', version = '', , text = ''] of messages)
       for (const listener of [...this.#listeners.of(inbox)]) listener(text, BigInt(version));

@@ -2,7 +2,6 @@ import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
-import { EndingsFeed, type EndingsLook } from '../endings-feed.ts';
 import {
   type CommitResult,
   type ConditionalWrite,
@@ -14,6 +13,7 @@ import {
   type ReadResult,
   type Version,
 } from '../engine.ts';
+import { ExpiryFeed, type ExpirySearch } from '../expiry-feed.ts';
 import { mysqlGuarantees } from '../guarantees.ts';
 import { type InboxListener, leaveToThePoll, OwnInboxes } from '../inboxes.ts';
 import { boundsOf } from '../key-ranges.ts';
@@ -83,7 +83,7 @@ class MysqlEngine implements Engine {
   readonly #database: Database;
   readonly #sessions: Sessions;
   readonly #clock: Clock;
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
 
@@ -91,8 +91,8 @@ class MysqlEngine implements Engine {
     this.#database = database;
     this.#sessions = sessions;
     this.#clock = clock;
-    this.#endings = new EndingsFeed({ clock, look: () => this.#look() });
-    this.#inboxes = new Inboxes(database, this.#endings, clock);
+    this.#expiryFeed = new ExpiryFeed({ clock, look: () => this.#look() });
+    this.#inboxes = new Inboxes(database, this.#expiryFeed, clock);
   }
 
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
@@ -141,12 +141,12 @@ class MysqlEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#database.checkOpen();
-    const stop = this.#endings.watch(listener, lazy);
+    const stop = this.#expiryFeed.watch(listener, lazy);
     if (!lazy) this.#inboxes.hurry();
     return stop;
   }
 
-  async #look(): Promise<EndingsLook> {
+  async #look(): Promise<ExpirySearch> {
     const look = await this.#sessions.look();
     // A process that leaves messages behind also leaves a session.
     if (look.ended.length > 0) this.#inboxes.prune().catch(leaveToThePoll);
@@ -179,7 +179,7 @@ class MysqlEngine implements Engine {
   }
 
   async close(): Promise<void> {
-    this.#endings.close();
+    this.#expiryFeed.close();
     this.#ownInboxes.close();
     this.#inboxes.close();
     this.#database.close();

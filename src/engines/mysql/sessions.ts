@@ -1,5 +1,5 @@
 import type { Clock } from '../../clock.ts';
-import { CLEAN_UP_MS, type EndingsLook, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { CLEAN_UP_MS, type ExpirySearch, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { boundsOf } from '../key-ranges.ts';
 import { StoreClock } from '../store-clock.ts';
 import type { Rows } from './connection.ts';
@@ -113,7 +113,7 @@ export class Sessions {
   }
 
   /** Ends expired sessions, and takes ended ones for the clean-up. If there are none, this only reads. */
-  async look(): Promise<EndingsLook> {
+  async look(): Promise<ExpirySearch> {
     const { session } = this.#database.tables;
     const [dueRows, futureRows, next] = await this.#timed(
       () => [

@@ -1,7 +1,6 @@
 import { type Clock, sleep, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
-import { EndingsFeed, type EndingsLook, PROMPT_MS } from '../endings-feed.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -12,6 +11,7 @@ import type {
   ReadResult,
   Version,
 } from '../engine.ts';
+import { ExpiryFeed, type ExpirySearch, PROMPT_MS } from '../expiry-feed.ts';
 import { postgresGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { type Bounds, boundsOf } from '../key-ranges.ts';
@@ -88,7 +88,7 @@ class PostgresEngine implements Engine {
   readonly #database: Database;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   #closing: Promise<void> | undefined;
 
   constructor(connections: Connections, schema: string, clock: Clock) {
@@ -100,7 +100,7 @@ class PostgresEngine implements Engine {
     this.#schema = schema;
     this.#database = new Database(connections, kept, clock, schema);
     this.#inboxes = new Inboxes(kept, schema);
-    this.#endings = new EndingsFeed({
+    this.#expiryFeed = new ExpiryFeed({
       clock,
       look: () => this.#look(),
       hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
@@ -195,7 +195,7 @@ class PostgresEngine implements Engine {
       if ((await this.#database.finish([id])).length > 0) return false;
     }
     if (ttlMs < PROMPT_MS) {
-      this.#endings.expect(ttlMs);
+      this.#expiryFeed.expect(ttlMs);
       this.#inboxes.send(SHORT_SESSIONS, String(ttlMs), 0n);
     }
     return true;
@@ -227,10 +227,10 @@ class PostgresEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#endings.watch(listener, lazy);
+    return this.#expiryFeed.watch(listener, lazy);
   }
 
-  async #look(): Promise<EndingsLook> {
+  async #look(): Promise<ExpirySearch> {
     const { taken = [], next_ms = null } = (await this.#database.look()) ?? {};
     return { ended: taken, nextMs: next_ms === null ? undefined : Number(next_ms) };
   }
@@ -267,7 +267,7 @@ class PostgresEngine implements Engine {
   }
 
   async #end(): Promise<void> {
-    this.#endings.close();
+    this.#expiryFeed.close();
     this.#ownInboxes.close();
     await this.#inboxes.close();
     // The pool closes after all running statements have finished. Do not wait for that here.

@@ -5,7 +5,6 @@ import { preparingOnce } from '../../caches.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
-import { EndingsFeed } from '../endings-feed.ts';
 import {
   type CommitResult,
   type ConditionalWrite,
@@ -17,6 +16,7 @@ import {
   type ReadResult,
   type Version,
 } from '../engine.ts';
+import { ExpiryFeed } from '../expiry-feed.ts';
 import { inTime, messageOf } from '../failures.ts';
 import { checkFormat } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
@@ -91,7 +91,7 @@ class RedisEngine implements Engine {
   readonly #scripts: ScriptRunner;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   readonly #storeClock: StoreClock;
   readonly #channels: string;
   readonly #clock: Clock;
@@ -107,7 +107,7 @@ class RedisEngine implements Engine {
     this.#scripts = new ScriptRunner(client, clock, tag, () => this.#inboxes.reconnect());
     this.#channels = `${tag}:inbox:`;
     this.#inboxes = new Inboxes(openSubscriber, this.#channels);
-    this.#endings = new EndingsFeed({
+    this.#expiryFeed = new ExpiryFeed({
       clock,
       look: async () => {
         const [ended, nextMs] = await this.#runTimed<[string[], number]>(LOOK, () => []);
@@ -173,7 +173,7 @@ class RedisEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#endings.watch(listener, lazy);
+    return this.#expiryFeed.watch(listener, lazy);
   }
 
   async forgetSessions(ids: readonly string[], unless = ''): Promise<void> {
@@ -209,7 +209,7 @@ class RedisEngine implements Engine {
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#endings.close();
+    this.#expiryFeed.close();
     this.#ownInboxes.close();
     this.#inboxes.close();
     this.#scripts.close();

@@ -1,4 +1,4 @@
-import { CLEAN_UP_MS, PROMPT_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { CLEAN_UP_MS, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
 
 /*

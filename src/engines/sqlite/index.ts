@@ -1,7 +1,6 @@
 import { type Clock, isSameBoot, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
-import { EndingsFeed, type EndingsLook } from '../endings-feed.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -12,6 +11,7 @@ import type {
   ReadResult,
   Version,
 } from '../engine.ts';
+import { ExpiryFeed, type ExpirySearch } from '../expiry-feed.ts';
 import { sqliteGuarantees } from '../guarantees.ts';
 import { withNewNames } from '../legacy/writes.ts';
 import { checkVersionFloor } from '../versions.ts';
@@ -90,7 +90,7 @@ class SqliteEngine implements Engine {
   readonly #snapshots: Snapshots;
   readonly #tables: Tables;
   readonly #transactions: Transactions;
-  readonly #endings: EndingsFeed;
+  readonly #expiryFeed: ExpiryFeed;
   readonly #path: string;
   readonly #clock: Clock;
   #closed = false;
@@ -115,7 +115,7 @@ class SqliteEngine implements Engine {
     });
     const inboxes = new Inboxes(connection, this.#transactions, clock);
     this.#tables = { entries, sessions, inboxes };
-    this.#endings = new EndingsFeed({ clock, promptMs: LOOK_MS, look: () => this.#lookForEnded() });
+    this.#expiryFeed = new ExpiryFeed({ clock, promptMs: LOOK_MS, look: () => this.#lookForEnded() });
   }
 
   /**
@@ -178,7 +178,7 @@ class SqliteEngine implements Engine {
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
     this.#checkOpen();
-    return this.#endings.watch(listener, lazy);
+    return this.#expiryFeed.watch(listener, lazy);
   }
 
   async forgetSessions(ids: readonly string[]): Promise<void> {
@@ -209,13 +209,13 @@ class SqliteEngine implements Engine {
     if (this.#closed) return;
     this.#closed = true;
     this.#transactions.close();
-    this.#endings.close();
+    this.#expiryFeed.close();
     this.#tables.inboxes.close();
     this.#connection.db.close();
   }
 
   /** Searches for ended sessions. Writes to the database only if it finds a session that has expired or ended. */
-  async #lookForEnded(): Promise<EndingsLook> {
+  async #lookForEnded(): Promise<ExpirySearch> {
     const { sessions } = this.#tables;
     const dueMs = sessions.nextDueMs();
     const nextMs = dueMs === undefined ? undefined : dueMs - this.#clock.sinceBootMs();

@@ -1,5 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { CLEAN_UP_MS, TAKEN_AT_ONCE } from '../endings-feed.ts';
+import { CLEAN_UP_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import type { Transaction } from './transactions.ts';
 
 /**

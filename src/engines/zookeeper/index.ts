@@ -3,8 +3,8 @@ import { BaseEngine } from '../base-engine.ts';
 import type { Engine } from '../engine.ts';
 import { zookeeperGuaranteesFor } from '../guarantees.ts';
 import { Commits } from './commit.ts';
-import { Endings } from './endings.ts';
 import { Entries } from './entries.ts';
+import { ExpiredSessions } from './expired-sessions.ts';
 import { zookeeperFindings } from './findings.ts';
 import { raiseFloor } from './floor.ts';
 import { Folders } from './folders.ts';
@@ -39,7 +39,7 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
     commits.floor = floor;
   };
   const sessions = new ZooKeeperSessions({ main, layout, maxSessions, engine: guarantees.engine });
-  const endings = new Endings(main, layout, prepare);
+  const expiredSessions = new ExpiredSessions(main, layout, prepare);
   const inboxes = new Inboxes(main, layout, clock, prepare);
   const engine: Engine = new BaseEngine({
     name: 'The ZooKeeper engine',
@@ -49,12 +49,12 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
     entries: new Entries({ main, layout, counters, onFloor }),
     commit: (batch) => commits.commit(batch),
     sessions,
-    endings,
+    expiredSessions,
     inboxes,
     raiseVersion: (version) => raiseFloor(main, layout, version),
     check: () => zookeeperFindings(main, engine),
     close: async () => {
-      endings.close();
+      expiredSessions.close();
       inboxes.close();
       sessions.close();
       await main.close();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ClaimedEndings, type EndedSessions } from '../../src/engines/claimed-endings.ts';
-import { EndingsFeed } from '../../src/engines/endings-feed.ts';
+import { type EndedSessions, ExpiryClaims } from '../../src/engines/expiry-claims.ts';
+import { ExpiryFeed } from '../../src/engines/expiry-feed.ts';
 import { type SimulatedClock, SimulatedTime } from '../../src/testing/index.ts';
 
 /** How long a claim lasts, in ms. */
@@ -77,7 +77,7 @@ class Store {
     const told = new Map<string, number>();
     const all = Array.from({ length: count }, () => {
       const clock = this.#time.clock();
-      const endings = new ClaimedEndings(this.connection(), clock);
+      const endings = new ExpiryClaims(this.connection(), clock);
       endings.watch(async (ids) => {
         for (const id of ids) told.set(id, (told.get(id) ?? 0) + 1);
         await new Promise<void>((resolve) => void clock.setTimer(workMs, resolve));
@@ -171,7 +171,7 @@ describe('the feed of endings', () => {
       taken += 100;
       return { ended: idsOf(100), nextMs: undefined };
     };
-    const feed = new EndingsFeed({ clock, look });
+    const feed = new ExpiryFeed({ clock, look });
     feed.watch(async (ids) => {
       atWork += ids.length;
       most = Math.max(most, atWork);
@@ -189,7 +189,7 @@ describe('the feed of endings', () => {
     const clock = time.clock();
     let endMs = Number.POSITIVE_INFINITY;
     let openShortSession = (_ttlMs: string) => {};
-    const feed = new EndingsFeed({
+    const feed = new ExpiryFeed({
       clock,
       look: async () => {
         const nextMs = endMs - clock.monotonicMs();
@@ -218,7 +218,7 @@ describe('the feed of endings', () => {
       looks += 1;
       return { ended: [], nextMs: 5000 };
     };
-    const feed = new EndingsFeed({ clock, look });
+    const feed = new ExpiryFeed({ clock, look });
     feed.watch(() => {}, true);
     for (let i = 0; i < 1000; i += 1) {
       const stop = feed.watch(() => {});

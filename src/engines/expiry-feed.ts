@@ -26,7 +26,7 @@ export const CLEAN_UP_MS = 5000;
 export const TAKEN_AT_ONCE = 256;
 
 /** The result of one search for ended sessions. */
-export interface EndingsLook {
+export interface ExpirySearch {
   /**
    * Sessions that have ended. This engine must remove their locks. For some seconds, the store reports them to no other engine.
    */
@@ -35,12 +35,12 @@ export interface EndingsLook {
   readonly nextMs: number | undefined;
 }
 
-export interface EndingsFeedOptions {
+export interface ExpiryFeedOptions {
   readonly clock: Clock;
   /** Longest pause between two searches while a client waits for a lock, in ms. Default {@link PROMPT_MS}. */
   readonly promptMs?: number;
   /** Searches the store. Ends expired sessions, and returns ended sessions whose locks this engine must remove. */
-  readonly look: () => Promise<EndingsLook>;
+  readonly look: () => Promise<ExpirySearch>;
   /**
    * Subscribes to messages about new sessions with a short TTL. Such a session could end between two searches. Each message is
    * the TTL in ms. The feed calls this function once, when the first watcher comes.
@@ -49,10 +49,10 @@ export interface EndingsFeedOptions {
 }
 
 /** Removes the locks of ended sessions. If the result is a promise, the work is finished when the promise is settled. */
-export type EndingsListener = (ids: readonly string[]) => unknown;
+export type ExpiryListener = (ids: readonly string[]) => unknown;
 
 interface Watcher {
-  readonly listener: EndingsListener;
+  readonly listener: ExpiryListener;
   readonly lazy: boolean;
 }
 
@@ -60,8 +60,8 @@ interface Watcher {
  * Finds ended sessions in a store that does not report them by itself. The feed searches when the next session can expire. So an
  * idle engine makes almost no calls.
  */
-export class EndingsFeed {
-  readonly #options: EndingsFeedOptions;
+export class ExpiryFeed {
+  readonly #options: ExpiryFeedOptions;
   readonly #watchers = new Set<Watcher>();
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -73,12 +73,12 @@ export class EndingsFeed {
   /** The number of ended sessions whose locks are not removed yet. */
   #atWork = 0;
 
-  constructor(options: EndingsFeedOptions) {
+  constructor(options: ExpiryFeedOptions) {
     this.#options = options;
   }
 
   /** @param lazy no client waits for a lock, so a report may be late. See {@link Engine.watchEndings}. */
-  watch(listener: EndingsListener, lazy = false): () => void {
+  watch(listener: ExpiryListener, lazy = false): () => void {
     const watcher = { listener, lazy };
     this.#watchers.add(watcher);
     // Clients can start to wait many times a second. So do not search at once, but at the time that the last search has set.

@@ -1,4 +1,4 @@
-import type { EndedSessions } from '../claimed-endings.ts';
+import type { EndedSessions } from '../expiry-claims.ts';
 import type { ZooKeeperConnection } from './connection.ts';
 import { dialNew } from './dial.ts';
 import { refused } from './failures.ts';
@@ -25,7 +25,7 @@ const CLAIM_MS = 5000;
 const USE_MS = 2500;
 
 /** Finds ended sessions in ZooKeeper. An engine claims such a session before it removes the session's locks. */
-export class Endings implements EndedSessions {
+export class ExpiredSessions implements EndedSessions {
   readonly #main: MainConnection;
   readonly #layout: Layout;
   readonly #ready: () => Promise<void>;

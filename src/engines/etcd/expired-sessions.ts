@@ -1,4 +1,4 @@
-import type { EndedSessions } from '../claimed-endings.ts';
+import type { EndedSessions } from '../expiry-claims.ts';
 import { endOf } from '../key-ranges.ts';
 import type { EtcdConnection } from './connection.ts';
 import { codeOf } from './failures.ts';
@@ -15,7 +15,7 @@ import type { Watches } from './watches.ts';
 const CLAIM_MS = 8000;
 
 /** Finds ended sessions in etcd. An engine claims such a session before it removes the session's locks. */
-export class Endings implements EndedSessions {
+export class ExpiredSessions implements EndedSessions {
   readonly #connection: EtcdConnection;
   readonly #layout: Layout;
   readonly #watches: Watches;

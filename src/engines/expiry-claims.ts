@@ -1,5 +1,5 @@
 import type { Clock } from '../clock.ts';
-import { EndingsFeed, type EndingsListener, type EndingsLook } from './endings-feed.ts';
+import { ExpiryFeed, type ExpiryListener, type ExpirySearch } from './expiry-feed.ts';
 
 /**
  * Longest pause between two searches for ended sessions while a client waits for a lock, in ms. Usually the store reports an
@@ -47,9 +47,9 @@ export interface EndedSessions {
  * The engine watches the store only while one of its clients waits for a lock. Otherwise it searches for ended sessions every 10
  * s.
  */
-export class ClaimedEndings {
+export class ExpiryClaims {
   readonly #sessions: EndedSessions;
-  readonly #feed: EndingsFeed;
+  readonly #feed: ExpiryFeed;
   readonly #clock: Clock;
   /**
    * The ended sessions that this engine may claim. The value is the earliest time for the claim, in ms of the monotonic clock.
@@ -62,11 +62,11 @@ export class ClaimedEndings {
   constructor(sessions: EndedSessions, clock: Clock) {
     this.#sessions = sessions;
     this.#clock = clock;
-    this.#feed = new EndingsFeed({ clock, promptMs: LOOK_MS, look: () => this.#look() });
+    this.#feed = new ExpiryFeed({ clock, promptMs: LOOK_MS, look: () => this.#look() });
   }
 
   /** @param lazy no client of this engine waits for a lock. See {@link Engine.watchEndings}. */
-  watch(listener: EndingsListener, lazy: boolean): () => void {
+  watch(listener: ExpiryListener, lazy: boolean): () => void {
     const stop = this.#feed.watch(listener, lazy);
     if (lazy) return stop;
     this.#stopWatch ??= this.#sessions.watch(
@@ -103,7 +103,7 @@ export class ClaimedEndings {
     this.#missed = true;
   }
 
-  async #look(): Promise<EndingsLook> {
+  async #look(): Promise<ExpirySearch> {
     // Stop the watch here, and not when the last client stops waiting. So a client that often waits for locks does not start a
     // new watch each time.
     if (!this.#feed.isPrompt) this.#unwatch();
