@@ -115,7 +115,7 @@ describe('pawl run', () => {
     const tookMs = performance.now() - killedAt;
     expect(code).toBe(0);
     expect(Number(/token (\d+)/.exec(stdout)?.[1])).toBeGreaterThan(1);
-    // This limit is high, because the machine may be busy. bench/takeover.ts measures the exact time.
+    // This limit is high, because the machine may be busy. bench/suites/command.ts measures the exact time.
     expect(tookMs).toBeLessThan(ttlMs + 10_000);
   });
 

@@ -1,0 +1,114 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { OpenPeer } from '../packages/lab/src/torture/peers/peer.ts';
+import type { Release } from '../test/releases/release.ts';
+import { ofEach, TODAY } from './packages.ts';
+import { connected, resources } from './resources.ts';
+import { scaled } from './settings.ts';
+import { median, quantile } from './statistics.ts';
+import { printTable } from './table.ts';
+import { compareTasks } from './turns.ts';
+
+/** The TTL of the peers' locks. It is Pawl's default. */
+export const TTL_MS = 10_000;
+
+const HAND_OVERS = 320;
+/** Fewer than the 10 connections of a pool, because a lock of Postgres or MySQL keeps a connection. */
+const HAND_OVERS_AT_ONCE = 8;
+/** How long a holder keeps its lock at most. A waiter that polls has slowed down by then. */
+const LONGEST_HOLD_MS = 200;
+const HELD_LOCKS = 5000;
+
+export type WithLock = (name: string, work: () => unknown) => Promise<unknown>;
+
+/** Opens a client of a lock, with its own connections. */
+export type Lock = () => WithLock | Promise<WithLock>;
+
+/** Pawl's lock in each package. @param where gives the argument of `connect` for each client. */
+export function pawlLocks(
+  where: (release: Release) => unknown,
+  packages?: readonly Release[],
+): Promise<Record<string, Lock>> {
+  return ofEach(
+    (release) => async (): Promise<WithLock> => {
+      const pawl = await connected(release, await where(release));
+      return (name, work) => pawl.withLock(name, work);
+    },
+    packages,
+  );
+}
+
+/** A lock that the lab has a client for. */
+export function labLock(open: OpenPeer, port: number): Lock {
+  return async () => {
+    const client = resources.adopt(await open([port], TTL_MS), (opened) => opened.close());
+    return async (name, work) => {
+      const release = await client.acquire(name);
+      await work();
+      await release();
+    };
+  };
+}
+
+/** Acquires and releases free locks, each with a new name. */
+export async function compareLocks(store: string, locks: Record<string, Lock>, counts?: readonly number[]) {
+  const tasks = {};
+  for (const [name, open] of Object.entries(locks)) {
+    const withLock = await open();
+    tasks[name] = (id: number) => withLock(`invoice:${id}`, nothing);
+  }
+  await compareTasks(`${store}: a free lock`, tasks, counts);
+}
+
+/** Measures the time from the end of a holder's work to the start of a waiter's, which has another client. */
+export async function compareHandOvers(store: string, locks: Record<string, Lock>): Promise<void> {
+  const rows = [];
+  for (const [name, open] of Object.entries(locks)) {
+    const [holder, waiter] = [await open(), await open()];
+    const timesMs: number[] = [];
+    let begun = 0;
+    const loop = async () => {
+      while (begun < scaled(HAND_OVERS)) timesMs.push(await handOverMs(`queue:${++begun}`, holder, waiter));
+    };
+    await Promise.all(Array.from({ length: HAND_OVERS_AT_ONCE }, loop));
+    rows.push([name, median(timesMs), quantile(timesMs, 0.99)]);
+  }
+  printTable(`${store}: from a release to the waiter's grant`, [['', 'p50 ms', 'p99 ms'], ...rows]);
+}
+
+async function handOverMs(name: string, holder: WithLock, waiter: WithLock): Promise<number> {
+  let waiting: Promise<unknown> | undefined;
+  let [releasedMs, grantedMs] = [0, 0];
+  await holder(name, async () => {
+    waiting = waiter(name, () => {
+      grantedMs = performance.now();
+    });
+    await sleep(LONGEST_HOLD_MS * (0.1 + 0.9 * Math.random()));
+    releasedMs = performance.now();
+  });
+  await waiting;
+  if (grantedMs < releasedMs) throw new Error(`Two clients held ${name} at once.`);
+  return grantedMs - releasedMs;
+}
+
+/** Measures how much memory of the client's process a held lock takes. Call it first, before other garbage. */
+export async function measureMemory(store: string, where: unknown): Promise<void> {
+  const pawl = await connected(TODAY, where);
+  const count = scaled(HELD_LOCKS);
+  await pawl.acquire('held:first');
+  const [before, leases] = [usedBytes(), []];
+  while (leases.length < count) {
+    const some = Array.from({ length: 50 }, (_, i) => pawl.acquire(`held:${leases.length + i}`));
+    leases.push(...(await Promise.all(some)));
+  }
+  const bytes = (usedBytes() - before) / leases.length;
+  printTable(`${store}: ${leases.length} held locks`, [['memory of the client, KiB a lock', bytes / 1024]]);
+  await pawl.close();
+}
+
+function usedBytes(): number {
+  globalThis.gc?.();
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}
+
+async function nothing(): Promise<void> {}

@@ -1,0 +1,107 @@
+import { cpus } from 'node:os';
+import { quick, scaled } from './settings.ts';
+import { median, quantile, sum } from './statistics.ts';
+import { printTable } from './table.ts';
+
+const RUNS = 3;
+const TURNS_PER_RUN = quick ? 1 : 4;
+const TURN_MS = 250;
+
+/** What a user's program does once. `id` is higher than all earlier ones, so it makes a new name or a new token. */
+export type Task = (id: number) => unknown;
+
+/** What a contestant did in one turn. */
+export interface Turn {
+  /** How long each task took. */
+  readonly timesMs: readonly number[];
+  /** The CPU time of the clients' processes. */
+  readonly clientUs: number;
+}
+
+let lastId = 0;
+
+/** Repeats a task for `forMs` in this process, `atOnce` at a time. */
+export async function repeat(task: Task, atOnce: number, forMs: number): Promise<Turn> {
+  const timesMs: number[] = [];
+  const [before, endMs] = [process.cpuUsage(), performance.now() + forMs];
+  const loop = async () => {
+    let nowMs = performance.now();
+    do {
+      const startMs = nowMs;
+      await task(++lastId);
+      nowMs = performance.now();
+      timesMs.push(nowMs - startMs);
+    } while (nowMs < endMs);
+  };
+  await Promise.all(Array.from({ length: atOnce }, loop));
+  const { user, system } = process.cpuUsage(before);
+  return { timesMs, clientUs: user + system };
+}
+
+/** Compares tasks in this process. Put the highest count of `atOnce` first: it warms up the code fastest. */
+export async function compareTasks(
+  title: string,
+  tasks: Record<string, Task>,
+  counts: readonly number[] = [64, 1],
+): Promise<void> {
+  for (const atOnce of counts) {
+    const contestants = Object.entries(tasks).map(([name, task]) => [
+      name,
+      (forMs: number) => repeat(task, atOnce, forMs),
+    ]);
+    await compare(`${title}, ${atOnce} at once`, Object.fromEntries(contestants));
+  }
+}
+
+/**
+ * Prints the median of three runs, and the speed of the first contestant in times of each other's. Within a run, the contestants
+ * take short turns, because the speed of a shared machine changes within seconds.
+ */
+export async function compare(
+  title: string,
+  contestants: Record<string, (forMs: number) => Promise<Turn>>,
+  { turnMs = TURN_MS, warmUpMs = 2000 } = {},
+): Promise<void> {
+  const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
+  for (const turn of turns) await turn(scaled(warmUpMs));
+  const runs: Awaited<ReturnType<typeof run>>[] = [];
+  while (runs.length < RUNS) runs.push(await run(turns, scaled(turnMs)));
+  const rows = names.map((name, i) => [
+    name,
+    median(runs.map((all) => all[i].perSecond)),
+    median(runs.map((all) => all[0].perSecond / all[i].perSecond)),
+    ...(['p50Ms', 'p99Ms', 'clientUs', 'otherUs'] as const).map((field) =>
+      median(runs.map((all) => all[i][field])),
+    ),
+  ]);
+  const head = ['', 'a second', `${names[0]} ÷ this`, 'p50 ms', 'p99 ms', 'client CPU µs', 'other CPU µs'];
+  printTable(title, [head, ...rows]);
+}
+
+async function run(turns: readonly ((forMs: number) => Promise<Turn>)[], turnMs: number) {
+  const totals = turns.map((turn) => ({ turn, done: [] as Turn[], tookMs: 0, machineUs: 0 }));
+  for (let i = 0; i < TURNS_PER_RUN; i += 1) {
+    for (const total of totals) {
+      const [startUs, startMs] = [machineUs(), performance.now()];
+      total.done.push(await total.turn(turnMs));
+      total.tookMs += performance.now() - startMs;
+      total.machineUs += machineUs() - startUs;
+    }
+  }
+  return totals.map(({ done, tookMs, machineUs }) => {
+    const timesMs = done.flatMap((turn) => turn.timesMs);
+    const clientUs = sum(done.map((turn) => turn.clientUs));
+    return {
+      perSecond: (timesMs.length * 1000) / tookMs,
+      p50Ms: median(timesMs),
+      p99Ms: quantile(timesMs, 0.99),
+      clientUs: clientUs / timesMs.length,
+      otherUs: Math.max(0, machineUs - clientUs) / timesMs.length,
+    };
+  });
+}
+
+/** The CPU time that the whole machine has used. */
+function machineUs(): number {
+  return sum(cpus().map(({ times }) => times.user + times.nice + times.sys + times.irq)) * 1000;
+}
