@@ -121,6 +121,7 @@ export class SystemClock implements Clock {
   }
 }
 
+/** The real clock and timers of this process. */
 export const systemClock: Clock = new SystemClock();
 
 /** Waits for `delayMs`, measured by `clock`. With `keepProcess: false`, this wait does not keep the process running. */

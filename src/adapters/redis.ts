@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 
+/** One argument of a Redis command. */
 export type RedisArgument = string | number | Uint8Array;
 
 /** A Redis command with its arguments: `['HSET', 'account:1', 'balance', 150]`. */

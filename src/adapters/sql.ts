@@ -1,7 +1,9 @@
 import type { Unsupported } from './adapter.ts';
 
+/** The SQL dialect of a client. */
 export type SqlDialect = 'postgres' | 'mysql' | 'sqlite';
 
+/** One row of a result, by column name. */
 export type Row = Readonly<Record<string, unknown>>;
 
 /** Runs single statements. If there are `values`, each `?` in the text stands for one of them, in every dialect. */

@@ -44,7 +44,7 @@ export const EXIT_MEANINGS: Readonly<Record<keyof typeof EXIT, string>> = {
   failed: 'nobody holds the lock with that token, a fence refused the token, or the demo went wrong',
   usage: 'the command line is wrong',
   unavailable: 'the store or server cannot be used or did not answer, or Node is too old',
-  internal: 'a defect of pawl; please report it',
+  internal: 'a bug in pawl; please report it',
   notAcquired: 'the lock was not acquired in time',
   forbidden: 'your access token does not allow this',
   lost: 'the lease was lost or at risk, so pawl ended the command',

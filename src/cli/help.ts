@@ -79,7 +79,7 @@ function referencePage(): string {
   return [
     '# The command line',
     '',
-    'For those who type `pawl` in a terminal: what does each command do?',
+    'The commands, flags and exit codes of `pawl`. `pawl COMMAND --help` prints the same text.',
     '',
     ...names.filter((name) => name !== 'help' && name !== 'version').flatMap(section),
     '## Common options',

@@ -7,7 +7,7 @@ export const LOCK_COMMANDS = {
     details:
       'The command finds the name of its lock in PAWL_LOCK, and its token in PAWL_TOKEN. The command runs without a shell, and gets the signals that pawl gets.\n\n' +
       'If pawl cannot renew the lease, it sends SIGTERM to the command, and SIGKILL before the lease ends. When the command exits, pawl ends the rest of its process group, and releases the lock. A process that has left the group, such as a daemon or a child of setsid, keeps running without the lock.\n\n' +
-      'pawl does not reap orphans. As process 1 of a container, start it under an init, such as tini or docker run --init. The Docker image of Pawl does that.\n\n' +
+      'pawl does not reap orphans. As PID 1 of a container, start it under an init, such as tini or docker run --init. The Docker image of Pawl does that.\n\n' +
       'Other clients see the command as owner.command, up to its first option or special character, because the rest may contain a password.\n\n' +
       'If pawl itself is killed or paused, the command continues without the lock, and only a fence can refuse its writes.\n\n' +
       'The command cannot open /dev/tty, and Ctrl-Z does not pause it. Inside the command, another pawl run for this LOCK fails.\n\n' +
@@ -33,7 +33,7 @@ export const LOCK_COMMANDS = {
         type: 'duration',
         value: 'TIME',
         default: '10s',
-        meaning: 'how long the lock stays held if pawl dies',
+        meaning: 'the TTL of the lease: how long the lock stays held if pawl dies',
       },
       wait: {
         type: 'duration',

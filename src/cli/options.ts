@@ -11,7 +11,7 @@ export const COMMANDS = {
   ...FENCE_COMMANDS,
   ...SERVICE_COMMANDS,
   engines: {
-    meaning: 'show what each kind of store promises, and check your store',
+    meaning: 'show the guarantees of each kind of store, and check your store',
     positionals: [],
     examples: ['pawl engines', 'pawl engines --db locks.db'],
     exits: ['unavailable'],
@@ -71,7 +71,7 @@ export const COMMANDS = {
         type: 'share',
         value: 'SHARE',
         default: '0.001',
-        meaning: 'share of holders that die',
+        meaning: 'the fraction of holders that crash',
       },
       pauses: {
         type: 'text',

@@ -30,17 +30,29 @@ export interface ServeConfig {
 
 /** The settings that the file of `--config` can have. Paths in this file are relative to the working directory. */
 interface ConfigFile {
+  /** The store of the locks, as `--db`. */
   readonly db?: string;
+  /** The address to listen on. Default: `127.0.0.1`. */
   readonly host?: string;
+  /** The port, or 0 for any. Default: 7295. */
   readonly port?: number;
+  /** The file with the server's certificate chain. */
   readonly tlsCert?: string;
+  /** The file with its private key. */
   readonly tlsKey?: string;
+  /** The file with the CA of client certificates. It turns on mutual TLS. */
   readonly clientCa?: string;
+  /** The clients and their rights. Default: everybody may do everything. */
   readonly auth?: readonly KnownClient[];
+  /** Serves without `auth` on any address. Default: false. */
   readonly insecure?: boolean;
+  /** Overrides limits and timeouts. */
   readonly limits?: Partial<Limits>;
+  /** How long a graceful shutdown waits for clients to leave, in ms. Default: 1000. */
   readonly graceMs?: number;
+  /** The file with the Ed25519 key or the secret that signs tokens. */
   readonly sequencerKey?: string;
+  /** Records OpenTelemetry spans. Default: false. */
   readonly trace?: boolean;
 }
 

@@ -6,7 +6,7 @@ export const SERVICE_COMMANDS = {
     meaning: 'serve the locks of a store to clients in any language',
     details:
       'docs/service.md explains how clients use a server.\n\n' +
-      'The server writes its log to standard error, one JSON object a line. The file of --config has the keys db, host, port, tlsCert, tlsKey, clientCa, auth (a list), insecure, sequencerKey, trace, graceMs and limits. Options and environment variables override the file of --config.',
+      'The server writes its log to standard error, as JSON lines. docs/reference/configuration.md lists the keys of the --config file. Options and environment variables override the file of --config.',
     positionals: [],
     exits: ['unavailable'],
     options: {
@@ -42,20 +42,20 @@ export const SERVICE_COMMANDS = {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_TLS_CERT',
-        meaning: 'the certificate',
+        meaning: 'the TLS certificate',
       },
       'tls-key': {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_TLS_KEY',
-        meaning: 'the key of the certificate',
+        meaning: 'its private key',
       },
       'client-ca': {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_CLIENT_CA',
         meaning:
-          'accept only clients with a certificate of this authority; --auth gives these clients their rights',
+          'require client certificates of this CA (mutual TLS); --auth gives these clients their rights',
       },
       'sequencer-key': {
         type: 'text',

@@ -34,6 +34,7 @@ export interface Campaign<T> {
   pause(signal: AbortSignal | undefined): Promise<void>;
 }
 
+/** The current leader of an election. */
 export interface Leader {
   /** The fencing token of the leader's lease. Each new leader has a higher token. */
   readonly token: Token;

@@ -6,6 +6,7 @@ import { checkDuration } from '../protocol/arguments.ts';
 import type { LockState } from '../protocol/service.ts';
 import { checkSignal } from './options.ts';
 
+/** Options of `watch` and `observe`. */
 export interface WatchSettings {
   /** Stops the watch when this signal aborts. */
   readonly signal?: AbortSignal | undefined;

@@ -14,6 +14,7 @@ import type { LockRequest } from './request.ts';
 import { NEVER_MS, withinOrAborted } from './retries.ts';
 import type { Scopes, Surrounding } from './scope.ts';
 
+/** Options of `withLock` and `transaction`. */
 export interface LockSettings extends AcquireSettings {
   /**
    * Only matters if this call is inside the work of another `withLock` call for the same lock. If true, the inner call uses the

@@ -2,6 +2,7 @@ import type { EngineGuarantees } from './engine.ts';
 
 /* The guarantees of all engines. Importing this file loads no database driver. */
 
+/** What the in-memory engine guarantees. */
 export const memoryGuarantees: EngineGuarantees = {
   engine: 'memory',
   survives: 'nothing: it lives in one process',
@@ -15,6 +16,7 @@ export const memoryGuarantees: EngineGuarantees = {
   sweepMs: 0,
 };
 
+/** What the SQLite engine guarantees. */
 export const sqliteGuarantees: EngineGuarantees = {
   engine: 'sqlite',
   survives: 'the end of any process, and power loss of the machine as far as its disk keeps what was flushed',
@@ -29,6 +31,7 @@ export const sqliteGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+/** What the Postgres engine guarantees. */
 export const postgresGuarantees: EngineGuarantees = {
   engine: 'postgres',
   survives: 'what the database survives, as it is run (fsync, synchronous_commit, its replicas)',
@@ -42,6 +45,7 @@ export const postgresGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+/** What the MySQL engine guarantees. */
 export const mysqlGuarantees: EngineGuarantees = {
   engine: 'mysql',
   survives:
@@ -57,6 +61,7 @@ export const mysqlGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+/** What the MongoDB engine guarantees. */
 export const mongodbGuarantees: EngineGuarantees = {
   engine: 'mongodb',
   survives: 'the loss of f of 2f+1 members',
@@ -71,6 +76,7 @@ export const mongodbGuarantees: EngineGuarantees = {
   sweepMs: 750,
 };
 
+/** What the Redis engine guarantees. */
 export const redisGuarantees: EngineGuarantees = {
   engine: 'redis',
   survives:
@@ -85,6 +91,7 @@ export const redisGuarantees: EngineGuarantees = {
   sweepMs: 150,
 };
 
+/** What the etcd engine guarantees. */
 export const etcdGuarantees: EngineGuarantees = {
   engine: 'etcd',
   survives: 'the loss of f of 2f+1 members',
@@ -129,6 +136,7 @@ export function zookeeperGuaranteesFor(minTtlMs: number): EngineGuarantees {
 /** Default for the longest pause between two attempts to get a lock with Redlock, in ms. */
 export const REDLOCK_RETRY_DELAY_MS = 200;
 
+/** What the Redlock engine guarantees. */
 export const redlockGuarantees: EngineGuarantees = {
   engine: 'redlock',
   survives: 'the loss of a minority of its Redis, if the others keep their clocks and what they wrote',

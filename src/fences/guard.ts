@@ -17,6 +17,7 @@ export interface GuardOptions {
    * in `invoice:{id}`. Then the guard inserts the values of the row, so each row has its own resource.
    */
   readonly resource?: string;
+  /** `audit` records writes without a current token. `enforce` refuses them. */
   readonly mode: GuardMode;
 }
 

@@ -67,7 +67,11 @@ export function verifySequencer(
   return sequencer;
 }
 
-/** @throws FenceUsageError if there is no key, or a key is neither an Ed25519 key nor a secret of at least 32 bytes */
+/**
+ * Validates the keys that verify signed tokens, and returns them as a list.
+ *
+ * @throws FenceUsageError if there is no key, or a key is neither an Ed25519 key nor a secret of at least 32 bytes
+ */
 export function checkKeys(keys: SequencerKeys): readonly KeyObject[] {
   const all = Array.isArray(keys) ? (keys as readonly KeyObject[]) : [keys as KeyObject];
   if (all.length === 0) throw wrongKey();

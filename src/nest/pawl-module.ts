@@ -11,9 +11,11 @@ export interface PawlModuleOptions extends ConnectOptions {
 
 /** Makes the options from other providers, such as a `ConfigService` or a connection pool. */
 export interface PawlModuleAsyncOptions<Import> {
+  /** The modules that export the providers of `inject`. */
   readonly imports?: Import[];
   /** The providers that `useFactory` gets as its arguments. */
   readonly inject?: readonly unknown[];
+  /** Returns the options of the module. */
   readonly useFactory: (...providers: never[]) => PawlModuleOptions | Promise<PawlModuleOptions>;
 }
 

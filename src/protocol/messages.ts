@@ -51,7 +51,7 @@ export function readAnswer<M extends Method>(method: M, answer: unknown): Answer
 }
 
 /** What a server reports to a client about a session. Each event may come late, twice or never. */
-const sessionEvent = k.variants('kind', {
+export const sessionEvent = k.variants('kind', {
   granted: { request: k.text, grants: k.list(grant, 1) },
   broken: { request: k.text, name: k.text, reason: k.text },
   /** The request waited for the lock of a scheduled job, but another client has already done the job. */

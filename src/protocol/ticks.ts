@@ -4,7 +4,7 @@ import { isWhole, LAST_DATE_MS } from './arguments.ts';
 import type { SessionEvent } from './messages.ts';
 
 /** How far ahead a tick may be, in ms. A plain date is up to 14 hours ahead, because of time zones. */
-const MOST_AHEAD_MS = 2 * 24 * 3_600_000;
+export const MOST_AHEAD_MS = 2 * 24 * 3_600_000;
 
 /** Turns the tick that a caller passed into ms. @throws InvalidArgumentError, also as {@link checkNotAhead} */
 export function tickOf(parameter: string, tick: Date | number, nowMs: number): number {

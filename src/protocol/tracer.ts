@@ -7,6 +7,7 @@ import { InvalidArgumentError } from '../errors.ts';
 
 type Attributes = Record<string, string | number | boolean>;
 
+/** The part of an OpenTelemetry tracer that Pawl uses. */
 export interface PawlTracer {
   /** Starts a span: one step of a trace. @param context contains the parent of the new span. Default: the active context. */
   startSpan(
@@ -16,6 +17,7 @@ export interface PawlTracer {
   ): PawlSpan;
 }
 
+/** The part of an OpenTelemetry span that Pawl uses. */
 export interface PawlSpan {
   spanContext(): SpanContext;
   setAttribute(key: string, value: string | number | boolean): unknown;

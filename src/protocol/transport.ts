@@ -71,7 +71,9 @@ export const CLOSE_CODES = {
   goingAway: 1001,
   /** The other side has sent a frame that is not a list of messages. */
   malformed: 4400,
+  /** The access token is missing, invalid, expired or revoked. */
   unauthenticated: 4401,
+  /** The client named too many sessions that do not exist. */
   limit: 4429,
 } as const;
 

@@ -27,7 +27,7 @@ const CAPACITIES = {
   locksPerSession: 10_000,
   /** Finished requests of one session. The store remembers them, to notice requests that arrive twice. */
   requestsPerSession: 1_000_000,
-  /** Clients that wait for one lock. */
+  /** Clients that wait for one lock. Further clients get `PAWL_QUEUE_FULL`. */
   waitersPerLock: 100_000,
   /** Bytes that were sent to one client and that the client has not read. If there are more, its connection is closed. */
   bufferedBytes: 8 * 1024 * 1024,
@@ -35,7 +35,7 @@ const CAPACITIES = {
   bodyBytes: 64 * 1024,
   /** Bytes in the headers of an HTTP request. */
   headerBytes: 16 * 1024,
-  /** How long an acquire by HTTP may wait, in ms. */
+  /** How long an acquire by HTTP may wait, in ms. A longer `waitMs` gets `PAWL_INVALID_ARGUMENT`. */
   longPollMs: 60_000,
   /** Clients that wait for a lock by HTTP at the same time. */
   longPolls: 10_000,
@@ -51,7 +51,7 @@ const TIMEOUTS = {
   headersMs: 10_000,
   /** For a whole HTTP request. The answer may take longer. */
   requestMs: 30_000,
-  /** For the next request on an idle HTTP connection. */
+  /** For the next request on an idle HTTP connection. Set it above the idle timeout of your load balancer. */
   keepAliveMs: 30_000,
   /** For the access token on a WebSocket that had none in its handshake. */
   authenticationMs: 5000,
@@ -70,7 +70,7 @@ const LONGEST_TIMEOUT_MS = 86_400_000;
 /** The default limits of a server. */
 export const DEFAULT_LIMITS = { ...CAPACITIES, ...TIMEOUTS };
 
-/** The limits of a server. Each is a whole number, at least 1. A timeout is at most one day. */
+/** The limits of a server. Each is a whole number, at least 1. A timeout is at most one day. See docs/reference/limits.md. */
 export type Limits = Readonly<typeof CAPACITIES & Partial<typeof TIMEOUTS>>;
 export type CheckedLimits = Required<Limits>;
 

@@ -1,6 +1,7 @@
 import { isError } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 
+/** The severity of a log entry. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 /** An event for a structured log. It never contains access tokens or session ids. */

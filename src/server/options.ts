@@ -14,6 +14,7 @@ import { isLoopback } from './http/origin.ts';
 import { checkLimits, type Limits } from './limits.ts';
 import { Log, type LogEntry } from './log.ts';
 
+/** The port of a server without the option `port`. */
 export const DEFAULT_PORT = 7295;
 export const LONGEST_GRACE_MS = 3_600_000;
 
@@ -28,6 +29,7 @@ export interface ServerTls {
   readonly clientCa?: string | Buffer | undefined;
 }
 
+/** Options of `serve`. */
 export interface ServeOptions {
   /** The store of the locks. When the server closes, the engine stays open. Close it after the server. */
   readonly engine: Engine;
@@ -35,6 +37,7 @@ export interface ServeOptions {
   readonly host?: string | undefined;
   /** The port to listen on. Default: 7295. With 0, the system chooses a free port. */
   readonly port?: number | undefined;
+  /** Serves HTTPS and WSS. Default: no TLS. */
   readonly tls?: ServerTls | undefined;
   /** Clients and their rights. Default: everybody may do everything. */
   readonly auth?: readonly KnownClient[] | undefined;
@@ -43,6 +46,7 @@ export interface ServeOptions {
    * clients still need a certificate.
    */
   readonly insecure?: boolean | undefined;
+  /** Overrides some of the limits in docs/reference/limits.md. */
   readonly limits?: Partial<Limits> | undefined;
   /**
    * Signs each grant, so that a resource can check where a token came from. Use `signSequencer` of `pawl/fences/sequencer`.

@@ -24,6 +24,7 @@ import { Watches } from './http/watches.ts';
 import { type CheckedOptions, checkServeOptions, type ServeOptions } from './options.ts';
 import { WebSockets } from './web-sockets.ts';
 
+/** A running server. */
 export interface PawlServer extends AsyncDisposable {
   /** The address for clients, such as `http://127.0.0.1:7295`. */
   readonly url: string;

@@ -7,6 +7,7 @@ interface Pending {
   readonly fire: () => void;
 }
 
+/** Options of {@link SimulatedClock}. */
 export interface SimulatedClockOptions {
   /** How fast the clock's monotonic time runs, compared with true time. Default: 1, the same speed. */
   readonly rate?: number;

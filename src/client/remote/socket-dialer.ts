@@ -21,6 +21,7 @@ export interface TlsSettings {
   readonly ca?: string;
   /** The client's certificate. Needed, together with `key`, if the server asks for one. */
   readonly cert?: string;
+  /** The private key of `cert`, in PEM. */
   readonly key?: string;
 }
 

@@ -3,6 +3,7 @@ import { isError } from '../../builtins.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 
+/** The certificates for TLS and mutual TLS with etcd. */
 export interface EtcdTls {
   /** Certificates of the authorities that Pawl should trust, in PEM. Default: the authorities that Node.js trusts. */
   readonly ca?: Uint8Array | string;

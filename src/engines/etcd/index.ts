@@ -27,21 +27,25 @@ const COMMITS_AT_ONCE = 4;
 /** Longest time that a message stays in etcd, in ms. */
 const MESSAGE_MS = 60_000;
 
+/** Options of `etcdEngine`. */
 export interface EtcdEngineOptions {
   /**
    * The addresses of the etcd members, such as `http://10.0.0.1:2379`. For TLS, use `https` or set `tls`. If a member does not
    * answer, the engine uses the next one.
    */
   readonly endpoints: readonly string[];
+  /** The certificates for TLS and mutual TLS. */
   readonly tls?: EtcdTls;
   /** Set `user` and `password` if etcd has authentication enabled, or will have. */
   readonly user?: string;
+  /** The password of `user`. */
   readonly password?: string;
   /**
    * The prefix of all keys in etcd: 1 to 64 letters, digits, `_`, `-`, `.` or `/`. Default `pawl`. Slashes at the start and the
    * end are ignored. For the CLI, the prefix `locks` is written as `etcd://HOST/locks`.
    */
   readonly prefix?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

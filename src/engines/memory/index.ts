@@ -20,6 +20,7 @@ export { memoryGuarantees } from '../guarantees.ts';
 export { type EngineMethod, type Fault, MemoryFaults } from './faults.ts';
 export { MemoryStore } from './store.ts';
 
+/** Options of `memoryEngine`. */
 export interface MemoryEngineOptions {
   /** Engines with the same store share their locks. Default: a new store. */
   readonly store?: MemoryStore;

@@ -35,6 +35,7 @@ export interface MongodbEngineClient {
   startSession(...args: never[]): unknown;
 }
 
+/** Options of `mongodbEngine`. */
 export interface MongodbEngineOptions {
   /**
    * The engine copies the servers, the account and the TLS settings of this client, and opens its own connections. So renewals never
@@ -45,6 +46,7 @@ export interface MongodbEngineOptions {
   readonly database?: string;
   /** The collection for the locks. The engine creates it if it does not exist. Default `pawl_locks`. */
   readonly collection?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

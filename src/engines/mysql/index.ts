@@ -38,6 +38,7 @@ const COMMITS_AT_ONCE = 3;
 /** How many versions must remain above a token floor, because each restart of the server skips some. */
 const RESERVE = 2n ** 32n;
 
+/** Options of `mysqlEngine`. */
 export interface MysqlEngineOptions {
   /**
    * A pool or connection of `mysql2/promise`, a client of an ORM, or an address such as `mysql://USER:PASSWORD@HOST/DATABASE`. The
@@ -46,6 +47,7 @@ export interface MysqlEngineOptions {
   readonly client: MysqlDriver | OrmClient | string;
   /** How the names of Pawl's four tables begin. At most 40 lower-case letters, digits and `_`. Default `pawl_`. */
   readonly prefix?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

@@ -38,6 +38,7 @@ const SHORT_SESSIONS = 'short sessions';
 /** Pause before the next attempt to renew a session that another transaction has locked, in ms. */
 const RENEW_AGAIN_MS = 10;
 
+/** Options of `postgresEngine`. */
 export interface PostgresEngineOptions {
   /**
    * A pool of `pg`, or a client of another library for Postgres. The engine copies its options, and opens its own connections.
@@ -50,6 +51,7 @@ export interface PostgresEngineOptions {
    * digits and `_`. Default `pawl`.
    */
   readonly schema?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

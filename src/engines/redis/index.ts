@@ -55,6 +55,7 @@ const SHORT_SESSIONS = 'short-sessions';
 /** The inbox with which `check` tries the rights to publish and to subscribe. */
 const CHECK = 'check';
 
+/** Options of `redisEngine`. */
 export interface RedisEngineOptions {
   /**
    * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected client, cluster, Sentinel client or
@@ -64,6 +65,7 @@ export interface RedisEngineOptions {
   readonly client: RedisEngineClient;
   /** The prefix of all Redis keys: 1 to 64 letters, digits, `_`, `-`, `.` or `:`. Default `pawl`. */
   readonly prefix?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

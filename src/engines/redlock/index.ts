@@ -24,6 +24,7 @@ export type { RedlockLease } from './lease.ts';
 
 const DEFAULT_INSTANCE_TIMEOUT_MS = 50;
 
+/** Options of `redlock`. */
 export interface RedlockOptions {
   /**
    * Your connections, of ioredis or node-redis: one for each Redis server. Use an odd number of independent servers,
@@ -37,6 +38,7 @@ export interface RedlockOptions {
    * @deprecated Use the `keyPrefix` of your clients.
    */
   readonly prefix?: string;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
   /**
    * Longest pause between two attempts to get a lock, in ms. Default 200. Each pause is random, and at least half as long as

@@ -35,6 +35,7 @@ export { sqliteGuarantees } from '../guarantees.ts';
  */
 const LOOK_MS = 100;
 
+/** Options of `sqliteEngine`. */
 export interface SqliteEngineOptions {
   /**
    * The path of the database file, on a local disk. The engine creates the file if it does not exist. The directory must exist.

@@ -11,6 +11,7 @@ const DEFAULT_MAX_SESSIONS = 1000;
 const DEFAULT_PATH = '/pawl';
 const ALL_PERMISSIONS = 31;
 
+/** Options of `zookeeperEngine`. */
 export interface ZooKeeperEngineOptions {
   /**
    * The addresses of the servers, and the path under which Pawl stores its data: `host:port,host:port/path`. The default port is
@@ -35,6 +36,7 @@ export interface ZooKeeperEngineOptions {
    * check the servers' setting `maxClientCnxns`.
    */
   readonly maxSessions?: number;
+  /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
 

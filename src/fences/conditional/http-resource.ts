@@ -2,6 +2,7 @@ import { FenceUsageError, UnexpectedResponseError } from '../errors.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
+/** Options of `httpResource`. */
 export interface HttpResourceOptions {
   /** The function that sends the requests. Default: the global `fetch`. */
   readonly fetch?: typeof globalThis.fetch | undefined;
@@ -9,6 +10,7 @@ export interface HttpResourceOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
+/** The body and the content type of an HTTP resource. */
 export interface Representation {
   readonly body: string;
   readonly type?: string | undefined;

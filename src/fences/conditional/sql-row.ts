@@ -7,6 +7,7 @@ import type { SqlDatabase } from '../transaction.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
 
+/** A value that can be bound to a statement. */
 export type SqlValue = string | number | bigint | boolean | Uint8Array | Date | null;
 
 /** Runs SQL statements. Each `?` in a statement stands for one of the `values`. */
@@ -16,7 +17,9 @@ export interface SqlRunner {
   change(sql: string, values: readonly SqlValue[]): Promise<number>;
 }
 
+/** Options of `sqlRow`. */
 export interface SqlRowOptions {
+  /** The table of the row. */
   readonly table: string;
   /** The columns of the row's primary key, with their values. */
   readonly key: Readonly<Record<string, SqlValue>>;
@@ -103,6 +106,7 @@ export interface PgLike {
   query(sql: string, values: unknown[]): Promise<{ rows: unknown[]; rowCount: number | null }>;
 }
 
+/** Makes a {@link SqlRunner} from a pool or client of `pg`. */
 export function pgRunner(db: PgLike): SqlRunner {
   const query = (sql: string, values: readonly unknown[]) => db.query(numbered(sql, values), [...values]);
   return {
@@ -119,6 +123,7 @@ export interface SqliteLike {
   };
 }
 
+/** Makes a {@link SqlRunner} from a synchronous SQLite database. */
 export function sqliteRunner(db: SqliteLike): SqlRunner {
   return {
     rows: async (sql, values) => db.prepare(sql).all(...(values as never[])) as Record<string, unknown>[],

@@ -10,6 +10,7 @@ export interface Versioned<Value, Change = Value, Version = unknown> {
   writeIf(change: Change, version: Version): Promise<boolean>;
 }
 
+/** Options of `updateIfUnchanged`. */
 export interface UpdateOptions {
   /** The maximum number of attempts. Default: 10. */
   readonly attempts?: number | undefined;
@@ -29,6 +30,7 @@ export interface UpdateOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The result of a successful `updateIfUnchanged`. */
 export interface Updated<Value, Change> {
   /** The value before the successful write. */
   readonly value: Value;

@@ -8,10 +8,12 @@ export interface DynamodbInput {
   readonly [parameter: string]: unknown;
 }
 
+/** The input of a `PutCommand`. The fence adds its condition. */
 export interface DynamodbPut extends DynamodbInput {
   readonly Item: Values;
 }
 
+/** The input of an `UpdateCommand`. The fence adds its condition. */
 export interface DynamodbUpdate extends DynamodbInput {
   readonly Key: Values;
   readonly UpdateExpression?: string | undefined;

@@ -24,7 +24,9 @@ import {
 
 type Item = Readonly<Record<string, unknown>>;
 
+/** Options of `dynamodbFence`. */
 export interface DynamodbFenceOptions extends BearerRules {
+  /** The table of the fenced items. */
   readonly table: string;
   /** The attributes of the table's primary key: the partition key, and the sort key if the table has one. */
   readonly key: readonly string[];

@@ -4,10 +4,12 @@ import { Gate, type HttpFenceOptions } from './gate.ts';
 import { FENCING_TOKEN } from './header.ts';
 import { PROBLEM_TYPE } from './problem.ts';
 
+/** The part of Fastify's request that the fence uses. */
 export interface FastifyLikeRequest {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
+/** The part of Fastify's reply that the fence uses. */
 export interface FastifyLikeReply {
   readonly raw: Answering & Pick<ServerResponse, 'writableEnded'>;
   code(status: number): unknown;

@@ -88,7 +88,9 @@ export interface FenceStore {
   raise(resource: string, bearer: Bearer): void | Promise<void>;
 }
 
+/** Options of the HTTP middleware. */
 export interface HttpFenceOptions<Request> {
+  /** Stores the highest token of each resource. */
   readonly store: FenceStore;
   /**
    * Returns the name of the resource that a request writes. `undefined` lets the request pass without a token, for example a

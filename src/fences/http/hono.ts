@@ -2,6 +2,7 @@ import { Gate, type HttpFenceOptions } from './gate.ts';
 import { FENCING_TOKEN } from './header.ts';
 import { PROBLEM_TYPE } from './problem.ts';
 
+/** The part of Hono's context that the fence uses. */
 export interface HonoLikeContext {
   readonly req: { header(name: string): string | undefined };
 }

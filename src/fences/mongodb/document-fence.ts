@@ -7,6 +7,7 @@ import { checkLayout, unreadableState } from '../layout.ts';
 import { parseSortable, sortable } from '../sortable-token.ts';
 import { DURABLY, READING } from './tokens.ts';
 
+/** Options of `documentFence`. */
 export interface DocumentFenceOptions extends BearerRules {
   /** The field that stores the highest accepted token, as a string of 19 digits. Default: `pawl_token`. */
   readonly field?: string | undefined;

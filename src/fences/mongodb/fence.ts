@@ -22,6 +22,7 @@ import { type ResourceClaim, Store } from './store.ts';
 import { runTransaction } from './transaction.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
 
+/** Options of `mongodbFence`. */
 export interface MongodbFenceOptions extends BearerRules {
   /** The database of the fence's collection. Default: that of the connection string, or the `dbName` of Mongoose. */
   readonly database?: string | undefined;

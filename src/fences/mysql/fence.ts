@@ -14,6 +14,7 @@ import { MysqlTokens } from './tokens.ts';
 
 type Client = MysqlClient | OrmClient;
 
+/** Options of `mysqlFence`. */
 export interface MysqlFenceOptions extends BearerRules, IdleOptions {
   /** The table that stores the highest token of each resource. Its name has letters, digits and `_`. Default: `pawl_fence`. */
   readonly table?: string;

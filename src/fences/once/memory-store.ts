@@ -1,5 +1,6 @@
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
+/** Stores idempotency keys and their results in memory. */
 export interface MemoryOnceStore extends OnceStore {
   /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
   unfinished(): UnfinishedRun[];

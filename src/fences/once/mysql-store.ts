@@ -9,6 +9,7 @@ import { firstText, hex } from '../sql.ts';
 import { checkOnceTable, checkOutsideTransaction, type OnceRow, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
+/** Stores idempotency keys and their results in MySQL. */
 export interface MysqlOnceStore extends OnceStore {
   /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
   unfinished(): Promise<UnfinishedRun[]>;

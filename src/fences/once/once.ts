@@ -5,6 +5,7 @@ import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedE
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { OnceStore } from './store.ts';
 
+/** Options of `once`. */
 export interface OnceOptions {
   /**
    * An earlier call with this key may have crashed before it recorded its result. Then nobody knows whether the effect happened.

@@ -15,6 +15,7 @@ export interface OncePostgresDatabase {
   query(sql: string, values: unknown[]): Promise<{ rows: unknown[] }>;
 }
 
+/** Stores idempotency keys and their results in Postgres. */
 export interface PostgresOnceStore extends OnceStore {
   /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
   unfinished(): Promise<UnfinishedRun[]>;

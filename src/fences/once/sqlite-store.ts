@@ -12,6 +12,7 @@ export interface OnceSqliteDatabase {
   };
 }
 
+/** Stores idempotency keys and their results in SQLite. */
 export interface SqliteOnceStore extends OnceStore {
   /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
   unfinished(): UnfinishedRun[];

@@ -26,12 +26,15 @@ export interface OnceStore {
   giveUp(key: string, run: string): void | Promise<void>;
 }
 
+/** Options of `OnceStore.begin`. */
 export interface BeginOptions {
   /** The longest time that the run may take, in ms. After this time, the run counts as crashed. */
   readonly runMs: number;
+  /** Whether to start again if an earlier run did not finish in time. */
   readonly takeOver: boolean;
 }
 
+/** What a store knows about an idempotency key. */
 export type OnceState =
   | {
       readonly state: 'begun';

@@ -13,6 +13,7 @@ import { PostgresTokens } from './tokens.ts';
 
 type Client = PostgresClient | PostgresJs | OrmClient;
 
+/** Options of `postgresFence`. */
 export interface PostgresFenceOptions extends BearerRules, IdleOptions {
   /**
    * The schema for the tables of the fence. The fence creates it. Its name has at most 40 lower-case letters, digits and `_`.

@@ -27,6 +27,7 @@ import {
 } from './client.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
 
+/** Options of `installGuard`. */
 export interface PostgresGuardOptions extends GuardOptions {
   /** The schema where the fence stores its tokens. Default: `pawl_fence`. */
   readonly schema?: string;

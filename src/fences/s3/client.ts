@@ -1,3 +1,4 @@
+/** The fields of a `HeadObject` response that the fence reads. */
 export interface S3Head {
   readonly ETag?: string | undefined;
   readonly Metadata?: Readonly<Record<string, string>> | undefined;

@@ -15,7 +15,9 @@ import {
   unmarked,
 } from './object.ts';
 
+/** Options of `s3Fence`. */
 export interface S3FenceOptions extends BearerRules {
+  /** The bucket of the fenced objects. */
   readonly bucket: string;
   /** How often the fence tries to write an object while other writers come first. Default: 20. */
   readonly attempts?: number | undefined;
@@ -225,8 +227,11 @@ function rethrow(error: unknown): never {
 
 /** Other parameters of `PutObject`: `ContentType`, `Metadata`, `ServerSideEncryption`, … */
 export interface S3WriteOptions {
+  /** The media type of the object. */
   readonly ContentType?: string;
+  /** Your own metadata for the object. */
   readonly Metadata?: Record<string, string>;
+  /** Any other parameter of `PutObject`. */
   readonly [parameter: string]: unknown;
 }
 

@@ -25,6 +25,7 @@ import { createGuardTables, guardTables } from './guard-tables.ts';
 import { type GuardedTable, guardTriggers, readMark, triggersOf } from './guard-triggers.ts';
 import { oldUnfencedTable, upgradeGuards } from './legacy/guards.ts';
 
+/** Options of `installGuard`. */
 export interface SqliteGuardOptions extends GuardOptions {
   /** The table where the fence stores its tokens. Default: `pawl_fence`. */
   readonly fenceTable?: string;

@@ -3,7 +3,9 @@ import type { CommitResult, ConditionalWrite, Engine, Version } from '../../engi
 
 /** The functions of a test runner that the tests need. You can pass those of Vitest or of `node:test`. */
 export interface TestRunner {
+  /** `describe` of your test runner. */
   describe(name: string, body: () => void): void;
+  /** `it` of your test runner. */
   it(name: string, body: () => Promise<void>): void;
 }
 
@@ -30,6 +32,7 @@ export interface WriterProcess {
   kill(): Promise<void>;
 }
 
+/** Options of `engineConformance`. */
 export interface ConformanceOptions extends TestRunner {
   /** The engine's name, for the titles of the tests. */
   readonly engine: string;

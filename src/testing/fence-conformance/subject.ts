@@ -43,6 +43,7 @@ export interface FenceSubject<Tx = unknown> {
   stop(): Promise<void>;
 }
 
+/** How a client of the suite connects to the database. */
 export interface FenceRoute {
   /** Connect to this port of 127.0.0.1, and not to the server. */
   readonly proxyPort?: number;
@@ -70,6 +71,7 @@ export interface FenceClient<Tx = unknown> {
   close(): unknown;
 }
 
+/** Options of `fenceConformance`. */
 export interface FenceConformanceOptions<Tx = unknown> extends TestRunner {
   /** The library and the database, for the titles of the tests. */
   readonly name: string;

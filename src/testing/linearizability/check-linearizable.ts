@@ -13,6 +13,7 @@ import {
 } from './operations.ts';
 import { Search } from './search.ts';
 
+/** Options of `checkLinearizable`. */
 export interface LinearizabilityOptions {
   /**
    * The maximum number of states that the search may remember for one lock or resource. Each state takes about 100 bytes.

@@ -98,7 +98,9 @@ export interface FencedOperation extends OperationTimes {
   readonly reply: 'accepted' | 'refused' | 'unknown';
 }
 
+/** An operation on a lock, in a history. */
 export type LockOperation = AcquireOperation | ReleaseOperation | EndOperation;
+/** An operation on a lock or a fenced resource, in a history. */
 export type Operation = LockOperation | FencedOperation;
 
 /** Whether the operation happened for certain. */
