@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../src/engines/memory/index.ts';
-import { DEFAULT_LIMITS, type PawlServer, serve } from '../src/server/index.ts';
+import { type PawlServer, serve } from '../src/server/index.ts';
 import { haveProgram } from './engines/server-tools.ts';
 
 const run = promisify(execFile);
@@ -37,16 +37,6 @@ describe('docs/service.md', () => {
     const env = { ...process.env, PAWL_SERVER: server.url, PYTHONPATH: join(root, 'clients/python') };
     return (await run(command, [...args], { cwd: folder, env })).stdout;
   }
-
-  it('lists each limit with its default', () => {
-    const rows = [...page.matchAll(/^\| `(\w+)` \| ([\d,]+)(?: ([KM])iB)? \|/gm)];
-    const bytes = { K: 1024, M: 1024 ** 2 };
-    const listed = rows.map(([, name, number, unit]) => [
-      name,
-      number.replaceAll(',', '') * (bytes[unit] ?? 1),
-    ]);
-    expect(Object.fromEntries(listed)).toEqual(DEFAULT_LIMITS);
-  });
 
   it.skipIf(!haveProgram('curl'))('a lock with curl, in two calls', async () => {
     const said = await play('sh', ['-c', snippet('bash')]);

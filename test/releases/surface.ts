@@ -1,8 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Node, Project, ts } from 'ts-morph';
+import { Node } from 'ts-morph';
+import {
+  type EntryPoints,
+  entryPointsOf,
+  membersOf,
+  textOf,
+  withEntryPoints,
+} from '../../scripts/declarations.ts';
 import { type Release, ROOT } from './release.ts';
 
 /*
@@ -11,12 +17,10 @@ import { type Release, ROOT } from './release.ts';
  */
 
 interface Package {
-  readonly manifest: string;
   /** The folder of the modules, and their ending. */
   readonly code: string;
   readonly ending: 'js' | 'ts';
-  /** The path of the declarations of an entry point, from the `types` of the manifest. */
-  typesAt(types: string): string;
+  readonly exports: readonly string[];
 }
 
 /** The name in a line of the surface, without its type. */
@@ -25,44 +29,19 @@ export function nameIn(line: string): string {
 }
 
 export function surfaceOfRelease({ folder }: Release): Promise<string[]> {
-  const typesAt = (types) => join(folder, types);
-  return surfaceOf({
-    manifest: join(folder, 'package.json'),
-    code: join(folder, 'dist'),
-    ending: 'js',
-    typesAt,
-  });
+  const entryPoints = entryPointsOf(join(folder, 'package.json'), (types) => join(folder, types));
+  return surfaceOf({ code: join(folder, 'dist'), ending: 'js', exports: [...exportsOf(entryPoints)] });
 }
 
-export async function surfaceOfToday(): Promise<string[]> {
-  const folder = mkdtempSync(join(ROOT, 'test', '.snippets-'));
-  try {
-    const options = [
-      '-p',
-      'tsconfig.build.json',
-      '--noCheck',
-      '--emitDeclarationOnly',
-      '--declarationDir',
-      folder,
-    ];
-    execFileSync('node_modules/.bin/tsc', options, { cwd: ROOT });
-    const typesAt = (types) =>
-      types.startsWith('./dist-cjs/') ? join(folder, types.slice('./dist-cjs/'.length)) : join(ROOT, types);
-    return await surfaceOf({
-      manifest: join(ROOT, 'package.json'),
-      code: join(ROOT, 'src'),
-      ending: 'ts',
-      typesAt,
-    });
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+export function surfaceOfToday(): Promise<string[]> {
+  const exports = withEntryPoints((entryPoints) => [...exportsOf(entryPoints)]);
+  return surfaceOf({ code: join(ROOT, 'src'), ending: 'ts', exports });
 }
 
 async function surfaceOf(pawl: Package): Promise<string[]> {
   const load = (path) => import(pathToFileURL(join(pawl.code, `${path}.${pawl.ending}`)).href);
   const lines = [
-    ...exportsOf(pawl),
+    ...pawl.exports,
     ...(await flagsOf(load)),
     ...(await serviceOf(load)),
     ...errorCodesOf(pawl),
@@ -70,54 +49,27 @@ async function surfaceOf(pawl: Package): Promise<string[]> {
   return [...new Set(lines)].sort();
 }
 
-function* exportsOf({ manifest, typesAt }: Package): Generator<string> {
-  const compilerOptions = {
-    module: ts.ModuleKind.NodeNext,
-    types: [],
-    lib: ['lib.es2023.d.ts'],
-    customConditions: ['pawl-source'],
-  };
-  const project = new Project({ compilerOptions });
-  const entries = Object.entries(JSON.parse(readFileSync(manifest, 'utf8')).exports)
-    .filter(([, { types }]) => types !== undefined)
-    .map(([path, { types }]) => [`pawl${path.slice(1)}`, project.addSourceFileAtPath(typesAt(types))]);
-  for (const [entry, file] of entries) {
+function* exportsOf(entryPoints: EntryPoints): Generator<string> {
+  for (const [entry, file] of entryPoints) {
     for (const [name, declarations] of file.getExportedDeclarations()) {
       const prefix = `export ${entry} ${name}`;
       if (declarations.length === 0) yield prefix;
       for (const declaration of declarations) {
         const hasMembers = Node.isClassDeclaration(declaration) || Node.isInterfaceDeclaration(declaration);
         yield `${prefix}: ${hasMembers ? textOf(declaration).replace(/ \{.*$/, '') : textOf(declaration)}`;
-        if (hasMembers || Node.isTypeAliasDeclaration(declaration)) yield* membersOf(prefix, declaration);
+        if (hasMembers || Node.isTypeAliasDeclaration(declaration)) yield* memberLines(prefix, declaration);
       }
     }
   }
 }
 
 /** The members of a class or a type, also those that it inherits from a type of Pawl. */
-function* membersOf(prefix: string, declaration: Node): Generator<string> {
+function* memberLines(prefix: string, declaration: Node): Generator<string> {
   if (Node.isClassDeclaration(declaration)) {
     for (const each of declaration.getConstructors()) yield `${prefix}.constructor: ${textOf(each)}`;
     for (const each of declaration.getStaticMembers()) yield `${prefix}.${each.getName?.()}: ${textOf(each)}`;
   }
-  for (const property of declaration.getType().getProperties()) {
-    for (const member of property.getDeclarations()) {
-      const isBuiltIn = member.getSourceFile().getBaseName().startsWith('lib.');
-      const text = textOf(member);
-      if (!isBuiltIn && !/^(#|private |protected |readonly \[brand])/.test(text))
-        yield `${prefix}.${member.getName?.()}: ${text}`;
-    }
-  }
-}
-
-const printer = ts.createPrinter({ removeComments: true });
-
-function textOf(node: Node): string {
-  return printer
-    .printNode(ts.EmitHint.Unspecified, node.compilerNode, node.getSourceFile().compilerNode)
-    .replace(/^(export )?(declare )?|;$/g, '')
-    .replace(/import\("[^"]*"\)\./g, '')
-    .replace(/\s+/g, ' ');
+  for (const member of membersOf(declaration)) yield `${prefix}.${member.getName?.()}: ${textOf(member)}`;
 }
 
 async function flagsOf(load): Promise<string[]> {

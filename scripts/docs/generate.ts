@@ -1,0 +1,56 @@
+/** `npm run docs`: writes the generated pages, and the generated blocks of the other pages in `docs/reference`. */
+
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { helpText } from '../../src/cli/help.ts';
+import { ROOT, withEntryPoints } from '../declarations.ts';
+import { Api } from './api-items.ts';
+import { ApiPage, apiIndex, fileOf } from './api-pages.ts';
+import { fill } from './markdown.ts';
+import * as protocol from './protocol.ts';
+import * as tables from './tables.ts';
+
+export const API_FOLDER = 'docs/reference/api';
+
+/** @returns the text that each page should have, by its path, and the public names that have no docstring. */
+export async function generate(): Promise<{ pages: Map<string, string>; undocumented: string[] }> {
+  const pages = new Map([['docs/cli.md', helpText(undefined, true)]]);
+  const { index, undocumented } = withEntryPoints((entryPoints) => {
+    // `pawl/lab` only passes on the package `pawl-lab`.
+    const api = new Api(new Map([...entryPoints].filter(([entry]) => entry !== 'pawl/lab')));
+    for (const entry of api.exports.keys())
+      pages.set(`${API_FOLDER}/${fileOf(entry)}`, new ApiPage(api, entry).text());
+    return { index: apiIndex(api), undocumented: api.undocumented() };
+  });
+  const blocks = {
+    README: { index },
+    compatibility: { node: tables.nodeVersions(), libraries: tables.libraryVersions() },
+    configuration: { keys: tables.configKeys(), variables: tables.flagVariables() },
+    events: { client: tables.clientEvents() },
+    limits: {
+      fixed: tables.fixedLimits(),
+      capacities: tables.serverLimits('CAPACITIES'),
+      timeouts: tables.serverLimits('TIMEOUTS'),
+    },
+    metrics: { server: await tables.serverMetrics() },
+    protocol: {
+      methods: protocol.methods(),
+      events: protocol.eventShapes(),
+      types: protocol.namedTypes(),
+      codes: protocol.closeCodes(),
+    },
+  };
+  for (const [name, own] of Object.entries(blocks)) {
+    const path = `docs/reference/${name}.md`;
+    pages.set(path, fill(readFileSync(join(ROOT, path), 'utf8'), own));
+  }
+  return { pages, undocumented };
+}
+
+if (import.meta.main) {
+  const { pages, undocumented } = await generate();
+  rmSync(join(ROOT, API_FOLDER), { recursive: true, force: true });
+  mkdirSync(join(ROOT, API_FOLDER));
+  for (const [path, text] of pages) writeFileSync(join(ROOT, path), text);
+  for (const name of undocumented) console.warn(`No docstring: ${name}`);
+}

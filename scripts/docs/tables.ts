@@ -1,0 +1,139 @@
+/** The tables of events, metrics, limits, settings and versions. */
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { COMMANDS, type CommandSpec } from '../../src/cli/options.ts';
+import { MAX_HOLDERS } from '../../src/core/holders.ts';
+import { MOST_ERROR_LENGTH } from '../../src/core/jobs.ts';
+import { MAX_NAME_BYTES } from '../../src/core/names.ts';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { MOST_LOST } from '../../src/node/lost-grants.ts';
+import { MOST_SURVEYED } from '../../src/node/survey.ts';
+import { LONGEST_MS, MOST_LOCKS, OWNER_BYTES } from '../../src/protocol/arguments.ts';
+import { LONGEST_PAGE } from '../../src/protocol/calls.ts';
+import { LONGEST_INTERVAL_MS } from '../../src/protocol/jobs.ts';
+import { MOST_AHEAD_MS } from '../../src/protocol/ticks.ts';
+import { DEFAULT_LIMITS, serve } from '../../src/server/index.ts';
+import { LONGEST_GRACE_MS } from '../../src/server/options.ts';
+import { MOST_EVENTS } from '../../src/server/overview/timeline.ts';
+import { MAX_TOKEN } from '../../src/token.ts';
+import { ROOT, textOf } from '../declarations.ts';
+import { splitDefault } from './docstring.ts';
+import { code, table } from './markdown.ts';
+import { fieldsIn, fieldsOf } from './sources.ts';
+
+const number = (value: number | bigint) => value.toLocaleString('en-US');
+const days = (ms: number) => `${number(ms / 86_400_000)} days`;
+
+export function clientEvents(): string {
+  const rows = fieldsOf('client/events.ts', 'PawlEvents').map(({ name, description, node }) => {
+    const fields = fieldsIn(node).map((field) => code(textOf(field.node).replace('readonly ', '')));
+    return [code(name), description, fields.join(', ')];
+  });
+  return table(['event', 'when', 'fields'], rows);
+}
+
+/** The metrics that a running server reports. */
+export async function serverMetrics(): Promise<string> {
+  const engine = memoryEngine();
+  const server = await serve({ engine, port: 0 });
+  try {
+    const text = await (await fetch(`${server.url}/metrics`)).text();
+    const metrics = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)/gm)];
+    const rows = metrics.map(([, name = '', help = '', type = '']) => {
+      const samples = [...text.matchAll(new RegExp(`^${name}\\{(\\w+)="([^"]*)"`, 'gm'))];
+      const values = samples.map(([, , value = '']) => code(value)).join(', ');
+      const label = samples[0]?.[1];
+      return [code(name), type, help, label === undefined ? '' : `${code(label)}: ${values}`];
+    });
+    return table(['metric', 'type', 'meaning', 'label'], rows);
+  } finally {
+    await server.close();
+    await engine.close();
+  }
+}
+
+export function serverLimits(group: 'CAPACITIES' | 'TIMEOUTS'): string {
+  const defaults = new Map(Object.entries(DEFAULT_LIMITS));
+  const rows = fieldsOf('server/limits.ts', group).map(({ name, description }) => [
+    code(name),
+    number(defaults.get(name) ?? Number.NaN),
+    description,
+  ]);
+  return table(
+    ['key', 'default', group === 'TIMEOUTS' ? 'how long the server waits' : 'what it limits'],
+    rows,
+  );
+}
+
+export function fixedLimits(): string {
+  const refused = '`PAWL_INVALID_ARGUMENT`';
+  return table(
+    ['what', 'at most', 'beyond that'],
+    [
+      [
+        'a lock name, a request id, the reason of a break',
+        `${number(MAX_NAME_BYTES)} bytes of UTF-8`,
+        refused,
+      ],
+      ['`owner`', `${number(OWNER_BYTES)} bytes as JSON`, refused],
+      ['locks in one `acquireAll`', number(MOST_LOCKS), refused],
+      ['permits of a semaphore', number(MAX_HOLDERS), refused],
+      ['holders of a shared lock', number(MAX_HOLDERS), 'further requests wait'],
+      ['`ttlMs`, `waitMs`, `lockDelayMs`', days(LONGEST_MS), refused],
+      ['`everyMs` and `overdueAfterMs` of a job', days(LONGEST_INTERVAL_MS), refused],
+      ['how far a tick is in the future', days(MOST_AHEAD_MS), refused],
+      ['the recorded error of a job', `${number(MOST_ERROR_LENGTH)} characters`, 'it is cut'],
+      ['a fencing token', number(MAX_TOKEN), 'a fence throws `PAWL_INVALID_TOKEN`'],
+      ['locks or jobs in one page of a list', number(LONGEST_PAGE), 'ask for the next page'],
+      ['locks that the dashboard reads', number(MOST_SURVEYED), 'the dashboard shows a part'],
+      ["events in a lock's timeline in the dashboard", number(MOST_EVENTS), 'the oldest are dropped'],
+      ['lost leases that the store remembers', number(MOST_LOST), 'the oldest are deleted'],
+      ['`graceMs` of a server', `${number(LONGEST_GRACE_MS)} ms`, refused],
+    ],
+  );
+}
+
+export function configKeys(): string {
+  const rows = fieldsOf('cli/serve-config.ts', 'ConfigFile').map(({ name, description, node }) => {
+    const [meaning, otherwise] = splitDefault(description);
+    return [code(name), code(textOf(node).replace(/^.*?: (readonly )?/, '')), otherwise, meaning];
+  });
+  return table(['key', 'type', 'default', 'meaning'], rows);
+}
+
+/** The environment variables that stand for a flag. */
+export function flagVariables(): string {
+  const commands: [string, CommandSpec][] = Object.entries(COMMANDS);
+  const uses = new Map<string, string[]>();
+  for (const [command, { options }] of commands) {
+    for (const [flag, { env }] of Object.entries(options)) {
+      const key = `${env} --${flag}`;
+      if (env !== undefined) uses.set(key, [...(uses.get(key) ?? []), `[${command}](../cli.md#${command})`]);
+    }
+  }
+  const rows = [...uses].sort().map(([key, links]) => [...key.split(' ').map(code), links.join(', ')]);
+  return table(['variable', 'flag', 'commands'], rows);
+}
+
+function manifestOf(folder: string) {
+  return JSON.parse(readFileSync(join(ROOT, folder, 'package.json'), 'utf8'));
+}
+
+export function nodeVersions(): string {
+  return `Pawl needs Node ${manifestOf('.').engines.node.replace('>=', '')} or newer.`;
+}
+
+/** The optional peers, and the libraries that `npm run test:libraries` installs. */
+export function libraryVersions(): string {
+  const { peerDependencies, devDependencies } = manifestOf('.');
+  const { dependencies } = manifestOf('test/libraries');
+  const isLibrary = (name: string) => !/^@types\/|-oldest$/.test(name);
+  const names = new Set([...Object.keys(peerDependencies), ...Object.keys(dependencies).filter(isLibrary)]);
+  const rows = [...names].map((name) => {
+    const oldest = dependencies[`${name}-oldest`]?.split('@').at(-1);
+    const tested = new Set([oldest, devDependencies[name], dependencies[name]].filter(Boolean));
+    return [code(name), name in peerDependencies ? code(peerDependencies[name]) : '', [...tested].join(', ')];
+  });
+  return table(['package', 'peer range', 'tested with'], rows);
+}
