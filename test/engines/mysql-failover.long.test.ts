@@ -36,13 +36,13 @@ describe.each(MYSQL_SERVERS)('$kind after a crash', { timeout: 180_000 }, ({ Ser
   });
 
   it('S1: uses no version again, although it has lost commits, also far above the clock', async () => {
-    const server = await started(new Server(['--innodb-flush-log-at-trx-commit=0', '--skip-log-bin']));
+    const server = await started(new Server(['--innodb-flush-log-at-trx-commit=1', '--skip-log-bin']));
     const engine = await openEngine(server.address);
     let last = 0n;
     for (let crashes = 0; crashes < 3; crashes += 1) {
       expect(await nextVersion(engine)).toBeGreaterThan(last);
       if (crashes === 1) await engine.raiseVersion(2n ** 60n);
-      await ask(server.address, 'FLUSH ENGINE LOGS');
+      await ask(server.address, 'SET GLOBAL innodb_flush_log_at_trx_commit = 0');
       for (let i = 0; i < 20; i += 1) last = await nextVersion(engine);
       if (crashes === 2) break;
       await server.kill();

@@ -221,9 +221,9 @@ describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Serv
         await using other = await connect(
           `${server.address}?rowsAsArray=true&nestTables=true&flags=-FOUND_ROWS`,
         );
-        await using _lease = await pawl.acquire('€ :id ?', { owner: '😀' });
+        await using _lease = await pawl.acquire('€ :id ?', { owner: { who: '😀' } });
         expect(await other.tryAcquire('€ :id ?')).toBeNull();
-        expect((await other.inspect('€ :id ?')).holders).toMatchObject([{ owner: '😀' }]);
+        expect((await other.inspect('€ :id ?')).holders).toMatchObject([{ owner: { who: '😀' } }]);
       }
     });
 

@@ -1,15 +1,16 @@
 import { type Clock, sleep, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
-import type {
-  CommitResult,
-  ConditionalWrite,
-  Engine,
-  Entry,
-  Finding,
-  ReadQuery,
-  ReadResult,
-  Version,
+import {
+  type CommitResult,
+  type ConditionalWrite,
+  commitWithout,
+  type Engine,
+  type Entry,
+  type Finding,
+  type ReadQuery,
+  type ReadResult,
+  type Version,
 } from '../engine.ts';
 import { ExpiryFeed, type ExpirySearch, PROMPT_MS } from '../expiry-feed.ts';
 import { postgresGuarantees } from '../guarantees.ts';
@@ -170,24 +171,9 @@ class PostgresEngine implements Engine {
       if ('behind' in answer) await this.#call('raise', [null]);
       else {
         const ended = await this.#database.finish(answer.doubtful);
-        if (ended.length > 0) return this.#commitWithout(new Set(ended), writes);
+        if (ended.length > 0) return commitWithout(ended, writes, (others) => this.#commit(others));
       }
     }
-  }
-
-  /**
-   * Call this when some sessions have ended and Postgres has committed nothing. Writes that need an ended session get the result
-   * `sessionsEnded`. The other writes are sent again.
-   */
-  async #commitWithout(
-    ended: ReadonlySet<string>,
-    writes: readonly ConditionalWrite[],
-  ): Promise<readonly CommitResult[]> {
-    const endedOf = writes.map(({ alive }) => alive.filter((id) => ended.has(id)));
-    const others = [...(await this.#commit(writes.filter((_, i) => endedOf[i]?.length === 0)))].values();
-    return endedOf.map((sessions) =>
-      sessions.length > 0 ? { kind: 'sessionsEnded', sessions } : (others.next().value as CommitResult),
-    );
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
