@@ -42,7 +42,7 @@ export function unavailable(
   cause?: unknown,
   advice = 'Check that it is running and accepts writes.',
 ): EngineUnavailableError {
-  const message = `${store} failed: ${why}. ${advice}`;
+  const message = `${store} failed: ${why.replace(/\.$/, '')}. ${advice}`;
   return new EngineUnavailableError(message, outcome, cause === undefined ? undefined : { cause });
 }
 

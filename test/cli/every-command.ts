@@ -25,7 +25,7 @@ export async function everyCommandWorks(
   expect(BigInt(next.stdout.trim())).toBeGreaterThan(4_000_000_000_000_000_000n);
   expect(await bench.run('ls', '--db', address)).toMatchObject({
     code: 0,
-    stdout: `No lock is in use in ${address}.\n`,
+    stdout: `No lock is in use in ${address.replace(/\w+@/, '…@')}.\n`,
   });
   const engines = await bench.run('engines', '--db', address);
   expect(engines, engines.stderr).toMatchObject({ code: 0, stdout: expect.stringMatching(finding) });
