@@ -5,15 +5,26 @@ import type { Deployment } from './databases/database.ts';
 
 /** Runs the suite for each cell of one database. The cells run at the same time, because their tests mostly wait. */
 export function runCells(database: string, deployment: Deployment): void {
-  describe.skipIf(!deployment.have()).concurrent(database, () => {
-    beforeAll(() => deployment.start(), 600_000);
+  const cells = CELLS.filter((cell) => cell.database === database);
+  describe.skipIf(!deployment.have())(database, () => {
+    beforeAll(async () => {
+      await deployment.start();
+      // A library loads its driver synchronously on first use. Meanwhile, the connections of other cells would time out.
+      const subject = await (await deployment.reserve())();
+      for (const { connect } of cells) {
+        const client = await connect(await subject.address());
+        await client.writeUnfenced(0);
+        await client.close();
+      }
+      await subject.stop();
+    }, 600_000);
     afterAll(() => deployment.stop());
-    for (const { library, connect, lacks } of CELLS.filter((cell) => cell.database === database)) {
+    for (const { library, connect, lacks } of cells) {
       let reserved: ReturnType<Deployment['reserve']> | undefined;
       fenceConformance({
         name: `${library} on ${database}`,
         lacks,
-        describe,
+        describe: describe.concurrent,
         it: (name, body) => it(name, { concurrent: false }, body),
         async start() {
           reserved ??= deployment.reserve();
