@@ -5,6 +5,7 @@ export type { PawlEventName, PawlEvents } from './client/events.ts';
 export type { JobInterval } from './client/job-schedule.ts';
 export { Lease, LeaseSet } from './client/lease.ts';
 export * from './client/legacy/exports.ts';
+export type { PawlMeter } from './client/metering.ts';
 export type { JobSettings, TickResult } from './client/once-per.ts';
 export type { LockAsk } from './client/options.ts';
 export { type AcquireSettings, DEFAULT_TTL_MS } from './client/options.ts';

@@ -1,10 +1,12 @@
 import type { Clock } from '../clock.ts';
 import type { LockService } from '../protocol/service.ts';
 import type { Announcer } from './events.ts';
+import type { RefusedWrites } from './refused-writes.ts';
 
 /** What all parts of one client share. */
 export interface ClientContext {
   readonly service: LockService;
   readonly clock: Clock;
   readonly announcer: Announcer;
+  readonly refusedWrites: RefusedWrites;
 }

@@ -1,6 +1,7 @@
 import { loggable } from '../as-json.ts';
 import { isError } from '../builtins.ts';
-import type { PawlError } from '../errors.ts';
+import type { LeaseLostError, PawlError } from '../errors.ts';
+import type { StaleTokenError } from '../fences/errors.ts';
 import type { Token } from '../token.ts';
 
 /** Events of a client. Do not use the names of locks as labels of metrics, because there can be too many names. */
@@ -22,6 +23,13 @@ export interface PawlEvents {
   /** No renewal succeeded for half the TTL, so the lease may end soon. Its signal aborts, so that your work stops in time. */
   atRisk: { readonly name: string; readonly token: Token; readonly error: PawlError };
   lost: { readonly name: string; readonly token: Token; readonly error: PawlError };
+  /** A late write was refused: by a fence that has seen a higher token, or by the client, which knew that the lease was lost. */
+  writeRefused: {
+    readonly name: string;
+    readonly token: Token;
+    readonly by: 'fence' | 'client';
+    readonly error: StaleTokenError | LeaseLostError;
+  };
   /** The client found an unknown request of its own in the store, for example after a lost answer, and cancelled it. */
   orphaned: { readonly names: readonly string[]; readonly requestId: string };
   released: { readonly name: string; readonly token: Token; readonly heldMs: number };

@@ -40,6 +40,11 @@ export class LeaseKeeper {
     this.#context = context;
   }
 
+  /** How many locks this client holds. */
+  get heldLocks(): number {
+    return [...this.#live].reduce((sum, session) => sum + session.heldLocks, 0);
+  }
+
   async acquire(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
     const { announcer, clock } = this.#context;
     const { signal, ttlMs, waitMs, requestId } = settings;

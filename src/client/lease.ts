@@ -1,8 +1,10 @@
 import type { Mode } from '../core/records.ts';
 import { LeaseLostError } from '../errors.ts';
 import type { Check, Checks } from '../fences/bearer.ts';
+import type { StaleTokenError } from '../fences/errors.ts';
 import type { FileChange, FileData } from '../fences/files/index.ts';
 import type { MongodbClient } from '../fences/mongodb/types.ts';
+import { ON_REFUSED } from '../fences/stale-token.ts';
 import {
   type FencedDatabase,
   fencedTransaction,
@@ -93,7 +95,9 @@ abstract class Held implements AsyncDisposable {
     else if (!this.#fenced) {
       const { name, token } = this.request.first;
       const reason = 'it ended before this write, so nothing was written';
-      throw new LeaseLostError(name, token, reason, { cause: this.request.loss, retryable: true });
+      const error = new LeaseLostError(name, token, reason, { cause: this.request.loss, retryable: true });
+      this.request.context.refusedWrites.report(this.request.first, error);
+      throw error;
     }
   }
 
@@ -209,6 +213,11 @@ export class Lease extends Held {
     return [{ resource: this.resource, bearer: this }];
   }
 
+  /** Called by a fence that refuses the token of this lease. */
+  protected [ON_REFUSED](error: StaleTokenError): void {
+    this.request.context.refusedWrites.report(this.request.first, error);
+  }
+
   /**
    * Replaces the content of a file. Throws an error instead if a later holder of the lock has already written the file. Readers
    * see the old content or the new content, never a part. The file `<path>.pawl-fence` stores the highest token.
@@ -279,7 +288,11 @@ export class LeaseSet extends Held {
     this.checkMayWrite();
     const { remainingMs } = this;
     const checks = this.request.grants
-      .map(({ name, token }): Check => ({ resource: name, bearer: { token, remainingMs } }))
+      .map((grant): Check => {
+        const onRefused = (error: StaleTokenError) => this.request.context.refusedWrites.report(grant, error);
+        const bearer = { token: grant.token, remainingMs, [ON_REFUSED]: onRefused };
+        return { resource: grant.name, bearer };
+      })
       // All transactions check the tokens in the same order, so that they cannot deadlock.
       .sort((a, b) => (a.resource < b.resource ? -1 : 1));
     return checks as [Check, ...Check[]];

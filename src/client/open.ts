@@ -5,6 +5,7 @@ import { checkOptions } from '../errors/unknown-option.ts';
 import { LockNode } from '../node/lock-node.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
+import type { PawlMeter } from './metering.ts';
 import { Pawl } from './pawl.ts';
 import type { PawlTracer } from './tracing.ts';
 
@@ -13,6 +14,8 @@ export interface OpenOptions {
   readonly clock?: Clock;
   /** Records each acquire as a trace span. Example: `trace.getTracer('pawl')` of `@opentelemetry/api`. */
   readonly tracer?: PawlTracer;
+  /** Reports metrics of this client. Example: `metrics.getMeter('pawl')` of `@opentelemetry/api`. */
+  readonly meter?: PawlMeter;
   /**
    * Signs the token of each grant, so that a resource can check where the token comes from. Example:
    * `(grant) => signSequencer(key, grant)` of `pawl/fences/sequencer`.
@@ -30,7 +33,7 @@ export interface OpenOptions {
  */
 export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () => Promise<void>): Pawl {
   checkEngine(engine);
-  checkOptions(options, { clock: 1, tracer: 1, sign: 1, maxWaiters: 1 });
+  checkOptions(options, { clock: 1, tracer: 1, meter: 1, sign: 1, maxWaiters: 1 });
   const { maxWaiters } = options;
   if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
   return new Pawl(new LockNode(forEitherNames(engine), options), options, closeStore);

@@ -19,6 +19,7 @@ import { type JobInterval, TickWarnings } from './job-schedule.ts';
 import { Lease, LeaseSet } from './lease.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 import { listJobs, listLocks, oldestToken } from './listing.ts';
+import { Metering, type PawlMeter } from './metering.ts';
 import { type JobContext, type JobSettings, oncePer, type TickResult } from './once-per.ts';
 import {
   type AcquireSettings,
@@ -27,6 +28,7 @@ import {
   checkSettings,
   type LockAsk,
 } from './options.ts';
+import { RefusedWrites } from './refused-writes.ts';
 import type { LockRequest } from './request.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { answerOf } from './retries.ts';
@@ -44,6 +46,8 @@ export interface PawlOptions {
   readonly clock?: Clock;
   /** Records each acquire as a trace span. Example: `trace.getTracer('pawl')` of `@opentelemetry/api`. */
   readonly tracer?: PawlTracer | undefined;
+  /** Reports metrics of this client. Example: `metrics.getMeter('pawl')` of `@opentelemetry/api`. */
+  readonly meter?: PawlMeter | undefined;
 }
 
 /** A client that acquires locks and renews their leases. Its events say when a lease is lost. Call `connect` to make a client. */
@@ -57,12 +61,14 @@ export class Pawl implements AsyncDisposable {
   readonly #tickWarnings = new TickWarnings();
   readonly #keeper: LeaseKeeper;
   readonly #tracing: Tracing | undefined;
+  readonly #metering: Metering | undefined;
+  readonly #refusedWrites: RefusedWrites;
   readonly #closeStore: (() => Promise<void>) | undefined;
   #closing: Promise<void> | undefined;
 
   /** @param closeStore closes the store. Called at the end of `close()`. */
   constructor(service: LockService, options: PawlOptions = {}, closeStore?: () => Promise<void>) {
-    const { clock = systemClock, tracer } = options;
+    const { clock = systemClock, tracer, meter } = options;
     checkTracer(tracer);
     this.#tracing = tracer === undefined ? undefined : new Tracing(tracer, service);
     this.guarantees = service.guarantees;
@@ -70,7 +76,11 @@ export class Pawl implements AsyncDisposable {
     this.#clock = clock;
     this.#scopes = new Scopes(clock);
     this.#closeStore = closeStore;
-    this.#keeper = new LeaseKeeper({ service, clock, announcer: this.#announcer });
+    const announcer = this.#announcer;
+    this.#refusedWrites = new RefusedWrites({ service, clock, announcer });
+    this.#keeper = new LeaseKeeper({ service, clock, announcer, refusedWrites: this.#refusedWrites });
+    this.#metering =
+      meter === undefined ? undefined : new Metering(meter, clock, announcer, () => this.#keeper.heldLocks);
   }
 
   /**
@@ -132,7 +142,8 @@ export class Pawl implements AsyncDisposable {
     const acquire: JobContext['acquire'] = (options, run) =>
       this.#requestOne(name, null, checkSettings(options, this.guarantees), run);
     const context = { clock: this.#clock, scopes: this.#scopes, warnings: this.#tickWarnings, acquire };
-    return oncePer(context, { name, tick, settings, work });
+    const running = oncePer(context, { name, tick, settings, work });
+    return this.#metering?.job(running) ?? running;
   }
 
   /** Yields each scheduled job whose name starts with `prefix`, with its last run. A server requires the right `read`. */
@@ -329,7 +340,9 @@ export class Pawl implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.#scopes.close();
+    this.#metering?.close();
     await this.#keeper.close();
+    await this.#refusedWrites.flush();
     await this.#service.close();
     await this.#closeStore?.();
   }
@@ -351,8 +364,11 @@ export class Pawl implements AsyncDisposable {
   }
 
   #request(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
-    if (this.#tracing === undefined) return this.#keeper.acquire(locks, settings);
-    return this.#tracing.acquire(locks, settings, (traced) => this.#keeper.acquire(locks, traced));
+    const acquiring =
+      this.#tracing?.acquire(locks, settings, (traced) => this.#keeper.acquire(locks, traced)) ??
+      this.#keeper.acquire(locks, settings);
+    this.#metering?.acquire(acquiring);
+    return acquiring;
   }
 
   async #runUnder<T>(

@@ -69,6 +69,13 @@ export class ClientSession implements RequestSession {
     return Math.max(0, this.ttlMs - elapsedMs(this.#context.clock, this.#renewedAt));
   }
 
+  get heldLocks(): number {
+    return [...this.#requests.values()].reduce(
+      (sum, each) => sum + (each.isHeld ? each.grants.length : 0),
+      0,
+    );
+  }
+
   /** Why the session has ended. `undefined` if it has not. */
   get ended(): PawlError | undefined {
     return this.#ended;

@@ -54,6 +54,7 @@ export function decodeName(encoded: string): string {
 export const LOCK_PREFIX = 'lock/';
 export const BREAK_PREFIX = 'break/';
 export const LOST_PREFIX = 'lost/';
+export const REFUSED_PREFIX = 'refused/';
 export const JOB_PREFIX = 'job/';
 
 /** The key of a lock's record. The record says who holds the lock and how many requests wait. */
@@ -77,6 +78,11 @@ export function lostPrefix(name: string): string {
  */
 export function lostKey(name: string, token: Token, slot: number, how: 'expired' | 'broken'): string {
   return `${lostPrefix(name)}${newestFirst(token)}-${slot}-${how}`;
+}
+
+/** The key of the note that a late write of this grant was refused. */
+export function refusedKey(name: string, token: Token, slot: number): string {
+  return `${REFUSED_PREFIX}${encodeName(name)}/${newestFirst(token)}-${slot}`;
 }
 
 /** If somebody takes the lock away by force, there is a record whose key begins with this text. The newest grant comes first. */

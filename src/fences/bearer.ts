@@ -4,11 +4,12 @@ import {
   InvalidSequencerError,
   InvalidTokenError,
   MissingTokenError,
-  StaleTokenError,
+  type StaleTokenError,
   TokenJumpError,
 } from './errors.ts';
 import { checkKeys, verifySequencer } from './sequencer.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
+import { staleToken } from './stale-token.ts';
 import { checkFenceOptions } from './unknown-option.ts';
 
 /** A signed token, as `signSequencer` returns it. */
@@ -61,6 +62,7 @@ export interface SequencerRules {
 
 /** A token from 1 to 2^63 - 1. The fence must still compare it with the highest accepted token. */
 export interface Claim {
+  readonly bearer: Bearer;
   readonly token: Token;
   /**
    * The fence refuses the token if the highest accepted token is lower than this. It comes from the option `maxJump`. 0 means no
@@ -99,7 +101,7 @@ export function claimOf(resource: string, bearer: Bearer, rules: BearerRules = {
   const carried = carriedBy(bearer, sequencer !== undefined);
   if (carried === undefined || carried === null) throw new MissingTokenError(resource);
   if (typeof carried === 'string' && sequencer !== undefined) {
-    return { token: signedToken(resource, carried, sequencer), floor: 0n };
+    return { bearer, token: signedToken(resource, carried, sequencer), floor: 0n };
   }
   checkToken(resource, carried);
   if (sequencer?.required === true) {
@@ -108,7 +110,7 @@ export function claimOf(resource: string, bearer: Bearer, rules: BearerRules = {
       'this fence accepts only signed tokens, and this one is unsigned',
     );
   }
-  return { token: carried, floor: carried > maxJump ? carried - maxJump : 0n };
+  return { bearer, token: carried, floor: carried > maxJump ? carried - maxJump : 0n };
 }
 
 /**
@@ -133,10 +135,10 @@ export function checkToken(resource: string, token: unknown): asserts token is T
  */
 export function refusal(
   resource: string,
-  { token, floor }: Claim,
+  { bearer, token, floor }: Claim,
   highest: Token | undefined,
 ): StaleTokenError | TokenJumpError | undefined {
-  if (highest !== undefined && token < highest) return new StaleTokenError(resource, token, highest);
+  if (highest !== undefined && token < highest) return staleToken(resource, bearer, token, highest);
   if ((highest ?? 0n) < floor) return new TokenJumpError(resource, token, highest);
   return undefined;
 }

@@ -1,6 +1,7 @@
 import type { Row, SqlStatements } from '../adapters/sql.ts';
-import type { Token } from '../token.ts';
-import { FenceUsageError, StaleTokenError } from './errors.ts';
+import type { Claim } from './bearer.ts';
+import { FenceUsageError } from './errors.ts';
+import { staleToken } from './stale-token.ts';
 
 /** The default table for the tokens of a fence, in SQLite and MySQL. */
 export const DEFAULT_TABLE = 'pawl_fence';
@@ -43,13 +44,13 @@ export function outsideTransaction(
  */
 export async function settleColumn(
   resource: string,
-  token: Token,
+  { bearer, token }: Claim,
   written: number | null,
   read: () => Promise<bigint | undefined>,
 ): Promise<boolean> {
   if (written !== null && written > 0) return true;
   const highest = await read();
-  if (highest !== undefined && highest > token) throw new StaleTokenError(resource, token, highest);
+  if (highest !== undefined && highest > token) throw staleToken(resource, bearer, token, highest);
   return false;
 }
 

@@ -30,6 +30,7 @@ import {
   requestsOfSession,
 } from './inspection.ts';
 import { listJobs } from './jobs.ts';
+import { RefusalHistory } from './refusals.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
 import { WaitingRoom } from './waiting-room.ts';
@@ -60,6 +61,7 @@ export class LockNode implements LockService {
   readonly #inbox = randomBytes(16).toString('hex');
   readonly #committer: Committer;
   readonly #cleanup: SessionCleanup;
+  readonly #refusals: RefusalHistory;
   readonly #waitingRoom: WaitingRoom;
   readonly #listeners = new Map<string, (event: SessionEvent) => void>();
   readonly #unsubscribe: () => void;
@@ -85,6 +87,7 @@ export class LockNode implements LockService {
       onCommit: options.onCommit,
     });
     this.#cleanup = new SessionCleanup(engine, this.#committer, clock);
+    this.#refusals = new RefusalHistory(engine);
     this.#waitingRoom = new WaitingRoom({
       engine,
       clock,
@@ -168,6 +171,9 @@ export class LockNode implements LockService {
       }
       case 'resetJob':
         return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
+      case 'noteRefusal':
+        await this.#refusals.note(call, this.#clock.wallMs());
+        return null;
       case 'inspect':
         return inspectLock(engine, call.name, this.#clock.wallMs());
       case 'list': {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../clock.ts';
 import { LOST_PREFIX, nameOfKey } from '../core/names.ts';
 import { decodeLost, type LostGrant } from '../core/records.ts';
-import type { Engine } from '../engines/engine.ts';
+import type { Engine, Entry } from '../engines/engine.ts';
 import { listAll } from './reading.ts';
 
 /** How many records of lost locks the store keeps. Older records are deleted. */
@@ -43,7 +43,7 @@ export class LossHistory {
     const trim = () => {
       this.#timer = undefined;
       // If this fails, the next loss of a lock starts the clean-up again.
-      this.#trim().catch(() => {});
+      keepNewest(this.#engine, LOST_PREFIX, ({ key, value }) => decodeLost(key, value).atMs).catch(() => {});
     };
     this.#timer ??= this.#clock.setTimer(TRIM_AFTER_MS, trim, { keepProcess: false });
   }
@@ -52,14 +52,18 @@ export class LossHistory {
     this.#closed = true;
     this.#timer?.cancel();
   }
+}
 
-  async #trim(): Promise<void> {
-    const entries = await listAll(this.#engine, LOST_PREFIX);
-    const dated = entries.map(({ key, value }) => ({ key, atMs: decodeLost(key, value).atMs }));
-    const old = dated.sort((a, b) => b.atMs - a.atMs).slice(MOST_LOST);
-    for (let from = 0; from < old.length; from += DELETED_AT_ONCE) {
-      const deletes = old.slice(from, from + DELETED_AT_ONCE).map(({ key }) => key);
-      await this.#engine.commit([{ conditions: [], alive: [], puts: [], deletes, messages: [] }]);
-    }
+/** Deletes the oldest entries below `prefix`, so that {@link MOST_LOST} remain. */
+export async function keepNewest(
+  engine: Engine,
+  prefix: string,
+  timeOf: (entry: Entry) => number,
+): Promise<void> {
+  const dated = (await listAll(engine, prefix)).map((entry) => ({ key: entry.key, atMs: timeOf(entry) }));
+  const old = dated.sort((a, b) => b.atMs - a.atMs).slice(MOST_LOST);
+  for (let from = 0; from < old.length; from += DELETED_AT_ONCE) {
+    const deletes = old.slice(from, from + DELETED_AT_ONCE).map(({ key }) => key);
+    await engine.commit([{ conditions: [], alive: [], puts: [], deletes, messages: [] }]);
   }
 }

@@ -202,6 +202,8 @@ export const CALLS = {
   ),
   /** Replaces the last done tick of a job. Unlike the other calls, a repeat has a second effect. */
   resetJob: call({ name: k.name, doneTickMs }, resetJobAnswer),
+  /** Notes that a late write of this grant was refused. The dashboard shows it. */
+  noteRefusal: call({ name: k.name, token: k.token, slot: whole }, k.nothing),
   inspect: call({ name: k.name }, lockState),
   /**
    * Lists locks in use and scheduled jobs whose names start with `prefix`, sorted by encoded name. The list begins after the name

@@ -10,7 +10,15 @@ const MESSAGES_PER_TURN = 256;
 const LEAST_SHARE = 4;
 
 /** Each of these calls needs its own reads of the store, while many acquires and releases share one commit. */
-const READS: ReadonlySet<Method> = new Set(['inspect', 'list', 'jobs', 'position', 'breakHold', 'resetJob']);
+const READS: ReadonlySet<Method> = new Set([
+  'inspect',
+  'list',
+  'jobs',
+  'position',
+  'breakHold',
+  'resetJob',
+  'noteRefusal',
+]);
 /** In a connection's share of a turn, one call of {@link READS} counts as this many messages. */
 const READ_COST = 16;
 

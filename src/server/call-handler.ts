@@ -190,6 +190,9 @@ export class CallHandler {
       case 'resetJob':
         principal.require('break', call.name);
         return call;
+      case 'noteRefusal':
+        principal.require('acquire', call.name);
+        return call;
       case 'inspect':
         principal.require('read', call.name);
         return call;

@@ -2,6 +2,7 @@ import { type Clock, systemClock, within } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors.ts';
 import { urlsIn, wrongAddress } from '../../input/address.ts';
+import type { PawlMeter } from '../metering.ts';
 import { Pawl } from '../pawl.ts';
 import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
@@ -18,6 +19,7 @@ export interface ServerOptions {
 
 export interface ConnectToServerOptions extends ServerOptions {
   readonly tracer?: PawlTracer;
+  readonly meter?: PawlMeter;
   readonly clock?: Clock;
 }
 
@@ -33,7 +35,7 @@ export async function connectToServer(
   urls: readonly string[],
   options: ConnectToServerOptions,
 ): Promise<Pawl> {
-  checkOptions(options, { token: 1, tls: 1, tracer: 1, clock: 1 });
+  checkOptions(options, { token: 1, tls: 1, tracer: 1, meter: 1, clock: 1 });
   const list = urls.flatMap(socketUrls);
   if (list.length === 0) throw new InvalidArgumentError('where', EXPECTED, urls);
   const { tls, clock = systemClock } = options;
@@ -48,7 +50,8 @@ export async function connectToServer(
   const service = new RemoteService({ urls: list, dialer: new SocketDialer(token, tls), clock });
   try {
     const greeted = await within(clock, CONNECT_LIMIT_MS, service.ready());
-    if (greeted !== undefined) return new Pawl(service, { clock, tracer: options.tracer });
+    if (greeted !== undefined)
+      return new Pawl(service, { clock, tracer: options.tracer, meter: options.meter });
     const { lastFailure: cause } = service;
     const why = isPawlError(cause) ? ` ${cause.message}` : '';
     throw new EngineUnavailableError(

@@ -3,7 +3,8 @@ import { readFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkRules, claimOf } from '../bearer.ts';
-import { FenceUsageError, StaleTokenError } from '../errors.ts';
+import { FenceUsageError } from '../errors.ts';
+import { staleToken } from '../stale-token.ts';
 import { type FileData, ignoreMissing, Replacement, removeLeftovers } from './replacement.ts';
 import { StateFile } from './state.ts';
 
@@ -103,7 +104,7 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
         // Somebody may have deleted or replaced the database during the write. Then the token would not be on the disk before the
         // rename.
         if (highest === undefined || highest < token) throw stateWasLost(resource);
-        if (highest > token) throw new StaleTokenError(resource, token, highest);
+        if (highest > token) throw staleToken(resource, bearer, token, highest);
         replacement.takePlace();
       });
     } catch (error) {

@@ -1,5 +1,8 @@
+import { parseToken } from '../../token.ts';
 import { type Bearer, tokenOf } from '../bearer.ts';
+import { ON_REFUSED, staleToken } from '../stale-token.ts';
 import { FENCING_TOKEN } from './header.ts';
+import { PROBLEM_TYPE, type Problem } from './problem.ts';
 
 /** The parts of a lease that a request needs. */
 export interface FetchLease {
@@ -23,15 +26,28 @@ export function fencedFetch(
   fetch: typeof globalThis.fetch = globalThis.fetch,
 ): typeof globalThis.fetch {
   const carried = lease?.sequencer ?? tokenOf('fetch', lease as Bearer).toString();
-  return (input, init = {}) => {
+  return async (input, init = {}) => {
     const request = input instanceof Request ? input : undefined;
     const headers = new Headers(init.headers ?? request?.headers);
     headers.set(FENCING_TOKEN, carried);
     const signals = [lease.signal, init.signal ?? request?.signal].filter((signal) => signal != null);
-    return fetch(input, {
+    const response = await fetch(input, {
       ...init,
       headers,
       ...(signals.length > 0 ? { signal: AbortSignal.any(signals) } : {}),
     });
+    if (ON_REFUSED in lease && response.status === 409) await reportRefusal(lease, response);
+    return response;
   };
+}
+
+/** Tells the lease if the response is a fence's refusal. The caller can still read the body. */
+async function reportRefusal(lease: FetchLease, response: Response): Promise<void> {
+  if (!response.headers.get('content-type')?.startsWith(PROBLEM_TYPE)) return;
+  const problem = (await response
+    .clone()
+    .json()
+    .catch(() => null)) as Partial<Problem> | null;
+  if (problem?.code === 'PAWL_STALE_TOKEN')
+    staleToken(String(problem.resource), lease, lease.token, parseToken(problem.highest) ?? 0n);
 }

@@ -1,5 +1,5 @@
 import type { MysqlClient } from '../../adapters/mysql2.ts';
-import { type Bearer, checkResource, tokenOf } from '../bearer.ts';
+import { type Bearer, checkResource, claimOf } from '../bearer.ts';
 import { highestInColumn, settleColumn } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { identifier } from './client.ts';
@@ -39,14 +39,14 @@ export function columnFence(
 ): ColumnFence {
   checkResource(resource);
   checkFenceOptions(resource, options, { column: 1 });
-  const token = tokenOf(resource, bearer);
+  const claim = claimOf(resource, bearer);
   const name = identifier(options.column ?? 'fence');
   return {
     set: `${name} = CAST(? AS SIGNED)`,
     where: `COALESCE(${name}, 0) <= CAST(? AS SIGNED)`,
-    token: token.toString(),
+    token: claim.token.toString(),
     settle: (client, written, from, values) =>
-      settleColumn(resource, token, written, async () => {
+      settleColumn(resource, claim, written, async () => {
         // `FOR UPDATE` reads the newest version of the row. Without it, MySQL could return an older version to this transaction.
         const sql = `SELECT CAST(COALESCE(${name}, 0) AS CHAR) AS highest FROM ${from} LIMIT 1 FOR UPDATE`;
         const [rows] = await client.query(sql, [...values]);

@@ -1,11 +1,12 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
-import { FenceUsageError, StaleTokenError } from '../errors.ts';
+import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, hex, outsideTransaction } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
+import { staleToken } from '../stale-token.ts';
 import { endedEarly } from '../statement-guard.ts';
 import { DEADLOCK, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
@@ -131,7 +132,7 @@ export class MysqlTokens {
         : forgotten > token
           ? forgotten
           : (honoured ?? (forgotten || undefined));
-    throw refusal(resource, claim, known) ?? new StaleTokenError(resource, token, known ?? 0n);
+    throw refusal(resource, claim, known) ?? staleToken(resource, claim.bearer, token, known ?? 0n);
   }
 
   /** @returns whether the table exists @throws FenceVersionError if a newer version of Pawl has changed it */

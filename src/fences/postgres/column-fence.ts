@@ -1,4 +1,4 @@
-import { type Bearer, checkResource, tokenOf } from '../bearer.ts';
+import { type Bearer, checkResource, claimOf } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { highestInColumn, identifier, settleColumn } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
@@ -48,7 +48,7 @@ export function columnFence(
 ): ColumnFence {
   checkResource(resource);
   checkFenceOptions(resource, options, { position: 1, column: 1 });
-  const token = tokenOf(resource, bearer);
+  const claim = claimOf(resource, bearer);
   const { position, column = 'fence' } = options;
   if (!Number.isInteger(position) || position < 1) {
     throw new FenceUsageError(resource, `position must be the number of a parameter, but was ${position}.`);
@@ -57,9 +57,9 @@ export function columnFence(
   return {
     set: `${name} = $${position}::bigint`,
     where: `coalesce(${name}, 0) <= $${position}::bigint`,
-    values: [token.toString()],
+    values: [claim.token.toString()],
     settle: (client, written, from, values) =>
-      settleColumn(resource, token, written, async () => {
+      settleColumn(resource, claim, written, async () => {
         const text = `SELECT max(coalesce(${name}, 0))::text AS highest FROM ${from}`;
         return highestInColumn(rowsOf(await client.query(text, [...values])));
       }),

@@ -2,10 +2,11 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { parseToken } from '../../token.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf } from '../bearer.ts';
-import { FenceUsageError, StaleTokenError, TokenJumpError } from '../errors.ts';
+import { FenceUsageError, TokenJumpError } from '../errors.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { firstText, outsideTransaction, runAll } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
+import { staleToken } from '../stale-token.ts';
 import { endedEarly, rolledBack } from '../statement-guard.ts';
 import { checkSchema, checkText, textValue } from './client.ts';
 import type { PostgresFenceOptions } from './fence.ts';
@@ -109,7 +110,7 @@ export class PostgresTokens {
       await runAll(client, [...before, ...(limitsIdle ? limited : [honour])]);
     } catch (error) {
       const { code, detail } = databaseError(error);
-      if (code === STALE) throw new StaleTokenError(resource, token, parseToken(detail) ?? 0n);
+      if (code === STALE) throw staleToken(resource, bearer, token, parseToken(detail) ?? 0n);
       if (code === JUMP) throw new TokenJumpError(resource, token, parseToken(detail));
       if (code === NO_TRANSACTION) throw outsideTransaction(resource);
       if (code === TOO_LONG) throw tooLong(resource, error);

@@ -8,14 +8,9 @@ import {
 } from '../../adapters/redis.ts';
 import { parseToken, type Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
-import {
-  FenceBusyError,
-  FencedCommandError,
-  FenceUsageError,
-  StaleTokenError,
-  TokenJumpError,
-} from '../errors.ts';
+import { FenceBusyError, FencedCommandError, FenceUsageError, TokenJumpError } from '../errors.ts';
 import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
+import { staleToken } from '../stale-token.ts';
 import { BatchKeys, checkBatch } from './batch.ts';
 import type { RedisClient } from './client.ts';
 import { isTokenKey, keyOf, layoutKey, sourcesOf } from './keys.ts';
@@ -147,7 +142,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
       case 'done':
         return rest;
       case 'stale':
-        throw new StaleTokenError(resource, token, storedToken(resource, rest[0]));
+        throw staleToken(resource, bearer, token, storedToken(resource, rest[0]));
       case 'jump':
         throw new TokenJumpError(resource, token, parseToken(String(rest[0])));
       default: {

@@ -9,8 +9,9 @@ import {
   checkToken,
   claimOf,
 } from '../bearer.ts';
-import { StaleTokenError, TokenJumpError } from '../errors.ts';
+import { TokenJumpError } from '../errors.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
+import { staleToken } from '../stale-token.ts';
 import { CarriedTokens } from './carried.ts';
 import {
   atomically,
@@ -111,7 +112,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     // The stored token only rises. So if the given token is not too low now, it was not too low before. Then `maxJump` was the
     // reason.
     if (honoured === undefined || token >= honoured) throw new TokenJumpError(resource, token, honoured);
-    throw new StaleTokenError(resource, token, honoured);
+    throw staleToken(resource, bearer, token, honoured);
   };
 
   const check = (resource: string, bearer: Bearer): void => {

@@ -1,10 +1,11 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
-import { FenceBusyError, StaleTokenError } from '../errors.ts';
+import { FenceBusyError } from '../errors.ts';
 import { checkFormat } from '../format.ts';
 import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, outsideTransaction } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
+import { staleToken } from '../stale-token.ts';
 import { definitionOf, fenceTable } from './client.ts';
 import { guardTables } from './guard-tables.ts';
 
@@ -71,7 +72,7 @@ export class SqliteTokens {
       .catch((error) => Promise.reject(orBusy(resource, error)));
     const text = `SELECT CAST(token AS TEXT) AS highest FROM ${table} WHERE resource IN (${name}, '') ORDER BY resource DESC LIMIT 1`;
     const highest = firstToken(resource, await client.rows(text));
-    if (highest !== token) throw new StaleTokenError(resource, token, highest ?? 0n);
+    if (highest !== token) throw staleToken(resource, bearer, token, highest ?? 0n);
   }
 }
 

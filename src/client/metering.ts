@@ -1,0 +1,128 @@
+import type { Clock } from '../clock.ts';
+import { InvalidArgumentError, isPawlError } from '../errors.ts';
+import type { Announcer } from './events.ts';
+
+type Attributes = Record<string, string>;
+
+interface InstrumentOptions {
+  description?: string;
+  unit?: string;
+  advice?: { explicitBucketBoundaries?: number[] };
+}
+
+interface Adder {
+  add(value: number, attributes?: Attributes): void;
+}
+
+interface Recorder {
+  record(value: number, attributes?: Attributes): void;
+}
+
+/** The functions of a meter of `@opentelemetry/api` that Pawl uses. */
+export interface PawlMeter {
+  createCounter(name: string, options?: InstrumentOptions): Adder;
+  createUpDownCounter(name: string, options?: InstrumentOptions): Adder;
+  createHistogram(name: string, options?: InstrumentOptions): Recorder;
+  createObservableUpDownCounter(
+    name: string,
+    options?: InstrumentOptions,
+  ): { addCallback(observer: (result: { observe(value: number): void }) => void): void };
+}
+
+/** The default buckets of OpenTelemetry are made for ms. */
+const SECONDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600];
+
+/** Reports what one client does to a meter. No attribute has the name of a lock, because there can be too many names. */
+export class Metering {
+  readonly #clock: Clock;
+  readonly #pending: Adder;
+  readonly #acquireSeconds: Recorder;
+  readonly #jobs: Adder;
+  /** Stops the reports of held locks, so that the meter does not keep a closed client in memory. */
+  readonly close: () => void;
+
+  /** @throws InvalidArgumentError if `meter` does not look like a meter */
+  constructor(meter: PawlMeter, clock: Clock, announcer: Announcer, heldLocks: () => number) {
+    if (typeof meter?.createCounter !== 'function')
+      throw new InvalidArgumentError('meter', 'a meter of @opentelemetry/api', meter);
+    const counter = (name: string, description: string) => meter.createCounter(name, { description });
+    const seconds = (name: string, description: string) =>
+      meter.createHistogram(name, { description, unit: 's', advice: { explicitBucketBoundaries: SECONDS } });
+    this.#clock = clock;
+    this.#pending = meter.createUpDownCounter('pawl.client.acquires.pending', {
+      description: 'Acquires that have no result yet.',
+    });
+    this.#acquireSeconds = seconds('pawl.client.acquire.duration', 'From an acquire to its result.');
+    this.#jobs = counter('pawl.client.jobs', 'Calls of oncePer.');
+
+    const counters = [
+      ['acquired', counter('pawl.client.grants', 'Locks that were granted.')],
+      ['queued', counter('pawl.client.waits', 'Locks for which the client joined a queue.')],
+      ['atRisk', counter('pawl.client.leases.at_risk', 'Leases that were not renewed for half of the TTL.')],
+      ['lost', counter('pawl.client.leases.lost', 'Leases that expired or were broken.')],
+      ['renewFailed', counter('pawl.client.renewals.failed', 'Renewals that failed.')],
+      ['orphaned', counter('pawl.client.orphans', 'Unknown requests that the client found and cancelled.')],
+    ] as const;
+    for (const [event, each] of counters) {
+      // `increase` of Prometheus misses the first event of a series that does not start at 0.
+      each.add(0);
+      announcer.on(event, () => each.add(1));
+    }
+    const refused = counter('pawl.client.writes.refused', 'Late writes that were refused.');
+    for (const by of ['fence', 'client']) refused.add(0, { by });
+    announcer.on('writeRefused', ({ by }) => refused.add(1, { by }));
+    for (const outcome of ['succeeded', 'failed', 'skipped']) this.#jobs.add(0, { outcome });
+    const holdSeconds = seconds('pawl.client.hold.duration', 'From the grant of a lock to its release.');
+    announcer.on('released', ({ heldMs }) => holdSeconds.record(heldMs / 1000));
+
+    this.close = observeHeld(meter, heldLocks);
+  }
+
+  acquire(acquiring: Promise<unknown>): void {
+    const fromMs = this.#clock.monotonicMs();
+    const settled = acquiring.then(
+      () => 'granted',
+      (error) => (isPawlError(error) ? error.code : 'other'),
+    );
+    const measure = async () => {
+      this.#pending.add(1);
+      const outcome = await settled;
+      this.#pending.add(-1);
+      this.#acquireSeconds.record((this.#clock.monotonicMs() - fromMs) / 1000, { outcome });
+    };
+    measure().catch(ignoreMeter);
+  }
+
+  /** @returns a new promise, so that a failed job that nobody awaits is still an unhandled rejection */
+  job<T extends { readonly ran: boolean }>(running: Promise<T>): Promise<T> {
+    running
+      .then(
+        ({ ran }) => (ran ? 'succeeded' : 'skipped'),
+        () => 'failed',
+      )
+      .then((outcome) => this.#jobs.add(1, { outcome }))
+      .catch(ignoreMeter);
+    return running.then();
+  }
+}
+
+/** An error of the meter must not reach the caller of a lock. */
+function ignoreMeter(): void {}
+
+const HELD = new WeakMap<PawlMeter, Set<() => number>>();
+
+/**
+ * Reports the sum over all clients of a meter, because their separate values would replace each other. The callback stays, so
+ * that the value goes to 0 after the last client has closed.
+ *
+ * @returns removes `count` from the sum
+ */
+function observeHeld(meter: PawlMeter, count: () => number): () => void {
+  const counts = HELD.get(meter) ?? new Set();
+  if (!HELD.has(meter))
+    meter
+      .createObservableUpDownCounter('pawl.client.locks.held', { description: 'Locks that are held.' })
+      .addCallback((result) => result.observe([...counts].reduce((sum, each) => sum + each(), 0)));
+  HELD.set(meter, counts.add(count));
+  return () => void counts.delete(count);
+}
