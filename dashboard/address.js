@@ -3,8 +3,9 @@
 /**
  * @typedef {object} View
  * @property {string | undefined} lock the lock to show; `undefined` for the overview
+ * @property {boolean} jobs whether to show the jobs instead of the locks
  * @property {string} find the text in the search field
- * @property {number} from how many locks to skip
+ * @property {number} from how many locks or jobs to skip
  */
 
 /**
@@ -16,6 +17,7 @@ export function viewAt(hash) {
   const from = Number(fields.get('from') ?? 0);
   return {
     lock: fields.get('lock') || undefined,
+    jobs: fields.get('view') === 'jobs',
     find: fields.get('find') ?? '',
     from: Number.isSafeInteger(from) && from > 0 ? from : 0,
   };
@@ -25,9 +27,10 @@ export function viewAt(hash) {
  * @param {Partial<View>} view
  * @returns {string} a link to this view. It begins with `#`.
  */
-export function linkTo({ lock, find = '', from = 0 }) {
+export function linkTo({ lock, jobs = false, find = '', from = 0 }) {
   const fields = new URLSearchParams();
   if (lock !== undefined) fields.set('lock', lock);
+  if (jobs) fields.set('view', 'jobs');
   if (find !== '') fields.set('find', find);
   if (from > 0) fields.set('from', String(from));
   return `#${fields.size === 0 ? 'all' : fields}`;

@@ -1,5 +1,5 @@
 /**
- * The types of the answers of `/v1/overview`, `/v1/timeline` and `/v1/activity`. Times are in ms since the epoch. Tokens are
+ * The types of the answers of `/v1/overview`, `/v1/overview/jobs`, `/v1/timeline` and `/v1/activity`. Times are in ms since the epoch. Tokens are
  * text.
  *
  * @typedef {Readonly<Record<string, string>>} Owner
@@ -25,6 +25,7 @@
  * @property {number} atMs only for `lost`
  * @property {string | null} by only for `lost`
  * @property {string | null} reason only for `lost`
+ * @property {number | null} refusedAtMs only for `lost`: when a late write was refused
  * @property {number} waiting only for `queue`
  * @property {number | null} sinceMs only for `queue`
  *
@@ -37,13 +38,29 @@
  *
  * @typedef {Lock & { held: number, troubles: readonly Trouble[], mayBreak: boolean }} Row
  *
+ * @typedef {{ id: string, trouble: Trouble, lock: Row, locks: number, search: string }} Warning
+ *
+ * @typedef {{ owner: Owner, startMs: number }} Run
+ * @typedef {Run & { outcome: 'succeeded' | 'failed' | 'lost' | 'unknown', durationMs: number | null, error?: string }} EndedRun
+ *
+ * @typedef {object} Job
+ * @property {string} name
+ * @property {Run | null} running
+ * @property {EndedRun | null} lastRun
+ * @property {number | null} lastSuccessMs
+ * @property {number | null} overdueAfterMs
+ * @property {boolean} overdue
+ *
+ * @typedef {{ nowMs: number, found: number, jobs: readonly Job[] }} JobsPage
+ *
  * @typedef {object} Overview
  * @property {number} nowMs
  * @property {number} inUse
  * @property {number} waiting
  * @property {boolean} complete
- * @property {number} needAttention
- * @property {readonly Row[]} attention
+ * @property {readonly Warning[]} warnings
+ * @property {readonly { id: string, job: Job }[]} jobWarnings
+ * @property {number} moreWarnings
  * @property {readonly number[]} lostAtMs
  * @property {number} found
  * @property {readonly Row[]} locks

@@ -152,15 +152,15 @@ export class Figures {
 
   /** @param {HTMLElement} parent */
   constructor(parent) {
-    this.#grants = new Figure(parent, 'Locks granted', 'line', (each) => `${rateText(each)}`);
-    this.#waits = new Figure(parent, 'Time to get a lock', 'line', measuredText);
-    this.#lost = new Figure(parent, 'Locks lost', 'bad', (each) => countText(each, 'lost', 'lost'));
+    this.#grants = new Figure(parent, 'Grants', 'line', (each) => `${rateText(each)}`);
+    this.#waits = new Figure(parent, 'Acquire latency, p99', 'line', measuredText);
+    this.#lost = new Figure(parent, 'Lost leases', 'bad', (each) => countText(each, 'lost', 'lost'));
     this.#errors = new Figure(parent, 'Store errors', 'bad', (each) => countText(each, 'error'));
   }
 
   /**
    * @param {Activity} activity what happened on this server
-   * @param {readonly number[]} lostAtMs when locks were lost, on all servers
+   * @param {readonly number[]} lostAtMs when locks were lost, in the whole store
    */
   show({ everyMs, endedAtMs, grants, waitP99Ms, storeErrors }, lostAtMs) {
     const times = grants.map((_, i) => (endedAtMs - (grants.length - i - 0.5) * everyMs) / 1000);
@@ -171,12 +171,13 @@ export class Figures {
     const here = 'this server';
     this.#grants.show(rateText(rate), here, times, perSecond);
     const wait = waitP99Ms.slice(-lately).findLast((each) => each !== null) ?? null;
-    const faster = wait === null ? 'none in the last minute' : '99 of 100 were faster';
-    this.#waits.show(measuredText(wait), faster, times, [...waitP99Ms]);
+    this.#waits.show(measuredText(wait), wait === null ? 'none in the last minute' : here, times, [
+      ...waitP99Ms,
+    ]);
 
     const errors = storeErrors.map((each, i) => ({ atMs: (times[i] ?? 0) * 1000, count: each ?? 0 }));
     const losses = lostAtMs.map((atMs) => ({ atMs, count: 1 }));
-    this.#lost.show(countText(losses.length), 'all servers, 15 min', ...bars(losses, endedAtMs));
+    this.#lost.show(countText(losses.length), 'whole store, 15 min', ...bars(losses, endedAtMs));
     const failed = errors.reduce((sum, { count }) => sum + count, 0);
     this.#errors.show(countText(failed), `${here}, 15 min`, ...bars(errors, endedAtMs));
   }

@@ -18,7 +18,11 @@ export function lockParts({ lock, waiters, troubles, mayBreak, you, events, nowM
   const kind = kindOf(lock, holders.length);
   const behind = waiting - waiters.length;
   const warnings = troubles.map((trouble) =>
-    element('li', { class: trouble.kind }, ...explain(trouble, lock, nowMs)),
+    element(
+      'li',
+      { class: trouble.refusedAtMs ? 'refused' : trouble.kind },
+      ...explain(trouble, lock, nowMs),
+    ),
   );
   if (troubles.some(({ kind }) => kind === 'lost'))
     warnings.push(element('li', { class: 'quiet' }, WARNED_FOR));

@@ -27,12 +27,7 @@ function rowOf(row, nowMs) {
   const [first] = holders;
   const [trouble] = troubles;
   const kind = kindOf(row, held);
-  const text = printable(name);
-  const title = element(
-    'th',
-    { scope: 'row', class: 'name' },
-    element('a', { class: 'lock-name', href: linkTo({ lock: name }), title: text }, element('bdi', {}, text)),
-  );
+  const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
   if (kind !== '') title.append(element('span', { class: 'kind' }, kind));
   if (trouble !== undefined)
     title.append(element('p', { class: `reason ${trouble.kind}` }, ...inShort(trouble)));
@@ -43,8 +38,18 @@ function rowOf(row, nowMs) {
     cell('holder', 'Held by', first === undefined ? 'nobody' : holderText(first, held)),
     cellOr('number', 'Held for', first === undefined || first.lockDelay ? undefined : age(first.sinceMs)),
     cellOr('lease-cell', 'Lease', first && leaseOf(first, nowMs)),
-    cellOr('number', 'Waiting now', waiting === 0 ? undefined : countText(waiting)),
+    cellOr('number', 'Waiters', waiting === 0 ? undefined : countText(waiting)),
     cellOr('number', 'Longest wait', waitingSinceMs === null ? undefined : age(waitingSinceMs)),
+  );
+}
+
+/** @param {string} name */
+export function lockLink(name) {
+  const text = printable(name);
+  return element(
+    'a',
+    { class: 'lock-name', href: linkTo({ lock: name }), title: text },
+    element('bdi', {}, text),
   );
 }
 
@@ -53,7 +58,7 @@ function rowOf(row, nowMs) {
  * @param {string} label for narrow screens, where the table has no header
  * @param {Node | string} content
  */
-function cell(kind, label, content) {
+export function cell(kind, label, content) {
   return element('td', { class: kind, 'data-label': label }, content);
 }
 
@@ -64,7 +69,7 @@ function cell(kind, label, content) {
  * @param {string} label
  * @param {Node | string | undefined} content
  */
-function cellOr(kind, label, content) {
+export function cellOr(kind, label, content) {
   return content === undefined ? cell(`${kind} none`, label, NOTHING) : cell(kind, label, content);
 }
 

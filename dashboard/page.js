@@ -4,12 +4,14 @@ import { linkTo, viewAt } from './address.js';
 import { BreakDialog } from './break-dialog.js';
 import { Figures } from './charts.js';
 import { byId, element, say, show } from './dom.js';
+import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
-import { ROWS, showOverview } from './overview.js';
+import { ROWS, showOverview, tellPages } from './overview.js';
 import { run, setClock } from './running.js';
 import { Server } from './server.js';
 import { printable } from './text.js';
 import { Trouble, troubleText } from './trouble.js';
+import { onWarningClick } from './warnings.js';
 
 /** @import { LockPage } from './api.js' */
 
@@ -25,6 +27,7 @@ const authentication = byId('authentication', HTMLFormElement);
 const token = byId('token', HTMLInputElement);
 const forget = byId('forget', HTMLButtonElement);
 const overview = byId('overview', HTMLElement);
+const jobs = byId('jobs', HTMLElement);
 const lockPlace = byId('lock', HTMLElement);
 const find = byId('find', HTMLInputElement);
 
@@ -85,6 +88,15 @@ async function lookOnce(wanted) {
     if (wanted()) tellLock(answer);
     return;
   }
+  if (view.jobs) {
+    const page = await server.json(`v1/overview/jobs?from=${from}&limit=${ROWS}`);
+    if (!wanted()) return;
+    setClock(page.nowMs);
+    jobs.hidden = false;
+    showJobs(page);
+    tellPages(byId('job-pages', HTMLElement), page.found, true, view);
+    return;
+  }
   const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
   const [seen, activity] = await Promise.allSettled([
     server.json(`v1/overview?${query}`),
@@ -97,7 +109,10 @@ async function lookOnce(wanted) {
     lostAtMs = seen.value.lostAtMs;
   }
   // The server can report its activity even if it cannot reach its store.
-  if (wanted() && activity.status === 'fulfilled') figures.show(activity.value, lostAtMs);
+  if (wanted() && activity.status === 'fulfilled') {
+    overview.hidden = false;
+    figures.show(activity.value, lostAtMs);
+  }
   for (const each of [seen, activity]) if (each.status === 'rejected') throw each.reason;
 }
 
@@ -111,14 +126,22 @@ function tellLock(page) {
 function tellView() {
   const { lock } = view;
   lockPlace.hidden = lock === undefined;
+  if (lock !== undefined || view.jobs) overview.hidden = true;
+  if (lock !== undefined || !view.jobs) jobs.hidden = true;
+  byId('to-locks', HTMLElement).ariaCurrent = view.jobs ? null : 'page';
+  byId('to-jobs', HTMLElement).ariaCurrent = view.jobs ? 'page' : null;
   if (lock === undefined) {
+    if (view.jobs) document.title = 'Jobs – Pawl';
     lockPlace.replaceChildren();
     return;
   }
-  overview.hidden = true;
   document.title = `${printable(lock)} – Pawl`;
   lockPlace.replaceChildren(
-    element('a', { id: 'leave', class: 'leave', href: overviewLink }, '← All locks'),
+    element(
+      'a',
+      { id: 'leave', class: 'leave', href: overviewLink },
+      viewAt(overviewLink).jobs ? '← All jobs' : '← All locks',
+    ),
     element(
       'h1',
       { id: 'lock-title', class: 'lock-title', tabindex: '-1' },
@@ -144,8 +167,8 @@ function tellGuarantees(guarantees) {
   say(byId('server', HTMLElement), `${location.host} · store: ${engine}`);
   /** @type {[string, unknown][]} */
   const entries = [
-    ['Only one live holder', mutualExclusion === 'yes' ? 'yes' : 'depends on clocks'],
-    ['Grants are on disk before they are answered', durable === true ? 'yes' : 'no'],
+    ['Mutual exclusion', mutualExclusion === 'yes' ? 'yes' : 'depends on clocks'],
+    ['Durable grants', durable === true ? 'yes' : 'no'],
     ['Survives', survives],
     ['Expiry is decided by', expiryDecidedBy],
     ['Tokens rest on', tokensRestOn],
@@ -182,7 +205,9 @@ function tellTrouble(what) {
     // The user of the next access token may have fewer rights. So remove everything that the last token could see.
     say(byId('server', HTMLElement), '');
     overview.hidden = true;
-    document.getElementById('lock-parts')?.replaceChildren();
+    jobs.hidden = true;
+    for (const id of ['lock-parts', 'reasons', 'rows', 'job-rows'])
+      document.getElementById(id)?.replaceChildren();
     say(byId('why', HTMLElement), troubleText(what, server.hasToken));
     if (authentication.hidden) queueMicrotask(() => token.focus());
   }
@@ -239,10 +264,12 @@ window.addEventListener('hashchange', async () => {
   if (before.lock !== undefined) {
     scrollTo(0, leftAtY);
     const link = linkTo({ lock: before.lock });
-    const links = [...overview.querySelectorAll('a')].filter((each) => each.getAttribute('href') === link);
+    const links = [...(view.jobs ? jobs : overview).querySelectorAll('a')].filter(
+      (each) => each.getAttribute('href') === link,
+    );
     links.at(0)?.focus({ preventScroll: true });
-  } else if (before.from !== view.from) {
-    const title = byId('locks-title', HTMLElement);
+  } else if (before.jobs === view.jobs && (before.from !== view.from || before.find !== view.find)) {
+    const title = byId(view.jobs ? 'jobs-title' : 'locks-title', HTMLElement);
     title.scrollIntoView();
     title.focus({ preventScroll: true });
   }
@@ -261,6 +288,8 @@ document.addEventListener('keydown', (event) => {
 
 document.addEventListener('click', async ({ target }) => {
   if (!(target instanceof HTMLElement)) return;
+  onWarningClick(target);
+  run();
   if (target.matches('.break') && view.lock !== undefined) dialog.open(view.lock, target);
   if (target.id !== 'copy') return;
   const command = byId('command', HTMLElement);

@@ -41,20 +41,21 @@ export function takenAway({ owner, by, reason }, ...when) {
  * @param {Trouble} trouble
  * @param {Lock} lock
  * @param {number} nowMs
+ * @param {number} [locks] how many locks of the same holder have this trouble
  * @returns {HTMLElement[]}
  */
-export function explain(trouble, lock, nowMs) {
+export function explain(trouble, lock, nowMs, locks = 1) {
   const { kind, owner, ttlMs, leftMs, waiting, sinceMs } = trouble;
-  if (kind === 'lost') return explainLoss(trouble, lock);
+  if (kind === 'lost') return explainLoss(trouble, lock, locks);
   if (kind === 'queue') {
-    const text = countText(waiting, 'program waits', 'programs wait');
-    const since = sinceMs === null ? ['.'] : [', the first for ', age(sinceMs), '.'];
+    const text = countText(waiting, 'waiter');
+    const since = sinceMs === null ? ['.'] : [', the first has waited for ', age(sinceMs), '.'];
     return [element('p', {}, text, ...since, ' Check that the holder makes progress.')];
   }
   const untilMs = nowMs + leftMs;
   const process = processText(owner);
   return [
-    danger('This lock may be lost in ', left(untilMs), '.'),
+    danger(locks === 1 ? 'This lock' : 'These locks', ' may be lost in ', left(untilMs), '.'),
     element('p', {}, who(owner), ' has not renewed its lease for ', age(untilMs - ttlMs), '.'),
     element('p', {}, `Check ${process ?? 'it'}: it may be paused, overloaded or without network.`),
   ];
@@ -63,18 +64,32 @@ export function explain(trouble, lock, nowMs) {
 /**
  * @param {Trouble} loss
  * @param {Lock} lock
+ * @param {number} locks
  */
-function explainLoss(loss, { permits, holders }) {
-  const { owner, token, slot, atMs, by } = loss;
+function explainLoss(loss, { name, permits, holders }, locks) {
+  const { owner, token, slot, atMs, by, refusedAtMs } = loss;
   const next = holders.find(
     (each) =>
       !each.lockDelay && BigInt(each.token) > BigInt(token) && (permits === null || each.slot === slot),
   );
   const cause =
     by === null
-      ? [who(owner), ' lost the lock ', age(atMs), ' ago, and may not know it.']
+      ? [
+          who(owner),
+          ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')} `,
+          age(atMs),
+          refusedAtMs === null ? ' ago, and may not know it.' : ' ago.',
+        ]
       : takenAway(loss, ' ', age(atMs), ' ago');
-  if (next !== undefined) cause.push(' ', who(next.owner), ' has it now.');
+  const which = locks === 1 ? 'it' : element('bdi', {}, shortened(printable(name), LONGEST));
+  if (next !== undefined) cause.push(' ', who(next.owner), ' has ', which, ' now.');
+  const help = element('a', { href: 'dashboard/late-writes.html' }, 'Is my data protected?');
+  if (refusedAtMs !== null)
+    return [
+      element('p', { class: 'safe' }, 'Its late write was refused ', age(refusedAtMs), ' ago.'),
+      element('p', {}, ...cause),
+      element('p', {}, 'That write changed nothing. Writes without a fence are not stopped. ', help),
+    ];
   const process = processText(owner);
   // A process can lose a lock and get it again. Then the user must not stop the process.
   const isSame = process !== undefined && next !== undefined && process === processText(next.owner);
@@ -88,17 +103,12 @@ function explainLoss(loss, { permits, holders }) {
         : 'This work may be running twice now.',
     ),
     element('p', {}, ...cause),
-    element(
-      'p',
-      {},
-      `${step} `,
-      element('a', { href: 'dashboard/late-writes.html' }, 'Is my data protected?'),
-    ),
+    element('p', {}, `${step} `, help),
   ];
 }
 
 /** @param {...(Node | string)} text */
-function danger(...text) {
+export function danger(...text) {
   return element('p', { class: 'risk' }, ...text);
 }
 

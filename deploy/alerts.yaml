@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. Name the Prometheus job that reads /metrics "pawl": see docs/deployment.md.
+# Alert rules for Prometheus. Name the Prometheus job that reads /metrics "pawl": see docs/monitoring.md.
 groups:
   - name: pawl
     rules:
@@ -49,3 +49,52 @@ groups:
         annotations:
           summary: The Pawl server {{ $labels.instance }} refuses clients with the error {{ $labels.code }}.
           description: The page docs/errors.md explains each error code.
+
+  # All servers of a store report the same pawl_store_ gauges, so max() gives one alert. With several stores, give the
+  # targets of each a label "store".
+  - name: pawl-store
+    rules:
+      - alert: PawlStoreUnreadable
+        expr: max by (job, store) (pawl_store_up) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No Pawl server can read the store.
+          description: The alerts about locks and jobs cannot fire. The dashboard shows the error.
+
+      - alert: PawlLockHeldTooLong
+        expr: max by (job, store) (pawl_store_longest_hold_seconds) > 3600
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A lock has been held for {{ $value | humanizeDuration }}.
+          description: Its holder is alive, but may hang. An elected leader also counts, so raise the limit or remove this rule if you have one.
+
+      - alert: PawlLockAwaitedTooLong
+        expr: max by (job, store) (pawl_store_longest_wait_seconds) > 300
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A client has waited {{ $value | humanizeDuration }} for a lock.
+          description: The dashboard names the lock and its holder. A standby of an election also counts, so remove this rule if you have one.
+
+      - alert: PawlLeasesLost
+        expr: max by (job, store) (pawl_store_lost_leases) > 0
+        labels: { severity: info }
+        annotations:
+          summary: Holders lost {{ $value }} leases in the last 15 minutes.
+          description: Their work may still be running. The dashboard names the holders, and shows whether a late write was refused.
+
+      - alert: PawlJobFailed
+        expr: max by (job, store) (pawl_store_jobs_failed) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The last run of {{ $value }} jobs failed or was lost.
+          description: The command "pawl jobs" and the dashboard show the errors. The alert ends when the next run succeeds.
+
+      - alert: PawlJobOverdue
+        expr: max by (job, store) (pawl_store_jobs_overdue) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} jobs have not succeeded within their overdueAfterMs."
+          description: Check that their scheduler runs. To forget a job that you have removed, use "pawl reset-job".

@@ -13,3 +13,14 @@ it.skipIf(!havePromtool)('Prometheus accepts alerts.yaml', () => {
     fileURLToPath(new URL('../deploy/alerts.yaml', import.meta.url)),
   ]);
 });
+
+it.skipIf(!havePromtool)(
+  'the alerts about the store fire once for all servers, and not for a healthy store',
+  () => {
+    execFileSync('promtool', [
+      'test',
+      'rules',
+      fileURLToPath(new URL('./alerts.test.yaml', import.meta.url)),
+    ]);
+  },
+);

@@ -80,9 +80,14 @@ export function lostKey(name: string, token: Token, slot: number, how: 'expired'
   return `${lostPrefix(name)}${newestFirst(token)}-${slot}-${how}`;
 }
 
+/** The notes of this lock's refused writes have keys that begin with this text. The newest grant comes first. */
+export function refusedPrefix(name: string): string {
+  return `${REFUSED_PREFIX}${encodeName(name)}/`;
+}
+
 /** The key of the note that a late write of this grant was refused. */
 export function refusedKey(name: string, token: Token, slot: number): string {
-  return `${REFUSED_PREFIX}${encodeName(name)}/${newestFirst(token)}-${slot}`;
+  return `${refusedPrefix(name)}${newestFirst(token)}-${slot}`;
 }
 
 /** If somebody takes the lock away by force, there is a record whose key begins with this text. The newest grant comes first. */

@@ -49,3 +49,8 @@ async function statesOf(engine: Engine, names: readonly string[], nowMs: number)
     jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
   );
 }
+
+/** Whether the last run threw, or lost its lock before its end. */
+export function hasFailed({ lastRun }: JobState): boolean {
+  return lastRun?.outcome === 'failed' || lastRun?.outcome === 'lost';
+}

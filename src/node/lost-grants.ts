@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../clock.ts';
-import { LOST_PREFIX, nameOfKey } from '../core/names.ts';
-import { decodeLost, type LostGrant } from '../core/records.ts';
+import { LOST_PREFIX, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
+import { decodeLost, type LostGrant, parse } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import { listAll } from './reading.ts';
 
@@ -14,15 +14,29 @@ const DELETED_AT_ONCE = 100;
 /** A grant that its holder lost, with the name of the lock. */
 export interface Loss extends LostGrant {
   readonly name: string;
+  /** When a late write of this grant was refused, in ms since 1970. `null` if none is known. */
+  readonly refusedAtMs: number | null;
 }
 
 /** Reads the records of all grants that their holders lost, in the order of the locks' names. */
 export async function readLosses(engine: Engine): Promise<Loss[]> {
-  const entries = await listAll(engine, LOST_PREFIX);
-  return entries.map(({ key, value }) => ({
-    name: nameOfKey(key.slice(0, key.lastIndexOf('/'))),
-    ...decodeLost(key, value),
-  }));
+  const lost = await listAll(engine, LOST_PREFIX);
+  return lossesOf(lost, lost.length === 0 ? [] : await listAll(engine, REFUSED_PREFIX));
+}
+
+/** Joins the records of lost grants with the notes of their refused writes. */
+export function lossesOf(lost: readonly Entry[], refused: readonly Entry[]): Loss[] {
+  const times = new Map(refused.map((entry) => [entry.key, refusalTime(entry)]));
+  return lost.map(({ key, value }) => {
+    const name = nameOfKey(key.slice(0, key.lastIndexOf('/')));
+    const grant = decodeLost(key, value);
+    return { name, ...grant, refusedAtMs: times.get(refusedKey(name, grant.token, grant.slot)) ?? null };
+  });
+}
+
+/** Reads the note of a refused write. */
+export function refusalTime({ key, value }: Entry): number {
+  return parse<{ atMs: number }>(key, value, ({ atMs }) => typeof atMs === 'number').atMs;
 }
 
 /** Deletes old records of lost locks, so that {@link MOST_LOST} remain. Several nodes can do this at the same time. */

@@ -1,13 +1,8 @@
 import { REFUSED_PREFIX, refusedKey } from '../core/names.ts';
-import { parse, stringify } from '../core/records.ts';
-import type { Engine, Entry } from '../engines/engine.ts';
+import { stringify } from '../core/records.ts';
+import type { Engine } from '../engines/engine.ts';
 import type { CallOf } from '../protocol/calls.ts';
-import { keepNewest } from './lost-grants.ts';
-
-/** Reads when a late write was refused, in ms since 1970. */
-export function refusedAtMs({ key, value }: Entry): number {
-  return parse<{ atMs: number }>(key, value, ({ atMs }) => typeof atMs === 'number').atMs;
-}
+import { keepNewest, refusalTime } from './lost-grants.ts';
 
 /** Notes in the store that a late write of a grant was refused. */
 export class RefusalHistory {
@@ -23,7 +18,7 @@ export class RefusalHistory {
     const key = refusedKey(name, token, slot);
     const puts = [{ key, value: stringify({ atMs }) }];
     await this.#engine.commit([{ conditions: [], alive: [], puts, deletes: [], messages: [] }]);
-    this.#trimming ??= keepNewest(this.#engine, REFUSED_PREFIX, refusedAtMs).finally(() => {
+    this.#trimming ??= keepNewest(this.#engine, REFUSED_PREFIX, refusalTime).finally(() => {
       this.#trimming = undefined;
     });
     await this.#trimming;

@@ -1,21 +1,21 @@
 import { type Clock, turn } from '../clock.ts';
 import { IDLE } from '../core/draft.ts';
 import { withoutExpired } from '../core/holders.ts';
-import { LOCK_PREFIX, lockKey, lostPrefix, nameOfKey, waitPrefix } from '../core/names.ts';
+import type { JobState } from '../core/jobs.ts';
+import { LOCK_PREFIX, lockKey, lostPrefix, nameOfKey, refusedPrefix, waitPrefix } from '../core/names.ts';
 import {
   decodeLock,
-  decodeLost,
   decodeWaiter,
   type Holder,
   type LockRecord,
-  type LostGrant,
   type Mode,
   type Owner,
 } from '../core/records.ts';
-import type { Engine, Entry } from '../engines/engine.ts';
+import type { Engine } from '../engines/engine.ts';
 import type { HolderState } from '../protocol/service.ts';
 import { endedOf, holderState, WAITERS_SHOWN } from './inspection.ts';
-import { type Loss, readLosses } from './lost-grants.ts';
+import { allJobs } from './jobs.ts';
+import { type Loss, lossesOf, readLosses } from './lost-grants.ts';
 import { inHalves, PAGE } from './reading.ts';
 
 /** The maximum number of locks that {@link surveyStore} reads. */
@@ -51,39 +51,52 @@ export interface Survey {
   /** False if the store has more than {@link MOST_SURVEYED} locks. Then `locks` has only the first ones, sorted by name. */
   readonly complete: boolean;
   readonly losses: readonly Loss[];
+  readonly jobs: readonly JobState[];
 }
 
 /** The details of one lock, with its first waiters and the holders that lost it last. */
 export interface CloseLook {
   readonly lock: SurveyedLock;
   readonly waiters: readonly { readonly mode: Mode; readonly owner: Owner; readonly sinceMs: number }[];
-  readonly lost: readonly LostGrant[];
+  readonly lost: readonly Loss[];
 }
 
-/** Reads all locks in use. Pauses between two reads, so that the process can also answer other requests. */
+/** Yields the locks in use, page by page. Pauses between two pages, so that the process can also answer other requests. */
+export async function* lockPages(engine: Engine): AsyncGenerator<[name: string, record: LockRecord][]> {
+  for (let after: string | undefined; ; await turn()) {
+    const page = await engine.list(LOCK_PREFIX, PAGE, after);
+    yield page
+      .map(({ key, value, version }): [string, LockRecord] => [
+        nameOfKey(key),
+        decodeLock(key, value, version),
+      ])
+      // A scheduled job keeps its record while nobody uses its lock.
+      .filter(([, { holders, waiting }]) => holders.length + waiting > 0);
+    if (page.length < PAGE) return;
+    after = page.at(-1)?.key;
+  }
+}
+
+/** Reads the locks in use, the lost grants and the jobs. */
 export async function surveyStore(engine: Engine, clock: Clock): Promise<Survey> {
   const records: [string, LockRecord][] = [];
-  let complete = false;
-  for (let after: string | undefined; !complete && records.length < MOST_SURVEYED; ) {
-    const page = await engine.list(LOCK_PREFIX, PAGE, after);
-    for (const { key, value, version } of page) {
-      const record = decodeLock(key, value, version);
-      // A scheduled job keeps its record while nobody uses its lock. Leave such locks out.
-      if (record.holders.length + record.waiting > 0) records.push([nameOfKey(key), record]);
-    }
-    complete = page.length < PAGE;
-    after = page.at(-1)?.key;
-    await turn();
-  }
+  for await (const page of lockPages(engine)) if (records.push(...page) >= MOST_SURVEYED) break;
+  const complete = records.length < MOST_SURVEYED;
   const atMs = clock.monotonicMs();
   const leases = await leasesOf(engine, records);
   const queues = records
     .filter(([, { waiting }]) => waiting > 0)
     .toSorted(([, a], [, b]) => b.waiting - a.waiting);
   const names = queues.slice(0, QUEUES).map(([name]) => name);
-  const first = new Map(await inHalves(names, (some) => firstInLine(engine, some)));
+  const first = await firstInLine(engine, names);
   const locks = records.map(([name, record]) => toSurveyed(name, record, leases, first.get(name) ?? null));
-  return { atMs, locks, complete, losses: await readLosses(engine) };
+  return {
+    atMs,
+    locks,
+    complete,
+    losses: await readLosses(engine),
+    jobs: await allJobs(engine, clock.wallMs()),
+  };
 }
 
 /** Reads the details of one lock. The lock need not be in use. */
@@ -94,12 +107,13 @@ export async function lookClosely(engine: Engine, name: string): Promise<CloseLo
     ranges: [
       { prefix: waitPrefix(name), limit: WAITERS_SHOWN },
       { prefix: lostPrefix(name), limit: LOST_READ },
+      { prefix: refusedPrefix(name), limit: LOST_READ },
     ],
   });
   const entry = entries.get(key);
   const record = entry === undefined ? IDLE : decodeLock(key, entry.value, entry.version);
   const waiters = (ranges[0] ?? []).map((each) => decodeWaiter(each.key, each.value));
-  const lost = (ranges[1] ?? []).map((each) => decodeLost(each.key, each.value));
+  const lost = lossesOf(ranges[1] ?? [], ranges[2] ?? []);
   const leases = await leasesOf(engine, [[name, record]]);
   return {
     lock: toSurveyed(name, record, leases, waiters[0]?.sinceMs ?? null),
@@ -132,16 +146,21 @@ async function leasesOf(
   return { ended: new Set(sessions.filter((id) => !leftMs.has(id))), leftMs };
 }
 
-async function firstInLine(engine: Engine, names: readonly string[]): Promise<[string, number][]> {
-  if (names.length === 0) return [];
-  const ranges = names.map((name) => ({ prefix: waitPrefix(name), limit: 1 }));
-  const found = await engine.read({ keys: [], ranges });
-  return names.flatMap((name, i) => {
-    const [first]: readonly Entry[] = found.ranges[i] ?? [];
-    return first === undefined
-      ? []
-      : [[name, decodeWaiter(first.key, first.value).sinceMs] as [string, number]];
-  });
+/** Reads since when the first waiter of each of these locks waits, in ms since 1970. */
+export async function firstInLine(engine: Engine, names: readonly string[]): Promise<Map<string, number>> {
+  const sinceMs = new Map<string, number>();
+  const read = async (some: readonly string[]) =>
+    (await engine.read({ keys: [], ranges: some.map((name) => ({ prefix: waitPrefix(name), limit: 1 })) }))
+      .ranges;
+  for (let from = 0; from < names.length; from += QUEUES) {
+    const some = names.slice(from, from + QUEUES);
+    const ranges = await inHalves(some, read);
+    for (const [i, name] of some.entries()) {
+      const first = ranges[i]?.[0];
+      if (first !== undefined) sinceMs.set(name, decodeWaiter(first.key, first.value).sinceMs);
+    }
+  }
+  return sinceMs;
 }
 
 function toSurveyed(

@@ -87,8 +87,7 @@ export class CallHandler {
   failed(request: ServerCall, error: unknown): void {
     const { sessions, metrics, clock } = this.#options;
     const { call } = request;
-    if (isPawlError(error) && error.code === 'PAWL_ENGINE_UNAVAILABLE')
-      metrics.activity.storeFailed(clock.monotonicMs());
+    metrics.noteFailure(error, clock.monotonicMs());
     if (call.method === 'acquire') {
       sessions.settle(request);
       // If the acquire certainly did not happen, the store knows nothing of it. Then the server can forget it too.
@@ -117,7 +116,7 @@ export class CallHandler {
     const outcome = await node.giveUp(id, [name], keepGrant);
     if (keepGrant && outcome.was === 'held') return outcome;
     sessions.over(id);
-    if (outcome.was !== 'elsewhere') metrics.endedRequests.add(1, 'cancelled');
+    if (outcome.was === 'held' || outcome.was === 'waiting') metrics.endedRequests.add(1, 'cancelled');
     return outcome;
   }
 
@@ -229,7 +228,7 @@ export class CallHandler {
         return answer;
       case 'keepAlive':
         if ((answer as AnswerOf<'keepAlive'>).alive) this.#noteRenewal(call.session, principal);
-        else sessions.ended(call.session);
+        else metrics.endedRequests.add(sessions.ended(call.session), 'expired');
         return answer;
       case 'closeSession':
         metrics.endedRequests.add(sessions.ended(call.session), 'closed');
@@ -267,7 +266,8 @@ export class CallHandler {
   #noteAcquired(request: ServerCall, id: RequestId, answer: AnswerOf<'acquire'>): AnswerOf<'acquire'> {
     const { sessions, metrics, clock } = this.#options;
     if (answer.kind === 'queued') {
-      metrics.waits.add();
+      if (!request.wasQueued) metrics.waits.add();
+      request.wasQueued = true;
       sessions.use(id.session, request.principal);
       request.span?.queued(answer.ahead);
       if (!sessions.isHeard(id.session)) request.span?.end({ outcome: 'queued', code: 'OK' });
@@ -307,7 +307,7 @@ export class CallHandler {
   #noteCancelled(call: CallOf<'cancel'>, was: string): void {
     const { sessions, metrics, log } = this.#options;
     sessions.over(call, false, { outcome: 'cancelled' });
-    metrics.endedRequests.add(1, 'cancelled');
+    if (was === 'held' || was === 'waiting') metrics.endedRequests.add(1, 'cancelled');
     if (!call.orphaned || was === 'nothing') return;
     metrics.orphans.add();
     log.note('warn', 'orphanGivenBack', { locks: call.names, was });

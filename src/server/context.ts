@@ -7,6 +7,7 @@ import type { CheckedOptions } from './options.ts';
 import { Overview } from './overview/overview.ts';
 import { RecentEvents } from './overview/recent-events.ts';
 import { SessionTable } from './session-table.ts';
+import { addStoreGauges } from './store-metrics.ts';
 import { Tracing } from './tracing.ts';
 
 type Needed = Pick<CheckedOptions, 'engine' | 'clock' | 'limits' | 'log'>;
@@ -38,6 +39,7 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
   const sessions = new SessionTable(node, clock, limits);
   metrics.addGauge('pawl_queue_depth', 'Acquires that wait here in a queue.', () => sessions.queueDepth);
   metrics.addGauge('pawl_sessions', 'Sessions that are served here.', () => sessions.size);
+  const readStore = addStoreGauges(metrics, engine, clock);
   const tracing = tracer === undefined ? undefined : new Tracing(tracer, clock, log);
   return {
     clock,
@@ -45,10 +47,12 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
     log,
     guarantees: engine.guarantees,
     metrics,
+    /** All metrics, with those of the whole store, in the text format of Prometheus. */
+    scrape: () => readStore().then(() => metrics.text()),
     sessions,
     handler: new CallHandler({ node, sessions, clock, metrics, log, tracing, events, exported }),
     admission: new AdmissionControl(limits),
-    overview: new Overview(engine, clock, events),
+    overview: new Overview(engine, clock, events, metrics),
     /** `undefined` if the server has no authentication. Then everybody may do everything. */
     authenticator,
     /** Stops the node, which runs the lock algorithm. The engine stays open. */

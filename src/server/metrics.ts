@@ -1,4 +1,5 @@
 import { remember } from '../caches.ts';
+import { isPawlError } from '../errors.ts';
 import { Activity } from './overview/activity.ts';
 
 /**
@@ -108,6 +109,10 @@ export class ServerMetrics {
     'pawl_orphans_total',
     'Grants and places in queues that no client knew of, and that were given back.',
   );
+  readonly storeErrors = new Counter(
+    'pawl_store_errors_total',
+    'Requests, health checks and reads of this server that failed because the store was unavailable.',
+  );
   readonly acquireSeconds = new Histogram(
     'pawl_acquire_seconds',
     'From an acquire to its grant, waits included.',
@@ -151,8 +156,20 @@ export class ServerMetrics {
     this.#releasedAtMs.delete(lock);
   }
 
-  addGauge(name: string, help: string, read: () => number): void {
-    this.#gauges.push(new Metric(name, help, 'gauge', () => [`${name} ${read()}`]));
+  /** Counts the error if it says that the store is unavailable. */
+  noteFailure(error: unknown, nowMs: number): void {
+    if (!isPawlError(error) || error.code !== 'PAWL_ENGINE_UNAVAILABLE') return;
+    this.activity.storeFailed(nowMs);
+    this.storeErrors.add();
+  }
+
+  /** @param read returns `undefined` if the value is not known */
+  addGauge(name: string, help: string, read: () => number | undefined): void {
+    const samples = () => {
+      const value = read();
+      return value === undefined ? [] : [`${name} ${value}`];
+    };
+    this.#gauges.push(new Metric(name, help, 'gauge', samples));
   }
 
   /** All metrics in the text format of Prometheus, version 0.0.4. */

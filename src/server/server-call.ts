@@ -33,6 +33,8 @@ export class ServerCall implements Reply<Answer> {
   waits = false;
   /** Whether the metrics already count the grant of this acquire. A repeated acquire gets the same grant again. */
   isCounted = false;
+  /** Whether the metrics already count the wait of this acquire. */
+  wasQueued = false;
   span: CallSpan | undefined;
 
   constructor(

@@ -137,6 +137,7 @@ export class SessionTable {
       if (earlier.waits) request.fromMs = earlier.fromMs;
       request.locks = earlier.locks;
       request.isCounted = earlier.isCounted;
+      request.wasQueued = earlier.wasQueued;
       this.settle(earlier, { outcome: 'repeated' });
     }
     entry.requests.set(id, request);

@@ -85,6 +85,12 @@ export class BrowserPage {
     await this.#send('Emulation.setDeviceMetricsOverride', params);
   }
 
+  /** A PNG of the top of the page. */
+  async screenshot(width: number, height: number): Promise<Buffer> {
+    const params = { clip: { x: 0, y: 0, width, height, scale: 1 }, captureBeyondViewport: true };
+    return Buffer.from((await this.#send('Page.captureScreenshot', params)).result.data, 'base64');
+  }
+
   /** Presses and releases a key, such as `Escape`. */
   async press(key: string): Promise<void> {
     const windowsVirtualKeyCode = { Escape: 27, Enter: 13 }[key] ?? key.toUpperCase().charCodeAt(0);
@@ -119,6 +125,20 @@ export class BrowserPage {
       `{ const field = document.querySelector(${where}); field.value = ${what}; field.dispatchEvent(new Event('input')); }`,
     );
   }
+}
+
+/** Waits until the element contains all these texts. @returns its text */
+export async function says(
+  page: BrowserPage,
+  selector: string,
+  ...texts: readonly string[]
+): Promise<string> {
+  let seen = '';
+  await until(async () => {
+    seen = await page.text(selector);
+    return texts.every((text) => seen.includes(text));
+  });
+  return seen;
 }
 
 /** A point in the visible part of the page, in CSS pixels from its top left corner. */

@@ -7,21 +7,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { BrowserPage, CHROMIUM } from './browser.ts';
+import { BrowserPage, CHROMIUM, says } from './browser.ts';
 import { client, running, until } from './setup.ts';
 
 const HOSTILE = `<img src=x onerror="document.title='pwned'">`;
 const HOLDER = fileURLToPath(new URL('./holder-child.ts', import.meta.url));
-
-/** Waits until the element contains all these texts. @returns its text */
-async function says(page: BrowserPage, selector: string, ...texts: readonly string[]): Promise<string> {
-  let seen = '';
-  await until(async () => {
-    seen = await page.text(selector);
-    return texts.every((text) => seen.includes(text));
-  });
-  return seen;
-}
 
 function rows(page: BrowserPage): Promise<number> {
   return page.evaluate("document.querySelectorAll('#rows tr').length");
@@ -39,10 +29,10 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     const pawl = await client(server.url);
     const next = pawl.acquire('ledger', { waitMs: 60_000, owner: { text: 'the second holder' } });
     const page = await BrowserPage.open(other.server.url);
-    await says(page, '#attention', 'Nothing needs attention', '1 lock in use, 1 program waits');
+    await says(page, '#attention', 'Nothing needs attention', '1 lock in use, 1 waiter');
 
     child.kill('SIGSTOP');
-    const warning = await says(page, '#attention', '1 lock needs attention');
+    const warning = await says(page, '#attention', '1 warning');
     expect(warning).toMatch(/ledger\s+This lock may be lost in [\d.]+ s/);
     expect(warning).toMatch(/the first holder has not renewed its lease for \d+ s\.\s+Check process/);
     expect(await page.text('#rows')).toContain('not renewed in time');
@@ -157,12 +147,12 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     const page = await BrowserPage.open(server.url);
     await says(page, '#summary', '10,000 locks in use');
     expect(await rows(page)).toBe(50);
-    await says(page, '#page', '1 to 50 of 10,000');
-    await page.click('#next');
-    await says(page, '#page', '51 to 100 of 10,000');
+    await says(page, '#pages', '1 to 50 of 10,000');
+    await page.click('#pages [rel=next]');
+    await says(page, '#pages', '51 to 100 of 10,000');
     expect([await rows(page), await page.evaluate('document.activeElement.id')]).toEqual([50, 'locks-title']);
     await page.evaluate('history.back()');
-    await says(page, '#page', '1 to 50 of 10,000');
+    await says(page, '#pages', '1 to 50 of 10,000');
 
     await page.press('/');
     expect(await page.evaluate('document.activeElement.id')).toBe('find');
@@ -178,7 +168,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(await page.evaluate('location.hash')).toBe(link);
     await until(async () => (await page.evaluate('document.activeElement.textContent')) === 'lock:7777');
     await page.enter('#find', 'nobody');
-    await says(page, '#empty', 'No lock or holder fits “nobody”');
+    await says(page, '#empty', 'No lock or holder matches “nobody”');
   }, 60_000);
 
   it('shows no lease as late that is renewed in time, however short it is', async () => {

@@ -21,16 +21,16 @@ describe('the address of the page', () => {
     'leads to the lock %j',
     (lock) => {
       const link = linkTo({ lock });
-      expect(viewAt(link)).toEqual({ lock, find: '', from: 0 });
+      expect(viewAt(link)).toEqual({ lock, jobs: false, find: '', from: 0 });
       expect(link).not.toMatch(/[<>"\s]/);
     },
   );
 
   it('has the search and the page; what is no page is the first', () => {
-    const view = { lock: undefined, find: 'x & y', from: 50 };
+    const view = { lock: undefined, jobs: true, find: 'x & y', from: 50 };
     expect(viewAt(linkTo(view))).toEqual(view);
     for (const hash of ['', '#', '#all', '#from=-1', '#from=x', '#from=1.5', '#lock='])
-      expect(viewAt(hash)).toEqual({ lock: undefined, find: '', from: 0 });
+      expect(viewAt(hash)).toEqual({ lock: undefined, jobs: false, find: '', from: 0 });
   });
 });
 

@@ -193,6 +193,7 @@ describe('what needs attention', () => {
       atMs,
       by: null,
       reason: null,
+      refusedAtMs: null,
     });
     const queue = { ...lock, holders: [seen(10)], waiting: 2, waitingSinceMs: nowMs - minuteMs };
     const losses = [lost(nowMs - 15 * minuteMs), lost(nowMs - 14 * minuteMs)];

@@ -15,6 +15,7 @@ const SCRIPTS = [
   'break-dialog.js',
   'charts.js',
   'dom.js',
+  'jobs.js',
   'lock-page.js',
   'lock-table.js',
   'overview.js',
@@ -24,6 +25,7 @@ const SCRIPTS = [
   'server.js',
   'text.js',
   'trouble.js',
+  'warnings.js',
 ];
 
 /**

@@ -1,6 +1,7 @@
 import { isError } from '../../builtins.ts';
 import { within } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
+import { EngineUnavailableError } from '../../errors.ts';
 import { newSessionId } from '../../node/session-ids.ts';
 import type { ServerContext } from '../context.ts';
 
@@ -38,15 +39,20 @@ export class Health {
 
   /** @returns why the store does not accept writes; `undefined` if it accepts them. */
   async #ask(): Promise<string | undefined> {
-    const { clock, limits } = this.#context;
+    const { clock, limits, metrics } = this.#context;
     const forget = () => {
       this.#asking = undefined;
     };
     clock.setTimer(GOOD_FOR_MS, forget, { keepProcess: false });
     try {
       const answer = await within(clock, limits.readyMs, this.#probe());
-      return answer === undefined ? `the engine has not answered within ${limits.readyMs} ms` : undefined;
+      if (answer !== undefined) return undefined;
+      throw new EngineUnavailableError(
+        `the engine has not answered within ${limits.readyMs} ms`,
+        'indefinite',
+      );
     } catch (error) {
+      metrics.noteFailure(error, clock.monotonicMs());
       return isError(error) ? error.message : 'the engine failed';
     }
   }

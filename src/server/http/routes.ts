@@ -20,7 +20,7 @@ import {
 import * as k from '../../protocol/codecs.ts';
 import { askedTick, result, tickOfAsked, time } from '../../protocol/jobs.ts';
 import type { ServerContext } from '../context.ts';
-import { activityView, lockPage, overviewPage } from '../overview/answers.ts';
+import { activityView, jobsPage, lockPage, overviewPage } from '../overview/answers.ts';
 import type { Principal } from '../principal.ts';
 import { DASHBOARD_HEADERS, dashboardFile } from './dashboard.ts';
 import type { Exchange } from './exchange.ts';
@@ -285,6 +285,17 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         return context.overview.page(principal, fields);
       },
     }),
+    route('GET /v1/overview/jobs', 'The jobs that you may read. Failed and overdue jobs come first', {
+      fields: {
+        from: k.described('How many jobs to skip.', k.optional(k.integer(0), 0)),
+        limit: k.optional(k.integer(1, LONGEST_PAGE), LONGEST_PAGE),
+      },
+      answer: jobsPage,
+      serve: ({ fields, principal }) => {
+        principal.requireSomeRight();
+        return context.overview.jobs(principal, fields);
+      },
+    }),
     route('GET /v1/timeline', 'One lock: its leases, waiters and events', {
       fields: { lock: k.name },
       answer: lockPage,
@@ -318,8 +329,8 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
     }),
     route('GET /metrics', 'Metrics for Prometheus', {
       answer: 'text/plain',
-      serve: ({ exchange }) =>
-        exchange.answer(200, 'text/plain; version=0.0.4; charset=utf-8', metrics.text()),
+      serve: async ({ exchange }) =>
+        exchange.answer(200, 'text/plain; version=0.0.4; charset=utf-8', await context.scrape()),
     }),
     route('GET /livez', 'Whether the process is alive', {
       answer: 'text/plain',

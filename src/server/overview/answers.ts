@@ -14,6 +14,7 @@ import {
   type ValueOf,
   variants,
 } from '../../protocol/codecs.ts';
+import { jobState } from '../../protocol/jobs.ts';
 
 /** The answers for the dashboard. Other programs can get them by HTTP too. Times are in ms since the epoch. */
 
@@ -25,6 +26,10 @@ const lostGrant = {
   atMs: number,
   by: described('Who broke the lock; null if the session ended.', nullable(text)),
   reason: nullable(text),
+  refusedAtMs: described(
+    'When a late write of this grant was refused; null if none is known.',
+    nullable(number),
+  ),
 };
 
 const lease = named(
@@ -46,22 +51,21 @@ const surveyedLock = {
   waitingSinceMs: described('Since when the first in line waits.', nullable(number)),
 };
 
-const troubles = list(
-  named(
-    'Trouble',
-    variants('kind', {
-      /**
-       * The holder has not renewed its lease for more than half of the TTL. Normally, a client renews after a third of the TTL.
-       * After half of the TTL without a renewal, it stops its work.
-       */
-      late: { token, owner: labels, leftMs: number, ttlMs: number },
-      lost: lostGrant,
-      queue: { waiting: number, sinceMs: nullable(number) },
-    }),
-  ),
+const trouble = named(
+  'Trouble',
+  variants('kind', {
+    /**
+     * The holder has not renewed its lease for more than half of the TTL. Normally, a client renews after a third of the TTL.
+     * After half of the TTL without a renewal, it stops its work.
+     */
+    late: { token, owner: labels, leftMs: number, ttlMs: number },
+    lost: lostGrant,
+    queue: { waiting: number, sinceMs: nullable(number) },
+  }),
 );
+const troubles = list(trouble);
 /** A reason why an operator should look at a lock, such as a long queue. */
-export type Trouble = ValueOf<typeof troubles>[number];
+export type Trouble = ValueOf<typeof trouble>;
 
 const row = named(
   'LockRow',
@@ -74,6 +78,19 @@ const row = named(
 );
 export type LockRow = ValueOf<typeof row>;
 
+const warningId = described('Changes when the same thing happens again.', text);
+
+const warning = named(
+  'Warning',
+  object({
+    id: warningId,
+    trouble,
+    lock: described('One of the affected locks.', row),
+    locks: described('How many locks are affected.', number),
+    search: described('The search that finds the locks of this holder.', text),
+  }),
+);
+
 /** An overview of all locks in the store. All servers of this store give the same answer. */
 export const overviewPage = named(
   'Overview',
@@ -84,12 +101,27 @@ export const overviewPage = named(
     complete: described('False if there are too many locks to read all of them.', flag),
     needAttention: number,
     attention: list(row),
+    warnings: described(
+      'One for each holder and cause, and for each long queue. The worst 50.',
+      list(warning),
+    ),
+    jobWarnings: described(
+      'The first 50 failed or overdue jobs.',
+      list(object({ id: warningId, job: jobState })),
+    ),
+    moreWarnings: described('How many are missing in warnings and jobWarnings.', number),
     lostAtMs: described('When grants were lost in the last 15 minutes.', list(number)),
     found: described('How many locks match the search.', number),
     locks: list(row),
   }),
 );
 export type OverviewPage = ValueOf<typeof overviewPage>;
+
+export const jobsPage = named(
+  'JobsPage',
+  object({ nowMs: number, found: described('How many jobs you may read.', number), jobs: list(jobState) }),
+);
+export type JobsPage = ValueOf<typeof jobsPage>;
 
 const lockEvent = object({
   kind: oneOf('granted', 'released', 'renewedLate', 'expired', 'broken'),
@@ -128,8 +160,11 @@ export const activityView = named(
     everyMs: number,
     endedAtMs: described('When the last interval ended.', number),
     grants: described('null before the server was started.', counts),
-    waitP99Ms: described('99 of 100 grants took less time than this; null without grants.', counts),
-    storeErrors: described('Requests that failed because the store could not be reached.', counts),
+    waitP99Ms: described('The p99 of the time from an acquire to its grant; null without grants.', counts),
+    storeErrors: described(
+      'Requests, health checks and reads that failed because the store could not be reached.',
+      counts,
+    ),
   }),
 );
 export type ActivityView = ValueOf<typeof activityView>;

@@ -1,6 +1,8 @@
 import { groupBy } from '../../builtins.ts';
 import type { Clock } from '../../clock.ts';
+import type { JobState } from '../../core/jobs.ts';
 import type { Engine } from '../../engines/engine.ts';
+import { hasFailed } from '../../node/jobs.ts';
 import type { Loss } from '../../node/lost-grants.ts';
 import {
   type HeldLease,
@@ -9,18 +11,21 @@ import {
   type SurveyedLock,
   surveyStore,
 } from '../../node/survey.ts';
+import type { ServerMetrics } from '../metrics.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
-import type { LockPage, LockRow, OverviewPage, Trouble } from './answers.ts';
+import { sharedRead } from '../shared-read.ts';
+import type { JobsPage, LockPage, LockRow, OverviewPage } from './answers.ts';
 import type { RecentEvents } from './recent-events.ts';
 import { eventsOf, MOST_EVENTS } from './timeline.ts';
 import { gravityOf, isLate, RECENT_MS, troublesOf } from './troubles.ts';
+import { holderName, type Judged, jobWarningId, warningsOf } from './warnings.ts';
 
-/**
- * How long the server uses the same survey again. (A survey reads all locks of the store.) The time is at least `GOOD_FOR_MS`. It
- * is also at least `GOOD_FOR_TIMES` times as long as the survey took, so that surveys do not overload a large store.
- */
-const GOOD_FOR_MS = 500;
-const GOOD_FOR_TIMES = 10;
+/** Surveys take at most one part in this many of the server's time. */
+const REUSE_TIMES = 10;
+/** The maximum number of warnings about locks, and about jobs. */
+const WARNINGS = 50;
+/** The maximum number of problems to list for one lock. */
+const TROUBLES = 3;
 /** The maximum number of locks in `attention`, the list of locks with problems. */
 const ATTENTION = 5;
 /** The maximum number of holders to show for one lock. */
@@ -34,11 +39,6 @@ export interface OverviewQuery {
   readonly limit: number;
 }
 
-interface Judged {
-  readonly lock: SurveyedLock;
-  readonly troubles: readonly Trouble[];
-}
-
 /**
  * Lists all locks of the store for the dashboard. Locks that need attention come first. The server reads the store only if
  * somebody asks. If several people ask at the same time, it reads the store once.
@@ -47,12 +47,15 @@ export class Overview {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #events: RecentEvents;
-  #looking: Promise<Survey> | undefined;
+  readonly #metrics: ServerMetrics;
+  readonly #survey: () => Promise<Survey>;
 
-  constructor(engine: Engine, clock: Clock, events: RecentEvents) {
+  constructor(engine: Engine, clock: Clock, events: RecentEvents, metrics: ServerMetrics) {
     this.#engine = engine;
     this.#clock = clock;
     this.#events = events;
+    this.#metrics = metrics;
+    this.#survey = sharedRead(clock, REUSE_TIMES, () => this.#counted(surveyStore(engine, clock)));
   }
 
   /**
@@ -69,15 +72,20 @@ export class Overview {
       ({ name, atMs }) => nowMs - atMs < RECENT_MS && principal.may('read', name),
     );
     const judged = judge(locks, losses, nowMs, agoMs);
-    const found = search === '' ? judged : judged.filter((each) => contains(each, search.toLowerCase()));
+    // The free locks that one dead holder has left must not push the locks in use off the first page.
+    const found = judged
+      .filter((each) => search === '' || contains(each, search.toLowerCase()))
+      .sort((a, b) => Number(isIdle(a)) - Number(isIdle(b)));
     const toRow = ({ lock, troubles }: Judged): LockRow => ({
       ...lock,
       held: lock.holders.length,
       holders: lock.holders.slice(0, HOLDERS).map((holder) => aged(holder, agoMs)),
-      troubles,
+      troubles: troubles.slice(0, TROUBLES),
       mayBreak: principal.may('break', lock.name),
     });
     const troubled = judged.filter(({ troubles }) => troubles.length > 0);
+    const warnings = warningsOf(troubled);
+    const jobs = survey.jobs.filter((job) => needsAttention(job) && principal.may('read', job.name));
     return {
       nowMs,
       inUse: locks.length,
@@ -85,6 +93,11 @@ export class Overview {
       complete: survey.complete,
       needAttention: troubled.length,
       attention: troubled.slice(0, ATTENTION).map(toRow),
+      warnings: warnings
+        .slice(0, WARNINGS)
+        .map((each) => ({ ...each, lock: toRow({ lock: each.lock, troubles: [] }) })),
+      jobWarnings: jobs.slice(0, WARNINGS).map((job) => ({ id: jobWarningId(job), job })),
+      moreWarnings: Math.max(0, warnings.length - WARNINGS) + Math.max(0, jobs.length - WARNINGS),
       lostAtMs: losses.map(({ atMs }) => atMs),
       found: found.length,
       locks: found.slice(from, from + limit).map(toRow),
@@ -95,32 +108,39 @@ export class Overview {
   async lock(principal: Principal, name: string): Promise<LockPage> {
     principal.checkTime(this.#clock);
     principal.require('read', name);
-    const look = await lookClosely(this.#engine, name);
+    const look = await this.#counted(lookClosely(this.#engine, name));
     const nowMs = this.#clock.wallMs();
     return {
       ...look,
       nowMs,
-      troubles: troublesOf(look.lock, look.lost, nowMs),
+      troubles: troublesOf(look.lock, look.lost, nowMs).slice(0, TROUBLES),
       mayBreak: principal.may('break', name),
       you: principal === ANYBODY ? null : principal.name,
       events: eventsOf(look, this.#events.of(name, MOST_EVENTS), nowMs - this.#clock.monotonicMs()),
     };
   }
 
-  #survey(): Promise<Survey> {
-    if (this.#looking !== undefined) return this.#looking;
-    const fromMs = this.#clock.monotonicMs();
-    const forget = () => {
-      this.#looking = undefined;
-    };
-    this.#looking = surveyStore(this.#engine, this.#clock);
-    this.#looking.then(() => {
-      const tookMs = this.#clock.monotonicMs() - fromMs;
-      const goodForMs = Math.max(GOOD_FOR_MS, GOOD_FOR_TIMES * tookMs);
-      this.#clock.setTimer(goodForMs, forget, { keepProcess: false });
-    }, forget);
-    return this.#looking;
+  /** One page of the jobs that this client may read. @throws as {@link page} */
+  async jobs(principal: Principal, { from, limit }: Omit<OverviewQuery, 'search'>): Promise<JobsPage> {
+    principal.checkTime(this.#clock);
+    const jobs = (await this.#survey()).jobs
+      .filter(({ name }) => principal.may('read', name))
+      .sort((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
+    return { nowMs: this.#clock.wallMs(), found: jobs.length, jobs: jobs.slice(from, from + limit) };
   }
+
+  #counted<T>(reading: Promise<T>): Promise<T> {
+    reading.catch((error) => this.#metrics.noteFailure(error, this.#clock.monotonicMs()));
+    return reading;
+  }
+}
+
+function needsAttention(job: JobState): boolean {
+  return job.overdue || hasFailed(job);
+}
+
+function isIdle({ lock }: Judged): boolean {
+  return lock.holders.length + lock.waiting === 0;
 }
 
 /**
@@ -158,7 +178,9 @@ function contains({ lock, troubles }: Judged, text: string): boolean {
   const grants = [...lock.holders, ...troubles.filter((trouble) => trouble.kind === 'lost')];
   return grants.some(
     ({ owner, token }) =>
-      String(token) === text || Object.values(owner).some((value) => value.toLowerCase().includes(text)),
+      String(token) === text ||
+      holderName(owner).toLowerCase() === text ||
+      Object.values(owner).some((value) => value.toLowerCase().includes(text)),
   );
 }
 

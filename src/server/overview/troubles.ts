@@ -1,4 +1,4 @@
-import type { LostGrant } from '../../core/records.ts';
+import type { Loss } from '../../node/lost-grants.ts';
 import type { SurveyedLock } from '../../node/survey.ts';
 import type { Trouble } from './answers.ts';
 
@@ -7,8 +7,6 @@ export const RECENT_MS = 15 * 60_000;
 /** A lock needs attention if its first waiter has waited for `LONG_WAIT_MS`, or if `LONG_QUEUE` requests wait. */
 const LONG_WAIT_MS = 60_000;
 const LONG_QUEUE = 100;
-/** The maximum number of problems to list for one lock. */
-const MOST = 3;
 
 const GRAVITY = { late: 3, lost: 2, queue: 1 };
 
@@ -23,7 +21,7 @@ const GRAVITY = { late: 3, lost: 2, queue: 1 };
  */
 export function troublesOf(
   { holders, waiting, waitingSinceMs }: Pick<SurveyedLock, 'holders' | 'waiting' | 'waitingSinceMs'>,
-  lost: readonly LostGrant[],
+  lost: readonly Loss[],
   wallMs: number,
   agoMs = 0,
 ): Trouble[] {
@@ -36,7 +34,7 @@ export function troublesOf(
   for (const grant of recent) troubles.push({ kind: 'lost', ...grant });
   const isLong = waitingSinceMs !== null && wallMs - waitingSinceMs >= LONG_WAIT_MS;
   if (isLong || waiting >= LONG_QUEUE) troubles.push({ kind: 'queue', waiting, sinceMs: waitingSinceMs });
-  return troubles.slice(0, MOST);
+  return troubles;
 }
 
 /**

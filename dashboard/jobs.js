@@ -1,0 +1,96 @@
+/** The view of scheduled jobs, and the sentences about a job that needs attention. */
+
+import { byId, element, say, show } from './dom.js';
+import { cell, cellOr, lockLink } from './lock-table.js';
+import { age } from './running.js';
+import { danger, who } from './sentences.js';
+import { ageText, countText, measuredText, ownerText, printable, shortened } from './text.js';
+
+/** @import { Job, JobsPage } from './api.js' */
+
+/** Most characters of an error in a warning. The table has the whole text. */
+const LONGEST = 160;
+const OUTCOMES = { succeeded: 'Succeeded', failed: 'Failed', lost: 'Lost its lock', unknown: 'Finished' };
+
+/** @param {JobsPage} page */
+export function showJobs({ found, jobs }) {
+  show(byId('job-rows', HTMLElement), ...jobs.map(rowOf));
+  byId('job-table', HTMLElement).hidden = jobs.length === 0;
+  byId('no-jobs', HTMLElement).hidden = found > 0;
+  say(byId('job-count', HTMLElement), found === 0 ? '' : countText(found, 'job'));
+}
+
+/** @param {Job} job */
+export function hasFailed({ lastRun }) {
+  return lastRun?.outcome === 'failed' || lastRun?.outcome === 'lost';
+}
+
+/**
+ * Explains why a job needs attention.
+ *
+ * @param {Job} job
+ * @returns {HTMLElement[]}
+ */
+export function explainJob(job) {
+  const { lastRun, running, overdue, overdueAfterMs, lastSuccessMs } = job;
+  const parts = [];
+  if (lastRun !== null && hasFailed(job)) {
+    const { outcome, owner, startMs, error } = lastRun;
+    const what =
+      outcome === 'lost' ? 'The last run of this job lost its lock' : 'The last run of this job failed';
+    parts.push(
+      danger(what, overdue ? ', and the job is overdue.' : '.'),
+      element('p', {}, who(owner), ' started it ', age(startMs), ' ago.'),
+    );
+    if (error !== undefined) parts.push(errorPart(shortened(error, LONGEST)));
+  } else parts.push(danger('This job is overdue.'));
+  if (overdue) {
+    const last =
+      lastSuccessMs === null
+        ? ['It has never succeeded.']
+        : ['It last succeeded ', age(lastSuccessMs), ' ago.'];
+    parts.push(
+      element('p', {}, ...last, ` It should succeed at least every ${ageText(overdueAfterMs ?? 0)}.`),
+    );
+  }
+  if (running !== null)
+    parts.push(element('p', {}, who(running.owner), ' has been running it for ', age(running.startMs), '.'));
+  return parts;
+}
+
+/** @param {string} error */
+function errorPart(error) {
+  return element('p', { class: 'error' }, element('bdi', {}, printable(error.replace(/\s+/g, ' '))));
+}
+
+/** @param {Job} job */
+function rowOf(job) {
+  const { name, running, lastRun, lastSuccessMs, overdue } = job;
+  const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
+  if (lastRun?.error !== undefined) title.append(errorPart(lastRun.error));
+  const state = element('span', { class: 'states' });
+  if (running !== null) state.append(element('span', {}, 'Running'));
+  if (lastRun !== null && (running === null || hasFailed(job)))
+    state.append(element('span', { class: hasFailed(job) ? 'risk' : 'safe' }, OUTCOMES[lastRun.outcome]));
+  if (overdue) state.append(element('span', { class: 'overdue' }, 'Overdue'));
+  const run = running ?? lastRun;
+  const holder = ownerText(run?.owner ?? null);
+  const durationMs = lastRun?.durationMs ?? null;
+  const duration =
+    running !== null ? age(running.startMs) : durationMs === null ? undefined : measuredText(durationMs);
+  return element(
+    'tr',
+    { 'data-key': name, class: overdue || hasFailed(job) ? '' : 'calm' },
+    title,
+    cell('state', 'State', state),
+    cellOr('holder', 'Run by', run === null ? undefined : element('bdi', { title: holder }, holder)),
+    cellOr('number', 'Started', run === null ? undefined : ago(run.startMs)),
+    cellOr('number', 'Duration', duration),
+    cell('number', 'Last success', lastSuccessMs === null ? 'never' : ago(lastSuccessMs)),
+  );
+}
+
+/** @param {number} atMs */
+function ago(atMs) {
+  return element('span', {}, age(atMs), ' ago');
+}

@@ -1,0 +1,106 @@
+/** The warnings at the top of the first page. A dismissed warning stays hidden in this browser until it happens again. */
+
+import { linkTo } from './address.js';
+import { byId, element, say, show } from './dom.js';
+import { explainJob, hasFailed } from './jobs.js';
+import { lockLink } from './lock-table.js';
+import { explain, WARNED_FOR } from './sentences.js';
+import { countText, printable } from './text.js';
+
+/** @import { Overview, Warning } from './api.js' */
+
+/** How many warnings the page shows at once. */
+const SHOWN = 8;
+/** How long a warning stays dismissed, in ms. */
+const DISMISSED_MS = 24 * 3_600_000;
+/** Each dismissed warning is one key of `localStorage`, which has the time of its return. */
+const KEY = 'pawl-dismissed-';
+
+/** @type {Overview | undefined} */
+let shown;
+
+/** @param {Overview} seen */
+export function showWarnings(seen) {
+  shown = seen;
+  const all = [
+    ...seen.warnings.map((warning) => lockWarning(warning, seen.nowMs)),
+    ...seen.jobWarnings.map(({ id, job }) =>
+      item(id, hasFailed(job) ? 'failed' : 'queue', job.name, [], explainJob(job)),
+    ),
+  ];
+  const open = all.filter(({ dataset }) => Number(localStorage.getItem(KEY + dataset.key)) < Date.now());
+  const count = open.length + seen.moreWarnings;
+  const dismissed = all.length - open.length;
+  byId('attention', HTMLElement).classList.toggle('calm', count === 0);
+  const calm = dismissed === 0 ? 'Nothing needs attention' : 'No new warnings';
+  say(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
+  document.title = count === 0 ? 'Pawl' : `(${count}) Pawl`;
+
+  const items = open.slice(0, SHOWN);
+  /** @type {(Node | string)[]} */
+  const notes = [];
+  if (count > items.length) notes.push(`And ${countText(count - items.length)} more. `);
+  if (items.some((each) => each.matches('.lost, .refused'))) notes.push(`${WARNED_FOR} `);
+  if (dismissed > 0)
+    notes.push(
+      element(
+        'button',
+        { type: 'button', id: 'restore', class: 'plain' },
+        `Show ${countText(dismissed)} dismissed`,
+      ),
+    );
+  if (notes.length > 0) items.push(element('li', { class: 'quiet' }, ...notes));
+  show(byId('reasons', HTMLElement), ...items);
+}
+
+/**
+ * Handles a click on a button of the warnings.
+ *
+ * @param {HTMLElement} target
+ */
+export function onWarningClick(target) {
+  const isRestore = target.id === 'restore';
+  if (shown === undefined || !(isRestore || target.matches('.dismiss'))) return;
+  for (const key of Object.keys(localStorage))
+    if (key.startsWith(KEY) && (isRestore || Number(localStorage.getItem(key)) < Date.now()))
+      localStorage.removeItem(key);
+  if (!isRestore)
+    localStorage.setItem(KEY + target.closest('li')?.dataset.key, String(Date.now() + DISMISSED_MS));
+  showWarnings(shown);
+  // The button is gone, and a keyboard user must not lose their place.
+  byId('attention-title', HTMLElement).focus({ preventScroll: true });
+}
+
+/**
+ * @param {Warning} warning
+ * @param {number} nowMs
+ */
+function lockWarning({ id, trouble, lock, locks, search }, nowMs) {
+  const others = `and ${countText(locks - 1, 'more lock')}`;
+  const more = locks > 1 ? [element('a', { class: 'kind', href: linkTo({ find: search }) }, others)] : [];
+  return item(
+    id,
+    trouble.refusedAtMs ? 'refused' : trouble.kind,
+    lock.name,
+    more,
+    explain(trouble, lock, nowMs, locks),
+  );
+}
+
+/**
+ * @param {string} id
+ * @param {string} kind
+ * @param {string} name of the lock or job
+ * @param {Node[]} more below the name
+ * @param {Node[]} text
+ */
+function item(id, kind, name, more, text) {
+  const label = `Dismiss the warning about ${printable(name)}`;
+  return element(
+    'li',
+    { class: kind, 'data-key': id },
+    element('span', { class: 'subject' }, lockLink(name), ...more),
+    element('div', {}, ...text),
+    element('button', { type: 'button', class: 'dismiss plain', 'aria-label': label }, 'Dismiss'),
+  );
+}

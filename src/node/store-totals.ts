@@ -1,0 +1,53 @@
+import type { Clock } from '../clock.ts';
+import { withoutExpired } from '../core/holders.ts';
+import type { Engine } from '../engines/engine.ts';
+import { endedOf } from './inspection.ts';
+import { allJobs, hasFailed } from './jobs.ts';
+import { type Loss, readLosses } from './lost-grants.ts';
+import { firstInLine, lockPages } from './survey.ts';
+
+/** The state of a whole store in a few numbers. */
+export interface StoreTotals {
+  /** Locks that have a live holder. */
+  readonly held: number;
+  /** Places in all queues. */
+  readonly waiting: number;
+  readonly longestHoldMs: number;
+  readonly longestWaitMs: number;
+  readonly losses: readonly Loss[];
+  readonly jobs: number;
+  readonly failedJobs: number;
+  readonly overdueJobs: number;
+}
+
+/** Reads every lock of the store. It keeps only one page of locks in memory, so there is no limit. */
+export async function readTotals(engine: Engine, clock: Clock): Promise<StoreTotals> {
+  const nowMs = clock.wallMs();
+  let [held, waiting, heldSinceMs, waitingSinceMs] = [0, 0, nowMs, nowMs];
+  for await (const records of lockPages(engine)) {
+    const ended = await endedOf(
+      engine,
+      records.flatMap(([, { holders }]) => holders),
+    );
+    for (const [name, record] of records) {
+      const holders = withoutExpired(name, record.holders, ended).filter(({ lost }) => !lost);
+      if (holders.length > 0) held += 1;
+      for (const { sinceMs } of holders) heldSinceMs = Math.min(heldSinceMs, sinceMs);
+      waiting += record.waiting;
+    }
+    const queues = records.filter(([, record]) => record.waiting > 0).map(([name]) => name);
+    for (const sinceMs of (await firstInLine(engine, queues)).values())
+      waitingSinceMs = Math.min(waitingSinceMs, sinceMs);
+  }
+  const jobs = await allJobs(engine, nowMs);
+  return {
+    held,
+    waiting,
+    longestHoldMs: nowMs - heldSinceMs,
+    longestWaitMs: nowMs - waitingSinceMs,
+    losses: await readLosses(engine),
+    jobs: jobs.length,
+    failedJobs: jobs.filter(hasFailed).length,
+    overdueJobs: jobs.filter(({ overdue }) => overdue).length,
+  };
+}

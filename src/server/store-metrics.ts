@@ -1,0 +1,83 @@
+import { type Clock, within } from '../clock.ts';
+import type { Engine } from '../engines/engine.ts';
+import { readTotals, type StoreTotals } from '../node/store-totals.ts';
+import type { ServerMetrics } from './metrics.ts';
+import { RECENT_MS } from './overview/troubles.ts';
+import { sharedRead } from './shared-read.ts';
+
+/** How long a scrape waits for a read of the store, in ms. After that, it gets the result of the read before. */
+const WAIT_MS = 2000;
+/** Reading takes at most one part in this many of the server's time. */
+const REUSE_TIMES = 20;
+
+/**
+ * Adds the gauges of the whole store, whoever took the locks. They have no value while the store cannot be read.
+ *
+ * @returns brings the gauges up to date. Never rejects.
+ */
+export function addStoreGauges(metrics: ServerMetrics, engine: Engine, clock: Clock): () => Promise<void> {
+  let up: number | undefined;
+  let last: (StoreTotals & { readonly atMs: number }) | undefined;
+  const gauge = (name: string, help: string, read: (totals: NonNullable<typeof last>) => number) =>
+    metrics.addGauge(name, help, () => last && read(last));
+  const recent = ({ losses }: StoreTotals) => losses.filter(({ atMs }) => clock.wallMs() - atMs < RECENT_MS);
+
+  metrics.addGauge('pawl_store_up', 'Whether the last read of the whole store succeeded: 1 or 0.', () => up);
+  gauge(
+    'pawl_store_age_seconds',
+    'Time since the read of the whole store began.',
+    ({ atMs }) => Math.round(clock.monotonicMs() - atMs) / 1000,
+  );
+  gauge('pawl_store_locks_held', 'Locks in the store that have a live holder.', ({ held }) => held);
+  gauge('pawl_store_waiters', 'Places in all queues of the store.', ({ waiting }) => waiting);
+  gauge(
+    'pawl_store_longest_hold_seconds',
+    'Age of the oldest live grant in the store.',
+    ({ longestHoldMs }) => longestHoldMs / 1000,
+  );
+  gauge(
+    'pawl_store_longest_wait_seconds',
+    'Age of the oldest waiter in the store.',
+    ({ longestWaitMs }) => longestWaitMs / 1000,
+  );
+  gauge(
+    'pawl_store_lost_leases',
+    'Leases in the store that expired or were broken in the last 15 minutes.',
+    (totals) => recent(totals).length,
+  );
+  gauge(
+    'pawl_store_fenced_leases',
+    'Leases of pawl_store_lost_leases whose late write was refused.',
+    (totals) => recent(totals).filter(({ refusedAtMs }) => refusedAtMs !== null).length,
+  );
+  gauge('pawl_store_jobs', 'Jobs in the store that remember a run.', ({ jobs }) => jobs);
+  gauge(
+    'pawl_store_jobs_failed',
+    'Jobs in the store whose last run failed or was lost.',
+    ({ failedJobs }) => failedJobs,
+  );
+  gauge(
+    'pawl_store_jobs_overdue',
+    'Jobs in the store that have not succeeded for overdueAfterMs.',
+    ({ overdueJobs }) => overdueJobs,
+  );
+
+  const read = sharedRead(clock, REUSE_TIMES, async () => {
+    const atMs = clock.monotonicMs();
+    try {
+      last = { ...(await readTotals(engine, clock)), atMs };
+      up = 1;
+    } catch (error) {
+      [last, up] = [undefined, 0];
+      metrics.noteFailure(error, clock.monotonicMs());
+      throw error;
+    }
+  });
+  return async () => {
+    await within(
+      clock,
+      WAIT_MS,
+      read().catch(() => {}),
+    );
+  };
+}

@@ -1,0 +1,125 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
+import { LockNode } from '../../src/node/lock-node.ts';
+import { readTotals } from '../../src/node/store-totals.ts';
+import { MOST_SURVEYED } from '../../src/node/survey.ts';
+import { SimulatedTime } from '../../src/testing/index.ts';
+import { acquireMessage, ask, client, greeted, running, until } from './setup.ts';
+
+async function scrape(url: string): Promise<Record<string, number>> {
+  const text = String((await ask(url, 'GET', '/metrics')).body.text);
+  return Object.fromEntries(
+    [...text.matchAll(/^pawl_(\S+) (\S+)$/gm)].map(([, name, value]) => [name, Number(value)]),
+  );
+}
+
+const soon = (url: string) => expect.poll(() => scrape(url), { timeout: 10_000 });
+
+describe('the metrics of the store', () => {
+  it('are the same at every server, although library clients took the locks', async () => {
+    const store = new MemoryStore();
+    const servers = [
+      await running({ engine: memoryEngine({ store }) }),
+      await running({ engine: memoryEngine({ store }) }),
+    ];
+    const [a, b] = [await client(memoryEngine({ store })), await client(memoryEngine({ store }))];
+    const [broken] = await Promise.all(['gone', 'x', 'y', 'z'].map((name) => a.acquire(name)));
+    for (const name of ['x', 'x', 'y']) b.acquire(name).catch(() => {});
+    await b.breakLock('gone', { token: broken.token, reason: 'stuck' });
+    await until(() => broken.state === 'lost');
+    await expect(broken.writeFile('unused', '')).rejects.toThrow('nothing was written');
+    await a.oncePer('fails', 1000, () => JSON.parse('{')).catch(() => {});
+    await a.oncePer('overdue', 1000, () => {}, { overdueAfterMs: 1 });
+    await a.oncePer('fine', 1000, () => {});
+    for (const { server } of servers)
+      await soon(server.url).toMatchObject({
+        store_up: 1,
+        store_locks_held: 3,
+        store_waiters: 3,
+        store_lost_leases: 1,
+        store_fenced_leases: 1,
+        store_jobs: 3,
+        store_jobs_failed: 1,
+        store_jobs_overdue: 1,
+        grants_total: 0,
+      });
+  });
+
+  it('cover more locks than the dashboard reads, and no dead holder', async () => {
+    const time = new SimulatedTime();
+    const clock = time.clock();
+    const engine = memoryEngine({ clock });
+    const node = new LockNode(engine, { clock });
+    onTestFinished(() => node.close());
+    const open = (ttlMs) => node.ask({ method: 'openSession', ttlMs });
+    const [holder, waiter, dead] = [await open(600_000), await open(600_000), await open(1000)];
+    const acquire = (session, name) => {
+      const locks = [{ name, mode: 'exclusive', permits: null }];
+      return node.ask({
+        method: 'acquire',
+        session,
+        request: name,
+        locks,
+        wait: true,
+        owner: {},
+        lockDelayMs: 0,
+        barging: false,
+      });
+    };
+    await node.ask({
+      method: 'acquire',
+      session: dead,
+      request: 'r',
+      locks: [{ name: 'a', mode: 'exclusive', permits: null }],
+      owner: {},
+      lockDelayMs: 60_000,
+    });
+    await time.advance(500);
+    await acquire(holder, 'z');
+    await time.advance(3000);
+    await acquire(waiter, 'z');
+    await time.advance(2000);
+    await Promise.all(Array.from({ length: MOST_SURVEYED }, (_, i) => acquire(holder, `l${i}`)));
+    expect(await readTotals(engine, clock)).toMatchObject({
+      held: MOST_SURVEYED + 1,
+      waiting: 1,
+      longestHoldMs: 5000,
+      longestWaitMs: 2000,
+    });
+  }, 60_000);
+
+  it('are missing while the store is down, and come back', async () => {
+    const faults = new MemoryFaults();
+    const { url } = (await running({ engine: memoryEngine({ faults }) })).server;
+    faults.unreachable = true;
+    const down = await scrape(url);
+    expect(down).toMatchObject({ store_up: 0, store_errors_total: 1, grants_total: 0 });
+    expect(down).not.toHaveProperty('store_locks_held');
+    for (const path of ['/readyz', '/v1/overview', '/v1/timeline?lock=x', '/v1/locks/x'])
+      await ask(url, 'GET', path);
+    faults.unreachable = false;
+    expect(await scrape(url)).toMatchObject({ store_up: 1, store_locks_held: 0, store_errors_total: 5 });
+  });
+
+  it('are read once for all scrapes, and a store that hangs does not stop a scrape', async () => {
+    const { server, engine } = await running();
+    const list = vi.spyOn(engine, 'list').mockReturnValue(new Promise(() => {}));
+    for (const each of await Promise.all([1, 2, 3].map(() => scrape(server.url))))
+      expect(each.grants_total).toBe(0);
+    expect(list).toHaveBeenCalledTimes(1);
+  });
+});
+
+it('a repeated acquire or cancel is counted once', async () => {
+  const { url } = (await running()).server;
+  await (await client(url)).acquire('x');
+  const raw = await greeted(url);
+  const session = await raw.session();
+  const cancel = { method: 'cancel', params: { session, request: 'r1', names: ['x'] } };
+  const acquire = acquireMessage(1, session, 'x', true);
+  for (const [id, message] of [acquire, acquire, cancel, cancel].entries()) {
+    raw.send({ ...message, id });
+    expect(await raw.answer(id)).toHaveProperty('result');
+  }
+  expect(await scrape(url)).toMatchObject({ waits_total: 1, 'endings_total{reason="cancelled"}': 1 });
+});
