@@ -6,6 +6,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import { WINDOW } from '../../src/engines/mysql/versions.ts';
+import { mysqlFence } from '../../src/fences/mysql/index.ts';
+import { mysqlOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
@@ -299,6 +301,21 @@ describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Serv
       const engines = await Promise.all([1, 2, 3, 4].map(() => store.open()));
       const versions = await Promise.all(engines.map((engine) => mustCommit(engine, put('a', ''))));
       expect(new Set(versions).size).toBe(4);
+    });
+
+    it('several fences and stores of once can create their table at once', async () => {
+      const pool = createPool(server.address).on('connection', (each) => each.query('SET autocommit = 1'));
+      onTestFinished(() => pool.end());
+      for (let round = 0; round < 10; round += 1) {
+        const four = (make) => Promise.all([1, 2, 3, 4].map(make));
+        await four(() => mysqlFence({ table: `fence${round}` }).migrate(pool));
+        expect(await four(() => mysqlOnceStore(pool, { table: `once${round}` }).unfinished())).toEqual([
+          [],
+          [],
+          [],
+          [],
+        ]);
+      }
     });
 
     it('a higher revision is accepted, and a higher format is refused, also by a running engine', async () => {

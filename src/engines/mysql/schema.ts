@@ -2,7 +2,7 @@ import { StoreUnusableError } from '../../errors.ts';
 import { messageOf } from '../failures.ts';
 import { checkFormat } from '../format.ts';
 import type { Connections } from './connections.ts';
-import { errnoOf, NOT_ALLOWED, readOnly, toPawlError } from './failures.ts';
+import { DEADLOCK, errnoOf, NOT_ALLOWED, readOnly, toPawlError } from './failures.ts';
 import { IS_READ_ONLY, type Tables } from './sql.ts';
 
 export const FORMAT = 1;
@@ -46,12 +46,20 @@ function creation({ entry, session, message, meta }: Tables): string[] {
 export async function prepareTables(connections: Connections, tables: Tables): Promise<void> {
   try {
     if (await inspect(connections, tables)) return;
-    for (const statement of creation(tables)) await connections.run([statement]);
+    for (const statement of creation(tables)) await create(connections, statement);
   } catch (error) {
     if (!NOT_ALLOWED.includes(errnoOf(error))) throw toPawlError(error);
     const detail = `it has no tables of Pawl, or this account has no rights on them (${messageOf(error)}). Run "pawl migrate" once with an account that may create tables, and grant the rights that docs/engines.md lists`;
     throw new StoreUnusableError('The MySQL database', detail, { cause: error });
   }
+}
+
+/** In MySQL 8.0, engines that create one table at the same time can deadlock. One of them always goes on. */
+async function create(connections: Connections, statement: string): Promise<void> {
+  await connections.run([statement]).catch((error) => {
+    if (errnoOf(error) !== DEADLOCK) throw error;
+    return create(connections, statement);
+  });
 }
 
 /**

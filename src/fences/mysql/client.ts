@@ -1,4 +1,5 @@
 import { has } from '../../adapters/adapter.ts';
+import { databaseError } from '../../adapters/errors.ts';
 import { type MysqlClient, type MysqlPool, mysqlConnection, mysqlPool } from '../../adapters/mysql2.ts';
 import type { SqlHandle } from '../../adapters/sql.ts';
 import { sqlHandleFor } from '../clients.ts';
@@ -13,6 +14,17 @@ export function mysqlHandle(resource: string, client: unknown): SqlHandle {
   return sqlHandleFor('mysql', resource, client, () => {
     if (has<MysqlPool>(client, 'getConnection')) return mysqlPool(client);
     return has<MysqlClient>(client, 'query') ? mysqlConnection(client) : undefined;
+  });
+}
+
+/**
+ * Repeats a statement that is a transaction of its own after a deadlock. Several inserts of a key that was just deleted can have
+ * one. So can several `CREATE TABLE IF NOT EXISTS` in MySQL 8.0.
+ */
+export function despiteDeadlocks<T>(run: () => Promise<T>, retries = 10): Promise<T> {
+  return run().catch((error) => {
+    if (retries === 0 || databaseError(error).errno !== DEADLOCK) throw error;
+    return despiteDeadlocks(run, retries - 1);
   });
 }
 

@@ -8,7 +8,7 @@ import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, hex, outsideTran
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
 import { endedEarly } from '../statement-guard.ts';
-import { DEADLOCK, LOCKED } from './client.ts';
+import { DEADLOCK, despiteDeadlocks, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
 
 const NO_SUCH_TABLE = 1146;
@@ -157,11 +157,10 @@ export class MysqlTokens {
     const columns = `resource VARBINARY(${LONGEST_NAME}) PRIMARY KEY, token BIGINT NOT NULL`;
     // One statement, so that no check finds the table without its first row.
     const create = `CREATE TABLE IF NOT EXISTS ${table} (${columns}) ENGINE = InnoDB COMMENT = '${formatComment()}' SELECT '' AS resource, 0 AS token`;
-    await run(exists ? `INSERT IGNORE INTO ${table} (resource, token) VALUES ('', 0)` : create).catch(
-      (error) => {
-        throw NOT_ALLOWED.includes(databaseError(error).errno) ? lacksRights(table, error) : error;
-      },
-    );
+    const text = exists ? `INSERT IGNORE INTO ${table} (resource, token) VALUES ('', 0)` : create;
+    await despiteDeadlocks(() => run(text)).catch((error) => {
+      throw NOT_ALLOWED.includes(databaseError(error).errno) ? lacksRights(table, error) : error;
+    });
   }
 
   #steps(checks: Checks): Steps {

@@ -1,10 +1,9 @@
-import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce } from '../../caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
-import { DEADLOCK, mysqlHandle } from '../mysql/client.ts';
+import { despiteDeadlocks, mysqlHandle } from '../mysql/client.ts';
 import { firstText, hex } from '../sql.ts';
 import { checkOnceTable, checkOutsideTransaction, type OnceRow, stateOf } from './sql.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
@@ -21,7 +20,6 @@ export interface MysqlOnceStore extends OnceStore {
 const NOW = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000`;
 /** InnoDB's longest key, in bytes. */
 const LONGEST_KEY = 3072;
-const RETRIES = 5;
 
 /**
  * Creates a store for `once` in a table of MySQL or MariaDB. The first use creates the table. All times come from the clock of the
@@ -42,13 +40,9 @@ export function mysqlOnceStore(
   checkOutsideTransaction(table, client);
   const prepare = preparingOnce(() => makeTable(client, table));
 
-  /** Each statement is a transaction. They can deadlock if several insert a key that another has just deleted. */
-  const change = async (text: string, retries = RETRIES): Promise<number> => {
+  const change = async (text: string): Promise<number> => {
     await prepare();
-    return client.change(text).catch((error) => {
-      if (retries === 0 || databaseError(error).errno !== DEADLOCK) throw error;
-      return change(text, retries - 1);
-    });
+    return despiteDeadlocks(() => client.change(text));
   };
   /** Reads bytes as one column of hexadecimal text, which no library or character set changes. */
   const select = async (columns: readonly string[], where: string): Promise<string[][]> => {
@@ -122,7 +116,8 @@ async function makeTable(client: SqlStatements, table: string): Promise<void> {
     checkFormat(table, comment);
     return;
   }
-  await client.change(`CREATE TABLE IF NOT EXISTS ${table}
+  const create = `CREATE TABLE IF NOT EXISTS ${table}
     (id VARBINARY(${LONGEST_KEY}) PRIMARY KEY, run BLOB NOT NULL, done INT NOT NULL, value LONGBLOB NOT NULL, until_ms BIGINT)
-    ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment()}'`);
+    ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment()}'`;
+  await despiteDeadlocks(() => client.change(create));
 }
