@@ -38,7 +38,8 @@ export const FENCE_COMMANDS = {
         type: 'text',
         value: 'DATABASE',
         required: true,
-        meaning: 'the database of the table: a SQLite file, postgres://…, or for clean also mysql://…',
+        meaning:
+          'the database of the table: a SQLite file, postgres://…, or for clean also mysql://… or mongodb://…',
       },
       table: { type: 'text', value: 'NAME', meaning: 'the table, for install and remove' },
       resource: {
@@ -53,7 +54,7 @@ export const FENCE_COMMANDS = {
       fence: {
         type: 'text',
         value: 'NAME',
-        meaning: 'the schema (Postgres) or table (SQLite, MySQL) of the fence',
+        meaning: 'the schema (Postgres), table (SQLite, MySQL) or collection (MongoDB) of the fence',
         otherwise: 'pawl_fence',
       },
       locks: {

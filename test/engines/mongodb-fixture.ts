@@ -1,6 +1,8 @@
 import { MongoClient } from 'mongodb';
-import type { Clock } from '../../src/clock.ts';
+import { onTestFinished } from 'vitest';
+import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { Connection } from '../../src/engines/mongodb/connection.ts';
 import { mongodbEngine } from '../../src/engines/mongodb/index.ts';
 import { MongodbReplicaSet } from '../fences/mongodb-server.ts';
 
@@ -11,8 +13,8 @@ export class MongodbFixture {
   #admin: MongoClient | undefined;
   #stores = 0;
 
-  constructor(size = 1) {
-    this.set = new MongodbReplicaSet(size, ['--setParameter=enableTestCommands=1']);
+  constructor(set = new MongodbReplicaSet(1, ['--setParameter=enableTestCommands=1'])) {
+    this.set = set;
   }
 
   /** A client for the queries of the test itself. */
@@ -41,6 +43,31 @@ export class MongodbFixture {
   /** Makes the server fail or delay commands. See MongoDB's fail point `failCommand`. */
   async failCommands(mode: 'off' | 'alwaysOn' | { times: number }, data: object = {}): Promise<void> {
     await this.admin.db('admin').command({ configureFailPoint: 'failCommand', mode, data });
+  }
+
+  /** Begins a transaction as an engine does, writes a document, and stalls. @returns a function that lets it commit */
+  async stall(database: string, _id: string, client = this.admin) {
+    const connection = new Connection(client, database, 'pawl_locks', systemClock);
+    onTestFinished(() => connection.close());
+    const [written, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let attempts = 0;
+    const ended = connection.transaction(async ({ run }) => {
+      attempts += 1;
+      if (attempts > 1) return 'evicted';
+      await run({
+        update: 'pawl_locks',
+        updates: [{ q: { _id }, u: { $inc: { stalled: 1 } }, upsert: true }],
+      });
+      written.resolve();
+      await goOn.promise;
+      return 'committed';
+    });
+    ended.catch(() => {});
+    await written.promise;
+    return () => {
+      goOn.resolve();
+      return ended;
+    };
   }
 
   async stop(): Promise<void> {

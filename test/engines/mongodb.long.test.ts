@@ -60,7 +60,7 @@ describe.skipIf(!haveMongodb())('with a MongoDB replica set', () => {
       code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_OUTCOME_UNKNOWN/),
     });
     await server.start();
-    await mongo.admin.db().command({ ping: 1 });
+    await mongo.set.untilPrimary();
     await survivesRestart(pawl, lease);
     await pawl.close();
   }, 90_000);

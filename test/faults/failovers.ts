@@ -9,6 +9,8 @@ import { openStore } from '../../src/engines/store-address.ts';
 export interface ReplicatedStore {
   /** The port of the current primary. */
   readonly port: number;
+  /** The TTL of the clients, in ms. A round takes longer with a longer one. Default 1000. */
+  readonly ttlMs?: number;
   /** The address of the store for `openStore`, but with another port. So clients can connect through a proxy. */
   address(port: number): string;
   /** Starts a replica if there is none, and waits until the replica has all data. */
@@ -38,7 +40,6 @@ export interface FailoverReport {
   readonly stuck: string[];
 }
 
-const TTL_MS = 1000;
 const CLIENTS = 3;
 /** How much longer than planned a step may take on a busy machine, in ms. */
 const SLACK_MS = 1500;
@@ -92,6 +93,7 @@ async function failOverOnce(
   address: string,
   report: FailoverReport,
 ): Promise<void> {
+  const { ttlMs = 1000 } = store;
   const name = `job-${report.rounds}`;
   const tokens = new Tokens();
   const opened = await Promise.all(Array.from({ length: CLIENTS + 1 }, () => openStore(address)));
@@ -99,12 +101,12 @@ async function failOverOnce(
   const probe = pawls.pop() as Pawl;
   try {
     // Each client also holds a second lock, so that its session stays alive.
-    await Promise.all(pawls.map((pawl, i) => pawl.acquire(`${name}-kept-${i}`, { ttlMs: TTL_MS })));
+    await Promise.all(pawls.map((pawl, i) => pawl.acquire(`${name}-kept-${i}`, { ttlMs })));
     let working = true;
     const work = async (pawl: Pawl) => {
       while (working) {
         const before = tokens.highest;
-        const lease = await pawl.acquire(name, { ttlMs: TTL_MS, waitMs: 400 }).catch(() => undefined);
+        const lease = await pawl.acquire(name, { ttlMs, waitMs: 0.4 * ttlMs }).catch(() => undefined);
         if (lease !== undefined) {
           report.grants += 1;
           if (!tokens.add(lease.token, before))
@@ -116,17 +118,17 @@ async function failOverOnce(
     };
     // Each client runs two tasks at once. So its node often decides from its cache, without a read.
     const tasks = [...pawls, ...pawls].map(work);
-    await sleep(150);
+    await sleep(0.15 * ttlMs);
     await store.failOver(() => sleep(randomInt(1, 30)));
     proxy.moveTo(store.port);
-    await sleep(500);
+    await sleep(0.5 * ttlMs);
     working = false;
     await Promise.all(tasks);
 
-    if (await opens(probe, name, TTL_MS)) return;
+    if (await opens(probe, name, ttlMs)) return;
     report.closed.push(name);
     await Promise.all(pawls.map((pawl) => pawl.close()));
-    if (!(await opens(probe, name, 3 * TTL_MS))) report.stuck.push(name);
+    if (!(await opens(probe, name, 3 * ttlMs))) report.stuck.push(name);
   } finally {
     await Promise.all([probe, ...pawls].map((pawl) => pawl.close().catch(() => {})));
     for (const { close } of opened) await close();
@@ -136,7 +138,7 @@ async function failOverOnce(
 /** Whether another client gets the lock. */
 async function opens(probe: Pawl, name: string, withinMs: number): Promise<boolean> {
   const lease = await probe
-    .acquire(name, { ttlMs: TTL_MS, waitMs: withinMs + SLACK_MS })
+    .acquire(name, { ttlMs: withinMs, waitMs: withinMs + SLACK_MS })
     .catch(() => undefined);
   await lease?.release();
   return lease !== undefined;

@@ -1,10 +1,9 @@
 import { mkdirSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { MongoClient } from 'mongodb';
 import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
 import { CondaPackage } from '../engines/installed-once.ts';
 import { freePort } from '../engines/server-tools.ts';
-import { installLibraries } from '../libraries/install.ts';
 
 const MONGODB = new CondaPackage('mongodb', '8.3');
 
@@ -66,8 +65,6 @@ export class MongodbReplicaSet {
 
   /** @param settings of the set's configuration, such as `electionTimeoutMillis` */
   async start(settings: object = {}): Promise<void> {
-    installLibraries();
-    const { MongoClient } = createRequire(new URL('../libraries/', import.meta.url))('mongodb');
     await Promise.all(this.members.map((member) => member.start()));
     const client = new MongoClient(this.members[0]?.address);
     try {
@@ -82,6 +79,12 @@ export class MongodbReplicaSet {
     } finally {
       await client.close();
     }
+  }
+
+  /** Waits until the set takes writes again, after members were killed and started. */
+  async untilPrimary(): Promise<void> {
+    const client = new MongoClient(this.address, { minHeartbeatFrequencyMS: 100 });
+    await client.connect().finally(() => client.close());
   }
 
   async stop(): Promise<void> {

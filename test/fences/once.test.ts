@@ -6,12 +6,14 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
+import { MongoClient } from 'mongodb';
 import { createPool, type Pool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
 import {
   memoryOnceStore,
+  mongodbOnceStore,
   mysqlOnceStore,
   type OnceOptions,
   type OnceStore,
@@ -22,6 +24,7 @@ import {
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
+import { haveMongodb, MongodbServer } from './mongodb-server.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-once-'));
 let pool: pg.Pool | undefined;
@@ -44,7 +47,16 @@ beforeAll(async () => {
   await mariadb.start();
   mysqlPool = createPool(mariadb.address);
 }, 90_000);
+const mongodb = new MongodbServer();
+let mongoClient: MongoClient | undefined;
+beforeAll(async () => {
+  if (!haveMongodb()) return;
+  await mongodb.start();
+  mongoClient = new MongoClient(mongodb.address);
+}, 90_000);
 afterAll(async () => {
+  await mongoClient?.close();
+  await mongodb.stop();
   await mysqlPool?.end();
   await mariadb.stop();
   await pool?.end();
@@ -60,6 +72,7 @@ const stores: [string, boolean, () => OnceStore][] = [
     () => postgresOnceStore(pool as pg.Pool, { table: `public.once_${next()}` }),
   ],
   ['in MariaDB', haveMariadb(), () => mysqlOnceStore(mysqlPool as Pool, { table: `test.once_${next()}` })],
+  ['in MongoDB', haveMongodb(), () => mongodbOnceStore(mongoClient, { collection: `once_${next()}` })],
 ];
 
 const REPEAT: OnceOptions = { onCrash: 'repeat' };

@@ -160,7 +160,7 @@ describe('URLs', () => {
     const password = fc
       .string({ unit: fc.constantFrom(...'#/?%:=&$ ,;"\\é1'), maxLength: 3 })
       .map((odd) => `S3c${odd}R3t`);
-    const scheme = fc.constantFrom('postgres', 'redis', 'etcd', 'zookeeper', 'http', 'other');
+    const scheme = fc.constantFrom('postgres', 'mongodb', 'redis', 'etcd', 'zookeeper', 'http', 'other');
     const form = fc.constantFrom(
       ...[
         '"S://u:P@H/0"',
@@ -193,7 +193,7 @@ describe('URLs', () => {
     expect(readdirSync('.')).toEqual([]);
   });
 
-  it.each(['postgres', 'redis', 'etcd', 'zookeeper', 'http'])(
+  it.each(['postgres', 'mongodb', 'redis', 'etcd', 'zookeeper', 'http'])(
     '%s: a part of a password is never taken for a port',
     async (scheme) => {
       const failure = await failureOf(() => connect(`${scheme}://127.0.0.1:1/R3t@127.0.0.1:1`));

@@ -27,4 +27,5 @@ together 'test/simulation/main.ts --seconds 120' \
 together 'test/long/chaos.ts sqlite --seconds 50' 'test/long/chaos.ts redis --seconds 50' \
   'test/long/chaos.ts postgres --seconds 50' 'test/long/chaos.ts etcd --seconds 50'
 together 'test/long/failovers.ts --store mysql --rounds 10' 'test/long/chaos.ts mysql --seconds 50'
+together 'test/long/failovers.ts --store mongodb --rounds 3' 'test/long/chaos.ts mongodb --seconds 50'
 together 'test/simulation/mutations.ts' 'test/long/moving.ts --seconds 45' 'test/long/jobs.ts'

@@ -1,6 +1,6 @@
 /**
  * Clients work while clients, servers, connections and the store fail at random: `node test/long/chaos.ts
- * [sqlite|redis|postgres|mysql|etcd] [--seconds 600] [--log FILE]`.
+ * [sqlite|redis|postgres|mysql|mongodb|etcd] [--seconds 600] [--log FILE]`.
  *
  * Once a minute, all faults end, and all live clients release everything. Then every lock must soon be free: after one TTL, one
  * lock-delay and one clean-up at the latest. Exits with 1 if a promise was broken.

@@ -1,8 +1,9 @@
 /**
- * Causes real failovers under load: `node test/long/failovers.ts [--store redis|postgres|mysql] [--rounds 40] [--seconds 600]`. Exits
+ * Causes real failovers under load: `node test/long/failovers.ts [--store redis|postgres|mysql|mongodb] [--rounds 40] [--seconds 600]`. Exits
  * with 1 if a token was not higher than all earlier ones, or if a lock stayed closed.
  */
 import { parseArgs } from 'node:util';
+import { MongodbTrio } from '../engines/mongodb-trio.ts';
 import { MysqlPair } from '../engines/mysql-pair.ts';
 import { PostgresPair } from '../engines/postgres-pair.ts';
 import { RedisPair } from '../engines/redis-pair.ts';
@@ -14,6 +15,7 @@ const stores: Readonly<
   redis: () => new RedisPair(),
   postgres: () => new PostgresPair(),
   mysql: () => new MysqlPair(),
+  mongodb: () => new MongodbTrio(),
 };
 
 const { values } = parseArgs({

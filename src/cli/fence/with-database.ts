@@ -11,13 +11,13 @@ import { openSqlite } from '../../sqlite-driver.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
 
 /** The forms of a database address that `pawl fence` accepts. Error messages show this text. */
-export const DATABASE_FORMS = 'a SQLite file that is there, postgres://…, or mysql://…';
+export const DATABASE_FORMS = 'a SQLite file that is there, postgres://…, mysql://…, or mongodb://…';
 
 /**
  * Opens a database, calls `work`, and closes the database.
  *
  * @param address the path of a SQLite file, or the address of a database.
- * @param fence the schema (Postgres) or table (SQLite, MySQL) of the fence; `undefined` for the default one.
+ * @param fence the schema (Postgres), table (SQLite, MySQL) or collection (MongoDB) of the fence; `undefined` for the default one.
  * @throws InvalidArgumentError if the address has another form; StoreUnusableError if the database cannot be used or refuses a
  *   statement.
  */
@@ -31,6 +31,8 @@ export async function withDatabase<T>(
     if (place.scheme === undefined) return await withSqlite(place.path, fence, work);
     if (['mysql', 'mariadb'].includes(place.scheme))
       return await (await import('./mysql.ts')).withMysql(place.url, fence, work);
+    if (['mongodb', 'mongodb+srv'].includes(place.scheme))
+      return await (await import('./mongodb.ts')).withMongodb(place, fence, work);
     if (!['postgres', 'postgresql'].includes(place.scheme))
       throw wrongAddress('db', DATABASE_FORMS, place.url);
     checkDriverUrl('db', place);

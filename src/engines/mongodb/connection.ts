@@ -73,8 +73,8 @@ export class Connection {
     this.#clients = new Reconnection({
       clock,
       isNeeded: () => false,
-      open: () => {
-        this.#client = ownClient(model, {
+      open: async () => {
+        const client = ownClient(model, {
           appName,
           maxPoolSize: POOL_SIZE,
           connectTimeoutMS: ANSWER_LIMIT_MS,
@@ -83,7 +83,11 @@ export class Connection {
           waitQueueTimeoutMS: WORK_LIMIT_MS,
           minHeartbeatFrequencyMS: 100,
         });
-        return this.#client.connect();
+        this.#client = client;
+        await client.connect();
+        // The driver goes on connecting after `close`.
+        if (this.#isClosed) await client.close();
+        return client;
       },
     });
   }
@@ -137,9 +141,11 @@ export class Connection {
     work: (transaction: Transaction) => Promise<T>,
   ): Promise<T> {
     const session = client.startSession({ causalConsistency: false });
-    let commits = true;
-    const run: Run = (command) =>
-      call.isOver ? Promise.reject(call.failure) : send(client, this.database, command, session);
+    let [commits, writes] = [true, false];
+    const run: Run = (command) => {
+      writes ||= !('aggregate' in command);
+      return call.isOver ? Promise.reject(call.failure) : send(client, this.database, command, session);
+    };
     const abandon = () => {
       commits = false;
     };
@@ -152,7 +158,7 @@ export class Connection {
       });
       const result = await work({ run, abandon });
       if (!commits || call.isOver) return result;
-      call.mayHaveWritten = true;
+      call.mayHaveWritten = writes;
       await session.commitTransaction();
       return result;
     } catch (error) {

@@ -20,7 +20,11 @@ export function stateOf(
 ): 'ended' | 'expired' | 'early' | 'alive' {
   if (session === undefined || session.ended) return 'ended';
   if (session.dueMs <= storeMs) return 'expired';
-  return session.renewedMs > storeMs + STEP_BACK_MS ? 'early' : 'alive';
+  return isEarly(session, storeMs) ? 'early' : 'alive';
+}
+
+function isEarly(session: Document | undefined, storeMs: number): boolean {
+  return session?.renewedMs > storeMs + STEP_BACK_MS;
 }
 
 /**
@@ -103,7 +107,7 @@ export class Sessions {
     const { storeMs: trustedMs, found } = await this.timed([firstBy('dueMs', 1), firstBy('renewedMs', -1)]);
     const [next, latest] = found.map(([first]) => first);
     if (next === undefined) return { ended: [], nextMs: undefined };
-    if (next.dueMs > trustedMs && stateOf(latest, trustedMs) !== 'early')
+    if (next.dueMs > trustedMs && !isEarly(latest, trustedMs))
       return { ended: [], nextMs: Math.max(SHORTEST_PAUSE_MS, next.dueMs - trustedMs) };
     const $or = [{ dueMs: { $lte: trustedMs } }, { renewedMs: { $gt: trustedMs + STEP_BACK_MS } }];
     const isDue = ({ dueMs }: Document, storeMs: number) => dueMs <= Math.min(trustedMs, storeMs);
@@ -150,12 +154,11 @@ export class Sessions {
       const fromNow = [
         { $set: { renewedMs: collection.storeMs, dueMs: { $add: [collection.storeMs, '$ttlMs'] } } },
       ];
+      const ended = { ended: true, ttlMs: reportInMs, renewedMs: storeMs, dueMs: storeMs + reportInMs };
       const updates = [
-        ...chosen.map(({ _id }) => ({ q: { _id }, u: { ended: true, dueMs: storeMs + reportInMs } })),
-        ...chosen.filter(({ ended }) => !ended).map((session) => guard(idOf(session))),
-        ...others
-          .filter((each) => stateOf(each, storeMs) === 'early')
-          .map(({ _id }) => ({ q: { _id }, u: fromNow })),
+        ...chosen.map(({ _id }) => ({ q: { _id }, u: ended })),
+        ...chosen.filter((session) => !session.ended).map((session) => guard(idOf(session))),
+        ...others.filter((each) => isEarly(each, storeMs)).map(({ _id }) => ({ q: { _id }, u: fromNow })),
       ];
       if (updates.length > 0) await run({ update: collection.name, updates });
       return { chosen, others };

@@ -1,4 +1,5 @@
 export { type MemoryOnceStore, memoryOnceStore } from './memory-store.ts';
+export { type MongodbOnceOptions, type MongodbOnceStore, mongodbOnceStore } from './mongodb-store.ts';
 export { type MysqlOnceStore, mysqlOnceStore } from './mysql-store.ts';
 export { type OnceOptions, type OnceRun, once } from './once.ts';
 export { type OncePostgresDatabase, type PostgresOnceStore, postgresOnceStore } from './postgres-store.ts';

@@ -5,6 +5,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { EtcdServer } from '../../engines/etcd-server.ts';
 import { PostgresServer } from '../../engines/postgres-server.ts';
 import { RedisServer } from '../../engines/redis-server.ts';
+import { MongodbReplicaSet } from '../../fences/mongodb-server.ts';
 import { MysqlServer } from '../../fences/mysql-server.ts';
 import { pause } from './cage.ts';
 
@@ -24,6 +25,7 @@ export const STORES: Readonly<Record<string, () => Promise<ChaosStore>>> = {
   redis,
   postgres,
   mysql,
+  mongodb,
   etcd,
 };
 
@@ -101,6 +103,30 @@ async function mysql(): Promise<ChaosStore> {
         await server.start();
       },
       'MySQL stands still': async (forMs) => {
+        server.signal('SIGSTOP');
+        await pause(forMs);
+        server.signal('SIGCONT');
+      },
+    },
+  };
+}
+
+/** One member, because the driver would reach the others without the proxies. */
+async function mongodb(): Promise<ChaosStore> {
+  const set = new MongodbReplicaSet();
+  await set.start();
+  const [server] = set.members;
+  return {
+    ports: [server.port],
+    address: ([port]) => `mongodb://127.0.0.1:${port}/test?directConnection=true`,
+    injuries: {
+      'MongoDB is killed and started again': async (forMs) => {
+        await server.kill();
+        await pause(forMs);
+        await server.start();
+        await set.untilPrimary();
+      },
+      'MongoDB stands still': async (forMs) => {
         server.signal('SIGSTOP');
         await pause(forMs);
         server.signal('SIGCONT');

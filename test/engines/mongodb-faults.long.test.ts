@@ -1,0 +1,288 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MongoClient } from 'mongodb';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
+import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
+import { haveMongodb } from '../fences/mongodb-server.ts';
+import { MongodbFixture } from './mongodb-fixture.ts';
+import { MongodbTrio } from './mongodb-trio.ts';
+import { followsThePrimary } from './new-primary.ts';
+import {
+  CALLS_AFTER_JUMP,
+  endsAfterJumpBack,
+  HOUR_MS,
+  hearsOfShortSessions,
+  LONG_MS,
+  PATIENT,
+  shareEndings,
+  warnsOfWrongClock,
+} from './shared-endings.ts';
+
+describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 90_000 }, () => {
+  const mongo = new MongodbFixture();
+  beforeAll(() => mongo.set.start(), 120_000);
+  afterEach(() => mongo.failCommands('off'));
+  afterAll(() => mongo.stop());
+
+  /** For sessions, a change of the correction is like a change of the server's clock. @returns the new correction, in ms */
+  const setClock = async ({ collection }, byMs: number): Promise<number> =>
+    (await collection.findOneAndUpdate({ _id: 'meta' }, { $inc: { correctionMs: byMs } })).correctionMs +
+    byMs;
+
+  it.each(CALLS_AFTER_JUMP)(
+    'S2: after a jump of an hour forward, %s ends no healthy session',
+    async (_, call) => {
+      const store = mongo.newStore();
+      const [holder, other] = [await store.open(), await store.open()];
+      await holder.openSession('healthy', LONG_MS);
+      await setClock(store, HOUR_MS);
+      // Renewals use the correction that the engine last saw.
+      await other.timesLeft([]);
+      await call(other, () => setClock(store, 0));
+      expect(await commit(await store.open(), write({ alive: ['healthy'] }))).toMatchObject({
+        kind: 'committed',
+      });
+      expect(await holder.keepAlive(['healthy'])).toEqual(new Set(['healthy']));
+    },
+  );
+
+  it('L1: a session that a newcomer opened by a wrong time lasts no longer than its TTL once the time was corrected', async () => {
+    const store = mongo.newStore();
+    const running = await store.open();
+    await setClock(store, HOUR_MS);
+    const newcomer = await store.open();
+    await newcomer.openSession('dead', 50);
+    await newcomer.openSession('closed', LONG_MS);
+    await newcomer.endSession('closed');
+    const told: string[] = [];
+    running.watchEndings((ids) => told.push(...ids));
+    await expect.poll(() => new Set(told), PATIENT).toEqual(new Set(['dead', 'closed']));
+  });
+
+  it('L1: after a jump of an hour back a dead session ends all the same, even if only newcomers ask', async () => {
+    const store = mongo.newStore();
+    await endsAfterJumpBack(
+      () => store.open(),
+      (byMs) => setClock(store, byMs),
+    );
+  });
+
+  it('says if the clock of the server differs from the one here', async () => {
+    const store = mongo.newStore();
+    await warnsOfWrongClock((clock) => store.open({ clock }));
+  });
+
+  it('L1: an engine with a waiter looks every 3 s, and earlier if a session with a short TTL could end', async () => {
+    const store = mongo.newStore();
+    await hearsOfShortSessions(async (clock) => {
+      const engine = await store.open({ clock });
+      // The stream must be open before the other engine opens its session.
+      engine.watchEndings(() => {})();
+      await engine.timesLeft([]);
+      return engine;
+    });
+  });
+
+  it('L1: 1,000 sessions that end at once are shared by those who clean up, a bounded number at a time', async () => {
+    const store = mongo.newStore();
+    const engines = [await store.open(), await store.open()];
+    const expired = { ended: false, ttlMs: 1000, renewedMs: 0, dueMs: 1000 };
+    await store.collection.insertMany(
+      Array.from({ length: 1000 }, (_, i) => ({ _id: `session/s${i}`, ...expired })),
+    );
+    await shareEndings(engines);
+  });
+
+  it('L1: a client that stalls inside a commit is evicted by the next one, and writes nothing', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    const goOn = await mongo.stall(store.database, 'entry/x');
+    await mustCommit(engine, put('x', 'new'));
+    expect(await goOn()).toBe('evicted');
+    expect(await store.collection.findOne({ _id: 'entry/x' })).not.toHaveProperty('stalled');
+  });
+
+  it('C2: a renewal evicts a stalled transaction that has its session', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    await engine.openSession('s', LONG_MS);
+    const goOn = await mongo.stall(store.database, 'session/s');
+    expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+    expect(await goOn()).toBe('evicted');
+  });
+
+  // On a busy machine, the renewal may take so long that it evicts the first transaction too.
+  it('S3, C2: a stalled commit delays neither other locks nor renewals, and does not outlive its session', {
+    retry: 2,
+  }, async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    await engine.openSession('s', LONG_MS);
+    const first = await mongo.stall(store.database, 'guard/s');
+    await Promise.all([engine.keepAlive(['s']), mustCommit(engine, put('other', '1'))]);
+    expect(await first()).toBe('committed');
+    const second = await mongo.stall(store.database, 'guard/s');
+    await engine.endSession('s');
+    expect(await second()).toBe('evicted');
+  });
+
+  it('L5: the transactions of the program are never evicted, and a commit that they block fails clearly', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    await using session = mongo.admin.startSession();
+    session.startTransaction();
+    await store.collection.insertOne({ _id: 'entry/x' }, { session });
+    await expect(commit(engine, put('x', '1'))).rejects.toMatchObject({
+      outcome: 'definite',
+      message: expect.stringContaining('Another transaction'),
+    });
+    await session.commitTransaction();
+  });
+
+  it('S1: MongoDB refuses to create a document that was created and deleted after the snapshot', async () => {
+    const store = mongo.newStore();
+    await store.open();
+    await using session = mongo.admin.startSession();
+    session.startTransaction({ readConcern: 'local' });
+    await store.collection.findOne({ _id: 'meta' }, { session });
+    await store.collection.insertOne({ _id: 'entry/x' });
+    await store.collection.deleteOne({ _id: 'entry/x' });
+    await expect(
+      store.collection.replaceOne({ _id: 'entry/x' }, {}, { session, upsert: true }),
+    ).rejects.toMatchObject({
+      codeName: 'WriteConflict',
+    });
+  });
+
+  it('S1: tokens rise although the store has lost all its data', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    const before = await mustCommit(engine, put('x', '1'));
+    await store.collection.drop();
+    await expect(commit(engine, put('x', '1'))).rejects.toThrow('pawl migrate');
+    expect(await mustCommit(await store.open(), put('x', '1'))).toBeGreaterThan(before);
+  });
+
+  it('C2: renewals wait neither behind the queries of the program nor behind the reads of the engine', async () => {
+    const store = mongo.newStore();
+    const client = mongo.keep(new MongoClient(store.address, { maxPoolSize: 1 }));
+    const engine = await store.open({ client });
+    await engine.openSession('s', LONG_MS);
+    await mongo.failCommands('alwaysOn', {
+      failCommands: ['count', 'aggregate'],
+      blockConnection: true,
+      blockTimeMS: 4000,
+    });
+    const reads = Array.from({ length: 20 }, () => engine.list('x', 1));
+    const slow = [client.db().command({ count: 'any' }), ...reads].map((each) => each.catch(() => {}));
+    expect(await Promise.race([engine.keepAlive(['s']), ...slow])).toEqual(new Set(['s']));
+    await mongo.failCommands('off');
+    await Promise.all(slow);
+  });
+
+  it('C5: an error says whether the commit may have happened', async () => {
+    const engine = await mongo.newStore().open();
+    await mongo.failCommands('alwaysOn', { failCommands: ['update'], closeConnection: true });
+    await expect(commit(engine, put('x', '1'))).rejects.toMatchObject({ outcome: 'definite' });
+    const writeConcernError = { code: 64, errmsg: 'waiting for replication timed out' };
+    await mongo.failCommands('alwaysOn', { failCommands: ['commitTransaction'], writeConcernError });
+    await expect(commit(engine, put('y', '1'))).rejects.toMatchObject({ outcome: 'indefinite' });
+    await mongo.failCommands('off');
+    expect([await valueAt(engine, 'x'), await valueAt(engine, 'y')]).toEqual([undefined, '1']);
+  });
+
+  it('L3: messages arrive again after the change stream broke', async () => {
+    const store = mongo.newStore();
+    const [sender, receiver] = [await store.open(), await store.open()];
+    const heard: string[] = [];
+    await mongo.failCommands(
+      { times: 3 },
+      { failCommands: ['getMore'], closeConnection: true, namespace: `${store.database}.pawl_locks` },
+    );
+    receiver.subscribe('inbox', (text) => heard.push(text));
+    const send = () =>
+      commit(sender, write({ messages: [{ inbox: 'inbox', text: 'hello' }] })).then(() => heard);
+    await expect.poll(send, PATIENT).toContain('hello');
+  });
+
+  it('L5: with a silent server, calls fail and close ends, and a commit that was given up is not made later', async () => {
+    const store = mongo.newStore();
+    const proxy = new TcpProxy(mongo.set.members[0].port);
+    onTestFinished(() => proxy.close());
+    const client = new MongoClient(`mongodb://127.0.0.1:${await proxy.listen()}/?directConnection=true`);
+    const [engine, closed] = [await store.open({ client }), await store.open({ client })];
+    proxy.set('stall');
+    const calls = [
+      commit(engine, put('x', '1')),
+      engine.keepAlive(['s']),
+      engine.list('x', 1),
+      closed.list('x', 1),
+    ];
+    const errors = await Promise.all(calls.map((call) => call.catch((error) => error)));
+    expect(errors).toMatchObject(calls.map(() => ({ code: 'PAWL_ENGINE_UNAVAILABLE' })));
+    expect(errors[0].outcome).toBe('definite');
+    await closed.close();
+    proxy.set('pass');
+    await sleep(500);
+    await expect.poll(() => engine.list('x', 1).catch(() => 'failed'), PATIENT).toEqual([]);
+  });
+
+  it('refuses what is too large for MongoDB, and writes nothing', async () => {
+    const engine = await mongo.newStore().open();
+    const large = (key: string) => put(key, 'x'.repeat(9_000_000));
+    const refusal = { code: 'PAWL_INVALID_ARGUMENT' };
+    await expect(engine.commit([large('a'), large('b')])).rejects.toMatchObject(refusal);
+    expect(await engine.list('', 9)).toEqual([]);
+    for (const key of ['a', 'b']) await mustCommit(engine, large(key));
+    await expect(engine.list('', 9)).rejects.toMatchObject(refusal);
+  });
+});
+
+describe.skipIf(!haveMongodb())('three members', { timeout: 120_000 }, () => {
+  const trio = new MongodbTrio();
+  const mongo = new MongodbFixture(trio.set);
+  beforeAll(() => trio.start(), 120_000);
+  afterAll(() => mongo.stop());
+
+  it.each(['read', 'commit', 'keepAlive'])(
+    'an engine with directConnection leaves a former primary when its address moves: %s first',
+    async (first) => {
+      const store = mongo.newStore();
+      const proxy = new TcpProxy(trio.port);
+      onTestFinished(() => proxy.close());
+      const client = new MongoClient(`mongodb://127.0.0.1:${await proxy.listen()}/?directConnection=true`);
+      const engine = await store.open({ client });
+      await followsThePrimary(engine, first, async () => {
+        await trio.replicate();
+        await trio.elect();
+        proxy.pointTo(trio.port);
+        return store.open();
+      });
+      await engine.close();
+    },
+  );
+
+  it('refuses a direct connection to a secondary, but finds the primary from one', async () => {
+    const store = mongo.newStore();
+    const { address } = trio.set.members.find(({ port }) => port !== trio.port);
+    await expect(store.open({ client: new MongoClient(address) })).rejects.toThrow('not the primary');
+    const client = new MongoClient(address.replace('directConnection=true', 'readPreference=secondary&w=0'));
+    await mustCommit(await store.open({ client }), put('x', '1'));
+  });
+
+  it('S9, C1: a primary without a majority answers no commit, renewal or read, and ends them itself', async () => {
+    const engine = await mongo.newStore().open();
+    await engine.openSession('s', LONG_MS);
+    await trio.cutOff(true);
+    onTestFinished(() => trio.cutOff(false));
+    const calls = [engine.list('x', 1), commit(engine, put('x', '1')), engine.keepAlive(['s'])];
+    const errors = await Promise.all(calls.map((call) => call.catch((error) => error)));
+    expect(errors.map(({ outcome }) => outcome)).toEqual(['definite', 'indefinite', 'indefinite']);
+    const running = () =>
+      mongo.admin
+        .db('admin')
+        .aggregate([{ $currentOp: {} }, { $match: { appName: /^pawl/, 'command.writeConcern.j': true } }])
+        .toArray();
+    await expect.poll(running, PATIENT).toEqual([]);
+  });
+});

@@ -1,0 +1,45 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Mongoose } from 'mongoose';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { mongodbOnceStore, once } from '../../src/fences/once/index.ts';
+import { connect } from '../../src/index.ts';
+import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
+
+describe.skipIf(!haveMongodb())('locks and once through Mongoose', () => {
+  const set = new MongodbReplicaSet();
+  const mongoose = new Mongoose();
+  beforeAll(async () => {
+    await set.start();
+    await mongoose.connect(set.address, { dbName: 'shop' });
+  });
+  afterAll(() => mongoose.disconnect().finally(() => set.stop()));
+
+  it('S2: the locks are in the database of dbName, and the connection stays open', async () => {
+    await using other = await connect(set.address.replace('/test', '/shop'));
+    for (const client of [mongoose, mongoose.connection]) {
+      await using pawl = await connect(client);
+      await using lease = await pawl.acquire('x');
+      expect(await other.tryAcquire('x')).toBeNull();
+      expect(await lease.transaction(client, () => 'written')).toBe('written');
+    }
+    expect(await mongoose.connection.db.command({ ping: 1 })).toMatchObject({ ok: 1 });
+    await expect(connect(new Mongoose())).rejects.toMatchObject({ code: 'PAWL_INVALID_ARGUMENT' });
+  });
+
+  it('once lists unfinished runs, deletes expired results, and takes keys and values as text', async () => {
+    const store = mongodbOnceStore(mongoose);
+    await store.begin('$crashed', '$run', { runMs: 1, takeOver: false });
+    await store.begin('running', 'run', { runMs: 3_600_000, takeOver: false });
+    await once(store, 'short', () => 1, { onCrash: 'refuse', keepMs: 1 });
+    expect(await store.finish('kept', '$run', undefined)).toBe('$run');
+    await sleep(5);
+    expect(await store.unfinished()).toEqual([{ key: '$crashed', run: '$run' }]);
+    await store.deleteExpired();
+    const records = mongoose.connection.db.collection('pawl_once');
+    expect(await records.distinct('_id')).toEqual([0, '$crashed', 'kept', 'running']);
+    await records.updateOne({ _id: 0 }, { $set: { layout: '2.0' } });
+    await expect(mongodbOnceStore(mongoose).unfinished()).rejects.toMatchObject({
+      code: 'PAWL_FENCE_VERSION',
+    });
+  });
+});
