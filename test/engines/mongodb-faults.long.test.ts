@@ -262,6 +262,28 @@ describe.skipIf(!haveMongodb())('three members', { timeout: 120_000 }, () => {
     },
   );
 
+  it('S1, C6: commits go on through elections that leave the old primary running, and their versions rise', async () => {
+    const engine = await mongo.newStore().open();
+    const versions: bigint[] = [];
+    let isElecting = true;
+    const writing = (async () => {
+      while (isElecting)
+        await mustCommit(engine, put('x', '1')).then(
+          (version) => versions.push(version),
+          () => {},
+        );
+    })();
+    for (let round = 0; round < 3; round += 1) {
+      await trio.replicate();
+      await trio.elect();
+      const { length } = versions;
+      await expect.poll(() => versions.length, PATIENT).toBeGreaterThan(length + 1);
+    }
+    isElecting = false;
+    await writing;
+    expect(versions.filter((version, i) => version <= versions[i - 1])).toEqual([]);
+  });
+
   it('refuses a direct connection to a secondary, but finds the primary from one', async () => {
     const store = mongo.newStore();
     const { address } = trio.set.members.find(({ port }) => port !== trio.port);

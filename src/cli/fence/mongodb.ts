@@ -4,8 +4,7 @@ import { StoreUnusableError } from '../../errors.ts';
 import { mongodbFence } from '../../fences/mongodb/index.ts';
 import { parseSortable } from '../../fences/sortable-token.ts';
 import type { UrlAddress } from '../../input/address.ts';
-import type { GuardedDatabase } from './guarded-database.ts';
-import { withoutGuards } from './without-guards.ts';
+import { type GuardedDatabase, withoutGuards } from './guarded-database.ts';
 
 /** Opens a database of MongoDB, calls `work`, and closes it. */
 export async function withMongodb<T>(

@@ -9,7 +9,7 @@ import {
   type Version,
   whyRefused,
 } from '../engine.ts';
-import { FIRST_MS, VERSIONS_PER_MS } from '../versions.ts';
+import { FIRST_MS, VERSIONS_PER_MS, wholeNumber } from '../versions.ts';
 import { COMMIT, type Collection, ENTRY, firstBy, SESSION, withIds } from './collection.ts';
 import type { Transaction } from './connection.ts';
 import { tooLarge } from './failures.ts';
@@ -79,7 +79,10 @@ export class Commits {
       abandon();
       return { doubtful };
     }
-    const changes = new Changes((key) => stored.get(ENTRY + key)?.version ?? null, lastVersionOf(found[1]));
+    const changes = new Changes(
+      (key) => storedVersion(stored.get(ENTRY + key)?.version),
+      lastVersionOf(found[1]),
+    );
     const results = batch.map(
       (write) =>
         whyRefused(
@@ -160,7 +163,12 @@ class Changes {
 const LAST_VERSION = [...firstBy('lastVersion', -1), { $project: { _id: 0, lastVersion: 1 } }];
 
 function lastVersionOf(found: readonly Document[] | undefined): Version {
-  return found?.[0]?.lastVersion ?? 0n;
+  return storedVersion(found?.[0]?.lastVersion) ?? 0n;
+}
+
+/** @param long a `Long` of the driver, or `undefined` for a missing document. */
+function storedVersion(long: unknown): Version | null {
+  return long === undefined ? null : wholeNumber(String(long));
 }
 
 /** An update that stores the version of a commit. The change streams of other engines get its messages. */

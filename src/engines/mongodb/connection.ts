@@ -227,7 +227,8 @@ export async function send(
   command: Document,
   session?: ClientSession,
 ): Promise<Document> {
-  const options = { useBigInt64: true, ...(session && { session }) };
+  // Not `useBigInt64`: the driver's monitor takes a counter from error replies, and a bigint there ends the process.
+  const options = { promoteLongs: false, ...(session && { session }) };
   const answer = await client.db(database).command({ ...command, maxTimeMS: WORK_LIMIT_MS }, options);
   const refusal = answer.writeErrors?.[0] ?? answer.writeConcernError;
   if (refusal !== undefined) throw Object.assign(new Error(refusal.errmsg), { code: refusal.code });

@@ -1,6 +1,7 @@
 import type { Document } from 'mongodb';
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
 import { endOf, startOf } from '../key-ranges.ts';
+import { wholeNumber } from '../versions.ts';
 import { type Collection, ENTRY, withIds } from './collection.ts';
 import { tooLarge } from './failures.ts';
 
@@ -34,6 +35,10 @@ async function find(collection: Collection, queries: readonly Document[][]): Pro
   if (queries.length > MOST_QUERIES) throw tooLarge();
   const { found } = await collection.connection.transaction(({ run }) => collection.snapshot(run, queries));
   return found.map((documents) =>
-    documents.map(({ _id, value, version }) => ({ key: _id.slice(ENTRY.length), value, version })),
+    documents.map(({ _id, value, version }) => ({
+      key: _id.slice(ENTRY.length),
+      value,
+      version: wholeNumber(String(version)),
+    })),
   );
 }
