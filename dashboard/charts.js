@@ -153,7 +153,7 @@ export class Figures {
   /** @param {HTMLElement} parent */
   constructor(parent) {
     this.#grants = new Figure(parent, 'Grants', 'line', (each) => `${rateText(each)}`);
-    this.#waits = new Figure(parent, 'Acquire latency, p99', 'line', measuredText);
+    this.#waits = new Figure(parent, 'Acquire p99', 'line', measuredText);
     this.#lost = new Figure(parent, 'Lost leases', 'bad', (each) => countText(each, 'lost', 'lost'));
     this.#errors = new Figure(parent, 'Store errors', 'bad', (each) => countText(each, 'error'));
   }

@@ -70,7 +70,7 @@ function rowOf(job) {
   if (lastRun?.error !== undefined) title.append(errorPart(lastRun.error));
   const state = element('span', { class: 'states' });
   if (running !== null) state.append(element('span', {}, 'Running'));
-  if (lastRun !== null && (running === null || hasFailed(job)))
+  if (lastRun !== null && (hasFailed(job) || (running === null && !overdue)))
     state.append(element('span', { class: hasFailed(job) ? 'risk' : 'safe' }, OUTCOMES[lastRun.outcome]));
   if (overdue) state.append(element('span', { class: 'overdue' }, 'Overdue'));
   const run = running ?? lastRun;

@@ -45,8 +45,9 @@ export function takenAway({ owner, by, reason }, ...when) {
  * @returns {HTMLElement[]}
  */
 export function explain(trouble, lock, nowMs, locks = 1) {
-  const { kind, owner, ttlMs, leftMs, waiting, sinceMs } = trouble;
-  if (kind === 'lost') return explainLoss(trouble, lock, locks);
+  const { kind, ttlMs, leftMs, waiting, sinceMs } = trouble;
+  const owner = locks === 1 ? trouble.owner : processOf(trouble.owner);
+  if (kind === 'lost') return explainLoss({ ...trouble, owner }, lock, locks);
   if (kind === 'queue') {
     const text = countText(waiting, 'waiter');
     const since = sinceMs === null ? ['.'] : [', the first has waited for ', age(sinceMs), '.'];
@@ -59,6 +60,17 @@ export function explain(trouble, lock, nowMs, locks = 1) {
     element('p', {}, who(owner), ' has not renewed its lease for ', age(untilMs - ttlMs), '.'),
     element('p', {}, `Check ${process ?? 'it'}: it may be paused, overloaded or without network.`),
   ];
+}
+
+/**
+ * Leaves out the labels that can differ between the locks of one process.
+ *
+ * @param {Owner} owner
+ * @returns {Owner}
+ */
+function processOf(owner) {
+  const { host, pid } = owner;
+  return host === undefined || pid === undefined ? owner : { host, pid };
 }
 
 /**

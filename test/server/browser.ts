@@ -19,6 +19,7 @@ const FLAGS = [
   '--headless',
   '--no-sandbox',
   '--disable-gpu',
+  '--disable-lcd-text',
   '--disable-dev-shm-usage',
   '--no-first-run',
   '--disable-background-networking',

@@ -82,7 +82,7 @@ describe.skipIf(CHROMIUM === undefined)(
         .poll(async () => (await ask(url, 'GET', '/metrics')).body.text, { timeout: 20_000 })
         .toMatch(/^pawl_store_locks_held 2$.*^pawl_store_lost_leases 31$.*^pawl_store_fenced_leases 1$/ms);
       await expectToFit(page, 'locks');
-      if (README_PICTURE) writeFileSync(README_PICTURE, await page.screenshot(1440, 1010));
+      if (README_PICTURE) writeFileSync(README_PICTURE, await page.screenshot(1440, 960));
 
       await page.click('#reasons .lost .kind');
       await says(page, '#count', '30 matches');
