@@ -25,6 +25,10 @@ describe('the generated pages', () => {
     );
     expect([...stale, ...left]).toEqual([]);
   });
+
+  it('have a docstring for each export and option', () => {
+    expect(generated.undocumented).toEqual([]);
+  });
 });
 
 // These tests find the names without the generator, so they also fail if the generator overlooks one.

@@ -32,7 +32,7 @@ export async function generate(): Promise<{ pages: Map<string, string>; undocume
       capacities: tables.serverLimits('CAPACITIES'),
       timeouts: tables.serverLimits('TIMEOUTS'),
     },
-    metrics: { server: await tables.serverMetrics() },
+    metrics: { server: await tables.serverMetrics(), client: await tables.clientMetrics() },
     protocol: {
       methods: protocol.methods(),
       events: protocol.eventShapes(),

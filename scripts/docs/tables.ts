@@ -7,6 +7,7 @@ import { MAX_HOLDERS } from '../../src/core/holders.ts';
 import { MOST_ERROR_LENGTH } from '../../src/core/jobs.ts';
 import { MAX_NAME_BYTES } from '../../src/core/names.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { connect } from '../../src/index.ts';
 import { MOST_LOST } from '../../src/node/lost-grants.ts';
 import { MOST_SURVEYED } from '../../src/node/survey.ts';
 import { LONGEST_MS, MOST_LOCKS, OWNER_BYTES } from '../../src/protocol/arguments.ts';
@@ -51,6 +52,25 @@ export async function serverMetrics(): Promise<string> {
     await server.close();
     await engine.close();
   }
+}
+
+/** The instruments that a client creates on its meter. */
+export async function clientMetrics(): Promise<string> {
+  const rows: string[][] = [];
+  const listing =
+    (type: string) =>
+    (name: string, { description = '', unit = '' } = {}) => {
+      rows.push([code(name), type, unit, description]);
+      return { add() {}, record() {}, addCallback() {} };
+    };
+  const meter = {
+    createCounter: listing('counter'),
+    createUpDownCounter: listing('up-down counter'),
+    createObservableUpDownCounter: listing('up-down counter'),
+    createHistogram: listing('histogram'),
+  };
+  await (await connect(memoryEngine(), { meter })).close();
+  return table(['metric', 'type', 'unit', 'meaning'], rows.sort());
 }
 
 export function serverLimits(group: 'CAPACITIES' | 'TIMEOUTS'): string {

@@ -6,6 +6,7 @@ import type { Token } from '../token.ts';
 
 /** Events of a client. Do not use the names of locks as labels of metrics, because there can be too many names. */
 export interface PawlEvents {
+  /** A lock was granted. */
   acquired: {
     readonly name: string;
     readonly token: Token;
@@ -22,6 +23,7 @@ export interface PawlEvents {
   closeFailed: { readonly names: readonly string[]; readonly ttlMs: number; readonly error: unknown };
   /** No renewal succeeded for half the TTL, so the lease may end soon. Its signal aborts, so that your work stops in time. */
   atRisk: { readonly name: string; readonly token: Token; readonly error: PawlError };
+  /** The lease expired or was broken. Another client may hold the lock. */
   lost: { readonly name: string; readonly token: Token; readonly error: PawlError };
   /** A late write was refused: by a fence that has seen a higher token, or by the client, which knew that the lease was lost. */
   writeRefused: {
@@ -32,9 +34,11 @@ export interface PawlEvents {
   };
   /** The client found an unknown request of its own in the store, for example after a lost answer, and cancelled it. */
   orphaned: { readonly names: readonly string[]; readonly requestId: string };
+  /** A lock was released. */
   released: { readonly name: string; readonly token: Token; readonly heldMs: number };
 }
 
+/** The events that `pawl.on` accepts. */
 export type PawlEventName = keyof PawlEvents;
 type Listener<E extends PawlEventName> = (event: PawlEvents[E]) => void;
 

@@ -5,8 +5,11 @@ import type { Announcer } from './events.ts';
 type Attributes = Record<string, string>;
 
 interface InstrumentOptions {
+  /** The help text of the instrument. */
   description?: string;
+  /** Its unit, such as `s`. */
   unit?: string;
+  /** The bucket boundaries of a histogram. */
   advice?: { explicitBucketBoundaries?: number[] };
 }
 

@@ -47,6 +47,7 @@ export interface BearerRules {
   readonly maxJump?: bigint | undefined;
 }
 
+/** How a fence verifies signed tokens. */
 export interface SequencerRules {
   readonly keys: SequencerKeys;
   /** Refuse tokens without a signature. Default: accept them. */

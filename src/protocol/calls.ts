@@ -140,6 +140,7 @@ function call<const F extends k.Fields, T>(params: F, answer: k.Codec<T>) {
  * the same call.
  */
 export const CALLS = {
+  /** Opens a session, and returns its id. This connection gets its events. */
   openSession: call({ ttlMs: k.duration(1) }, k.session),
   /**
    * Renews a session. The answer lists the session's acquires that hold locks or wait. The client compares this list with its
@@ -149,6 +150,7 @@ export const CALLS = {
   keepAlive: call({ session: k.session }, k.object({ alive: k.flag, requests: k.list(storedRequest) })),
   /** Ends the session, and releases all its locks at once, without lock-delay. */
   closeSession: call({ session: k.session }, k.nothing),
+  /** Acquires all of `locks`, or none. With `wait`, a request that cannot be granted joins the queue. */
   acquire: call(
     { ...id, locks: locks(askedLock), wait: k.optional(k.flag, false), ...acquireOptions },
     k.variants('kind', {
@@ -204,6 +206,7 @@ export const CALLS = {
   resetJob: call({ name: k.name, doneTickMs }, resetJobAnswer),
   /** Notes that a late write of this grant was refused. The dashboard shows it. */
   noteRefusal: call({ name: k.name, token: k.token, slot: whole }, k.nothing),
+  /** Returns the state of a lock. */
   inspect: call({ name: k.name }, lockState),
   /**
    * Lists locks in use and scheduled jobs whose names start with `prefix`, sorted by encoded name. The list begins after the name
@@ -216,9 +219,11 @@ export const CALLS = {
   position: call({ ...id, name: k.name }, k.nullable(whole)),
   // The calls from here on are about the connection, not about locks.
   authenticate: call({ token: k.text }, k.nothing),
+  /** Checks that the server answers. */
   ping: call({}, k.nothing),
   /** The server sends the events of this session to this connection, until the client calls `unlisten` or the connection ends. */
   listen: call({ session: k.session }, k.nothing),
+  /** Stops the events of a session. */
   unlisten: call({ session: k.session }, k.nothing),
 };
 

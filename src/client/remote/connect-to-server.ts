@@ -14,6 +14,7 @@ const CONNECT_LIMIT_MS = 5000;
 export interface ServerOptions {
   /** The access token that shows the server who you are, if the server needs one. */
   readonly token?: string;
+  /** The CA of an `https://` server, and the client certificate for mutual TLS. */
   readonly tls?: TlsSettings;
 }
 

@@ -8,6 +8,7 @@ import { staleToken } from '../stale-token.ts';
 import { type FileData, ignoreMissing, Replacement, removeLeftovers } from './replacement.ts';
 import { StateFile } from './state.ts';
 
+/** Options of `fileFence`. */
 export interface FileFenceOptions extends BearerRules {
   /**
    * How long to wait while other processes write the file, in ms. The wait blocks this thread. It is usually short, because each

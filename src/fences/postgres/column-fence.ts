@@ -4,6 +4,7 @@ import { highestInColumn, identifier, settleColumn } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { rowsOf } from './client.ts';
 
+/** A Postgres client that can run a query with parameters. */
 export interface PostgresReader {
   query(text: string, values: unknown[]): Promise<unknown>;
 }

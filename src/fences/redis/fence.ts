@@ -17,6 +17,7 @@ import { isTokenKey, keyOf, layoutKey, sourcesOf } from './keys.ts';
 import { hasUnprefixedTokens } from './legacy/key-prefix.ts';
 import { FENCED, FORGET, OPEN, RAISE_FLOOR, READ } from './scripts.ts';
 
+/** Options of `redisFence`. */
 export interface RedisFenceOptions extends BearerRules {
   /** The text at the start of all keys of the fence. It must not contain `{`, `}` or `|`. Default: `pawl-fence`. */
   readonly prefix?: string | undefined;

@@ -22,6 +22,7 @@ import {
   whenFreeInOwn,
 } from './client.ts';
 
+/** Options of `sqliteFence`. */
 export interface SqliteFenceOptions extends BearerRules {
   /** The table that stores the highest token of each resource. Its name has letters, digits and `_`. Default: `pawl_fence`. */
   readonly table?: string;
