@@ -54,11 +54,11 @@ describe('the rules of a fence', () => {
       maxJump: 10n,
       sequencer: { keys: key, ...part },
     });
-    expect(claimOf('x', signed, rules())).toEqual({ token: 900n, floor: 0n });
+    expect(claimOf('x', signed, rules())).toMatchObject({ token: 900n, floor: 0n });
     expect(claimOf('x', { token: 5n, sequencer: signed }, rules()).token).toBe(900n);
     expect(claimOf('x', { token: 5n, sequencer: signed }).token).toBe(5n);
-    expect(claimOf('x', 10n, rules())).toEqual({ token: 10n, floor: 0n });
-    expect(claimOf('x', 11n, rules())).toEqual({ token: 11n, floor: 1n });
+    expect(claimOf('x', 10n, rules())).toMatchObject({ token: 10n, floor: 0n });
+    expect(claimOf('x', 11n, rules())).toMatchObject({ token: 11n, floor: 1n });
     expect(() => claimOf('x', 5n, rules({ required: true }))).toThrow(
       withCode('PAWL_INVALID_SEQUENCER', 'accepts only signed tokens'),
     );
@@ -117,11 +117,11 @@ describe('a column of tokens', () => {
   it('S7: tells a stale write from one that met no row, and looks only where nothing was written', async () => {
     const look = (highest: bigint | undefined) => async () => highest;
     const never = () => Promise.reject(new Error('was looked at'));
-    expect(await settleColumn('x', 5n, 1, never)).toBe(true);
+    expect(await settleColumn('x', claimOf('x', 5n), 1, never)).toBe(true);
     for (const written of [0, null]) {
-      expect(await settleColumn('x', 5n, written, look(undefined))).toBe(false);
-      expect(await settleColumn('x', 5n, written, look(5n))).toBe(false);
-      await expect(settleColumn('x', 5n, written, look(6n))).rejects.toMatchObject({
+      expect(await settleColumn('x', claimOf('x', 5n), written, look(undefined))).toBe(false);
+      expect(await settleColumn('x', claimOf('x', 5n), written, look(5n))).toBe(false);
+      await expect(settleColumn('x', claimOf('x', 5n), written, look(6n))).rejects.toMatchObject({
         code: 'PAWL_STALE_TOKEN',
         token: 5n,
         highest: 6n,

@@ -30,7 +30,11 @@ export async function twoHolders(): Promise<{
       await pawl.breakLock('account:1', { token: late.token, reason: 'test' });
       const next = await pawl.acquire('account:1');
       expect(await add()(next)).toBe(before + 50);
+      const refused = [];
+      const stop = stopped.on('writeRefused', (event) => refused.push(event));
       await expect(add()(late)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
+      stop();
+      expect(refused).toMatchObject([{ token: late.token, by: 'fence' }]);
       expect(await add()(next)).toBe(before + 100);
       await next.release();
     });

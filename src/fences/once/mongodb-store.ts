@@ -12,6 +12,7 @@ import type { MongodbClient } from '../mongodb/types.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { OnceStore, UnfinishedRun } from './store.ts';
 
+/** Stores idempotency keys and their results in MongoDB. */
 export interface MongodbOnceStore extends OnceStore {
   /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
   unfinished(): Promise<UnfinishedRun[]>;
@@ -19,6 +20,7 @@ export interface MongodbOnceStore extends OnceStore {
   deleteExpired(): Promise<void>;
 }
 
+/** Options of `mongodbOnceStore`. */
 export interface MongodbOnceOptions {
   /** Default: the client's database. */
   readonly database?: string;
