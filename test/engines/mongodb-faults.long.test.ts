@@ -139,20 +139,25 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     await session.commitTransaction();
   });
 
-  it('S1: MongoDB refuses to create a document that was created and deleted after the snapshot', async () => {
-    const store = mongo.newStore();
-    await store.open();
-    await using session = mongo.admin.startSession();
-    session.startTransaction({ readConcern: 'local' });
-    await store.collection.findOne({ _id: 'meta' }, { session });
-    await store.collection.insertOne({ _id: 'entry/x' });
-    await store.collection.deleteOne({ _id: 'entry/x' });
-    await expect(
-      store.collection.replaceOne({ _id: 'entry/x' }, {}, { session, upsert: true }),
-    ).rejects.toMatchObject({
-      codeName: 'WriteConflict',
-    });
-  });
+  it.each(['insert', 'upsert'])(
+    'S1: MongoDB refuses to %s a document that was created and deleted after the snapshot',
+    async (how) => {
+      const store = mongo.newStore();
+      await store.open();
+      await using session = mongo.admin.startSession();
+      session.startTransaction({ readConcern: 'local' });
+      await store.collection.findOne({ _id: 'meta' }, { session });
+      await store.collection.insertOne({ _id: 'entry/x' });
+      await store.collection.deleteOne({ _id: 'entry/x' });
+      await expect(
+        how === 'insert'
+          ? store.collection.insertOne({ _id: 'entry/x' }, { session })
+          : store.collection.replaceOne({ _id: 'entry/x' }, {}, { session, upsert: true }),
+      ).rejects.toMatchObject({
+        codeName: 'WriteConflict',
+      });
+    },
+  );
 
   it('S1: tokens rise although the store has lost all its data', async () => {
     const store = mongo.newStore();

@@ -18,6 +18,8 @@ import { guard, type Sessions, stateOf } from './sessions.ts';
 
 /** A commit notes its version in one of this many documents, chosen at random. So unrelated commits rarely meet. */
 const COMMIT_DOCUMENTS = 1024;
+/** An insert is cheaper than an upsert. For more new documents than this, that is worth another round trip. */
+const MOST_UPSERTS = 16;
 /** A command can have 16 MiB. */
 const MOST_BYTES = 15_000_000;
 /** More than MongoDB needs around one text, in bytes. */
@@ -144,16 +146,20 @@ class Changes {
 
   *commands(collection: string): Iterable<Document> {
     const updates = Array.from(this.#sessions, guard);
+    const created: Document[] = [];
     const deleted: string[] = [];
     for (const key of this.#checked) {
       const q = { _id: ENTRY + key };
       const [entry, isStored] = [this.#entries.get(key), this.#storedVersionOf(key) !== null];
-      if (entry) updates.push({ q, u: entry, upsert: true });
+      if (entry && !isStored) created.push({ ...q, ...entry });
+      else if (entry) updates.push({ q, u: entry });
       // MongoDB sees no conflict with what a transaction has only read. So write it, and create a missing document for a moment.
       else if (entry === undefined || !isStored)
         updates.push({ q, u: { $inc: { checks: 1 } }, upsert: true });
       if (this.versionOf(key) === null) deleted.push(key);
     }
+    if (created.length > MOST_UPSERTS) yield { insert: collection, documents: created };
+    else updates.push(...created.map((u) => ({ q: { _id: u._id }, u, upsert: true })));
     if (this.#hasNewVersion) updates.push(noted(this.#version, this.#messages));
     if (updates.length > 0) yield { update: collection, updates };
     if (deleted.length > 0) yield { delete: collection, deletes: [{ q: withIds(ENTRY, deleted), limit: 0 }] };

@@ -6,15 +6,7 @@ import { ClosedError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS, inTime } from '../failures.ts';
 import { Reconnection } from '../reconnection.ts';
 import { Eviction, STALLED_MS } from './eviction.ts';
-import {
-  codeOf,
-  isAborted,
-  isNotPrimary,
-  isRefusal,
-  isTransient,
-  toPawlError,
-  WRITE_CONFLICT,
-} from './failures.ts';
+import { isAborted, isConflict, isNotPrimary, isRefusal, isTransient, toPawlError } from './failures.ts';
 import { ownClient } from './own-client.ts';
 import { Turns } from './turns.ts';
 
@@ -25,6 +17,8 @@ const POOL_SIZE = TRANSACTIONS_AT_ONCE + 4;
 export const WORK_LIMIT_MS = ANSWER_LIMIT_MS - 500;
 /** The maximum number of retries after a broken connection, a new primary or an eviction. */
 const RETRIES = 2;
+/** However long they take, a transaction has this many retries after conflicts. Which of several wins is a matter of chance. */
+const LEAST_CONFLICTS = 100;
 const LONGEST_PAUSE_MS = 16;
 /** Longest wait for a silent server at the end, in ms. */
 const CLOSE_MS = 500;
@@ -51,7 +45,7 @@ interface Call {
   failure?: unknown;
 }
 
-/** The engine's own connections to one database. Each call ends within {@link ANSWER_LIMIT_MS}, and throws only errors of Pawl. */
+/** The engine's own connections to one database. A call fails after {@link ANSWER_LIMIT_MS} without an answer, and throws only errors of Pawl. */
 export class Connection {
   readonly database: string;
   readonly eviction: Eviction;
@@ -122,17 +116,34 @@ export class Connection {
    * documents since the snapshot. MongoDB also waits for a majority if `work` has only read, so a replaced primary cannot answer.
    */
   transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T> {
-    return this.#call((client, call) => this.#turns.run(() => this.#attempt(client, call, work)));
+    return this.#untilNoConflict(this.#turns, work);
   }
 
   /** A {@link transaction} that never runs beside another commit of this engine. Commits for the same session would conflict. */
   commit<T>(work: (transaction: Transaction) => Promise<T>): Promise<T> {
-    return this.#call((client, call) => this.#commitTurn.run(() => this.#attempt(client, call, work)));
+    return this.#untilNoConflict(this.#commitTurn, work);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     await within(this.#clock, CLOSE_MS, Promise.allSettled([this.#client?.close()]));
+  }
+
+  /** In MongoDB, a transaction does not wait for another one, but fails. That is an answer, so each retry has the whole time limit. */
+  async #untilNoConflict<T>(turns: Turns, work: (transaction: Transaction) => Promise<T>): Promise<T> {
+    const fromMs = this.#clock.monotonicMs();
+    for (let conflicts = 0; ; conflicts += 1) {
+      try {
+        return await this.#call((client, call) => turns.run(() => this.#attempt(client, call, work)));
+      } catch (error) {
+        const blockedMs = this.#clock.monotonicMs() - fromMs;
+        const isHopeless = conflicts >= LEAST_CONFLICTS && blockedMs >= ANSWER_LIMIT_MS;
+        if (!isConflict(error) || isHopeless) throw error;
+        if (blockedMs >= STALLED_MS) await this.eviction.ask();
+        if (conflicts > 0)
+          await sleep(this.#clock, Math.random() * Math.min(2 ** conflicts, LONGEST_PAUSE_MS));
+      }
+    }
   }
 
   async #attempt<T>(
@@ -183,25 +194,17 @@ export class Connection {
   }
 
   async #repeat<T>(attempt: (client: MongoClient, call: Call) => Promise<T>, call: Call): Promise<T> {
-    const fromMs = this.#clock.monotonicMs();
-    for (let [conflicts, retries] = [0, 0]; !call.isOver; ) {
+    for (let retries = 0; !call.isOver; retries += 1) {
       const client = await this.client();
       try {
         return await attempt(client, call);
       } catch (error) {
         call.failure = error;
         if (isNotPrimary(error)) this.#leave(client);
-        if (codeOf(error) === WRITE_CONFLICT) await this.#backOff(conflicts++, fromMs);
-        else if (!isTransient(error) || retries++ === RETRIES) break;
+        if (!isTransient(error) || retries === RETRIES) break;
       }
     }
     throw call.failure;
-  }
-
-  /** In MongoDB, a transaction does not wait for another one, but fails. */
-  async #backOff(conflicts: number, fromMs: number): Promise<void> {
-    if (this.#clock.monotonicMs() - fromMs >= STALLED_MS) await this.eviction.ask();
-    if (conflicts > 0) await sleep(this.#clock, Math.random() * Math.min(2 ** conflicts, LONGEST_PAUSE_MS));
   }
 
   /** With `directConnection`, the driver keeps its connections to a former primary, although the address may point at the new one. */

@@ -4,7 +4,7 @@ import { messageOf, unavailable } from '../failures.ts';
 export const UNAUTHORIZED = 13;
 const AUTHENTICATION_FAILED = 18;
 /** Another transaction has written the document. */
-export const WRITE_CONFLICT = 112;
+const WRITE_CONFLICT = 112;
 const NO_SUCH_TRANSACTION = 251;
 /** Another engine has killed the session while a command of it began. */
 const INTERRUPTED = 11601;
@@ -34,9 +34,14 @@ export function isAborted(error: unknown): boolean {
   return codeOf(error) === NO_SUCH_TRANSACTION && hasLabel(error, 'TransientTransactionError');
 }
 
+/** Whether an error of Pawl says that a transaction was rolled back because of another one. */
+export function isConflict(error: unknown): boolean {
+  return error instanceof PawlError && error.outcome === 'definite' && codeOf(error.cause) === WRITE_CONFLICT;
+}
+
 /** Whether a second attempt may succeed, perhaps on a new primary. */
 export function isTransient(error: unknown): boolean {
-  if (nameOf(error) === 'MongoServerSelectionError') return false;
+  if (nameOf(error) === 'MongoServerSelectionError' || codeOf(error) === WRITE_CONFLICT) return false;
   return (
     hasLabel(error, 'TransientTransactionError') ||
     isNotPrimary(error) ||
