@@ -124,7 +124,7 @@ describe('pawl fence', () => {
     [['report', '--db', 'x.db', '--table', 't'], /fence report does not use --table/],
     [['clean', '--db', 'x.db', '--table', 't'], /fence clean does not use --table/],
     [['report'], /--db is missing/],
-    [['report', '--db', 'mysql://root:secret@db/x'], /postgres:\/\//],
+    [['report', '--db', 'oracle://root:secret@db/x'], /postgres:\/\//],
   ])('refuses %j', async (args, message) => {
     const result = await bench.run('fence', ...args);
     expect(result).toMatchObject({ code: 64, stderr: expect.stringMatching(message) });

@@ -15,9 +15,9 @@ it.skipIf(!haveRedis())('every command works on Redis', async () => {
 });
 
 it.each([
-  'mysql://root:secret@db/x',
-  'mysql://db:3306/x?user=root&password=secret',
-  'mysql://db:3306/x?password=a@secret&user=root',
+  'oracle://root:secret@db/x',
+  'oracle://db:3306/x?user=root&password=secret',
+  'oracle://db:3306/x?password=a@secret&user=root',
 ])('an address of no known kind is refused, without showing its password: %s', async (address) => {
   const result = await bench.run('ls', '--db', address);
   expect(result).toMatchObject({ code: 64, stderr: expect.stringContaining('postgres://') });

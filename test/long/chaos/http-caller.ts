@@ -176,6 +176,8 @@ export class HttpCaller implements Caller {
         signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
         ...(body === undefined ? {} : { body: JSON.stringify(body) }),
       });
+      // A stalled connection delivered the request too slowly. Repeat it, as after no answer.
+      if (response.status === 408) throw new Error('The server did not get the whole request.');
       ok = response.ok;
       answer = (await response.json()) as typeof answer;
     } catch (cause) {
