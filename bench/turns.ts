@@ -4,7 +4,7 @@ import { median, quantile, sum } from './statistics.ts';
 import { printTable } from './table.ts';
 
 const RUNS = 3;
-const TURNS_PER_RUN = quick ? 1 : 4;
+const TURNS_PER_RUN = quick ? 1 : 3;
 const TURN_MS = 250;
 
 /** What a user's program does once. `id` is higher than all earlier ones, so it makes a new name or a new token. */
@@ -60,7 +60,7 @@ export async function compareTasks(
 export async function compare(
   title: string,
   contestants: Record<string, (forMs: number) => Promise<Turn>>,
-  { turnMs = TURN_MS, warmUpMs = 2000 } = {},
+  { turnMs = TURN_MS, warmUpMs = 1500 } = {},
 ): Promise<void> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
   for (const turn of turns) await turn(scaled(warmUpMs));
