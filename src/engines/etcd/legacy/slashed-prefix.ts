@@ -69,6 +69,8 @@ async function move(connection: EtcdConnection, old: Layout, today: Layout): Pro
   const locks = copies.map(({ key }) => key).filter(isLock);
   const [contested] = await existing(connection, locks);
   if (contested !== undefined && alive.length > 0) {
+    // Another process may have moved the data since it was read.
+    if (await closeIfUnused(connection, old)) return true;
     throw cannotMove(
       old,
       today,
