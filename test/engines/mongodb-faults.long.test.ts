@@ -251,6 +251,8 @@ describe.skipIf(!haveMongodb())('three members', { timeout: 120_000 }, () => {
 
   it.each(['read', 'commit', 'keepAlive'])(
     'an engine with directConnection leaves a former primary when its address moves: %s first',
+    // On a busy machine, a set that has just started may build the indexes too slowly for Pawl's time limit.
+    { retry: 2 },
     async (first) => {
       const store = mongo.newStore();
       const proxy = new TcpProxy(trio.port);

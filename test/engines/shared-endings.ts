@@ -86,14 +86,16 @@ export async function forgetsOnlyTheEmpty(engine: Engine): Promise<void> {
 /** Checks that 1,000 ended sessions are each reported to one engine, and at most 256 at a time. */
 export async function shareEndings(engines: readonly Engine[]): Promise<void> {
   const told: (readonly string[])[] = [];
+  const forgetting = [];
   const stops = engines.map((engine) =>
     engine.watchEndings((ended) => {
       told.push(ended);
-      void engine.forgetSessions(ended);
+      forgetting.push(engine.forgetSessions(ended));
     }),
   );
   await expect.poll(() => told.flat().length, PATIENT).toBe(1000);
   for (const stop of stops) stop();
+  await Promise.all(forgetting);
   expect(new Set(told.flat()).size).toBe(1000);
   expect(Math.max(...told.map((ended) => ended.length))).toBe(256);
 }
