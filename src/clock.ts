@@ -175,7 +175,8 @@ export function repeat(clock: Clock, everyMs: number, run: () => void): Timer {
 // The next three functions let no time pass, so they need no clock. The fake timers of jest and vitest replace `setImmediate`,
 // `nextTick` and `queueMicrotask`, and would block them. So they use what was there when Pawl was loaded, or a promise.
 const { setImmediate: immediate } = timers;
-const { nextTick } = process;
+// The lab's page loads this file in a browser, which has no `process`.
+const nextTick = globalThis.process?.nextTick;
 const RESOLVED = Promise.resolve();
 
 /** Waits for one turn of the event loop, so that pending I/O events are handled. */

@@ -5,7 +5,7 @@ const LAB = new URL('../../', import.meta.url).href;
 const PAWL = new URL('../', import.meta.resolve('pawl')).href;
 
 /** Finds the import and export statements in a module without types. */
-const IMPORT = /^((?:import|export)\s+(?:(?:\{[^}]*\}|\*|\* as \w+)\s+from\s+)?)(['"])([^'"]+)\2/gm;
+const IMPORT = /^((?:import|export)\s+(?:(?:\{[^}]*\}|\*|\* as \w+|\w+)\s+from\s+)?)(['"])([^'"]+)\2/gm;
 
 /**
  * Prepares a module and all its imports for a browser. Removes the types. Each module gets a name that is the same on every
@@ -32,7 +32,7 @@ export function collectModules(entry: URL): ReadonlyMap<string, string> {
   /** Makes a replacement for a module of Node, because a browser does not have it. The page never calls its functions. */
   const missing = (target: string, start: string): string => {
     const names = [...start.matchAll(/\w+(?=\s*[,}])/g)].map(([name]) => name);
-    const known = collected.get(target) ?? '';
+    const known = collected.get(target) ?? 'export default {};\n';
     const lines = names
       .map((name) => `export const ${name} = () => { throw new Error('A browser has no ${target}.'); };\n`)
       .filter((line) => !known.includes(line));
