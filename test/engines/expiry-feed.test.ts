@@ -77,13 +77,13 @@ class Store {
     const told = new Map<string, number>();
     const all = Array.from({ length: count }, () => {
       const clock = this.#time.clock();
-      const endings = new ExpiryClaims(this.connection(), clock);
-      endings.watch(async (ids) => {
+      const claims = new ExpiryClaims(this.connection(), clock);
+      claims.watch(async (ids) => {
         for (const id of ids) told.set(id, (told.get(id) ?? 0) + 1);
         await new Promise<void>((resolve) => void clock.setTimer(workMs, resolve));
         this.forget(ids);
       }, lazy);
-      return endings;
+      return claims;
     });
     return { told, all };
   }
@@ -93,7 +93,7 @@ function idsOf(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `session-${i}`);
 }
 
-describe('endings that a store tells all engines of', () => {
+describe('expired sessions that a store reports to all engines', () => {
   it('L1: of 5,000 sessions that end at once each is cleaned up after once, and many engines ask little more than one', async () => {
     const time = new SimulatedTime();
     const store = new Store(time);
@@ -162,7 +162,7 @@ describe('endings that a store tells all engines of', () => {
   });
 });
 
-describe('the feed of endings', () => {
+describe('the feed of expired sessions', () => {
   it('takes over no more than some hundred sessions while their clean-up lasts', async () => {
     const time = new SimulatedTime();
     const clock = time.clock();

@@ -4,9 +4,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { haveMongodb } from '../fences/mongodb-server.ts';
-import { MongodbFixture } from './mongodb-fixture.ts';
-import { MongodbTrio } from './mongodb-trio.ts';
-import { followsThePrimary } from './new-primary.ts';
 import {
   CALLS_AFTER_JUMP,
   endsAfterJumpBack,
@@ -16,7 +13,10 @@ import {
   PATIENT,
   shareEndings,
   warnsOfWrongClock,
-} from './shared-endings.ts';
+} from './expired-session-checks.ts';
+import { MongodbFixture } from './mongodb-fixture.ts';
+import { MongodbTrio } from './mongodb-trio.ts';
+import { followsThePrimary } from './new-primary.ts';
 
 describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 90_000 }, () => {
   const mongo = new MongodbFixture();

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Document, MongoClient } from 'mongodb';
-import type { ReplicatedStore } from '../faults/failovers.ts';
+import type { ReplicatedStore } from '../fault-injection/failovers.ts';
 import { MongodbReplicaSet, type MongodbServer } from '../fences/mongodb-server.ts';
 
 /** A replica set of three members, for repeated elections. */

@@ -1,4 +1,4 @@
-import type { ReplicatedStore } from '../faults/failovers.ts';
+import type { ReplicatedStore } from '../fault-injection/failovers.ts';
 import { MysqlServer } from '../fences/mysql-server.ts';
 import { ask } from './mysql-fixture.ts';
 

@@ -10,7 +10,6 @@ import { mysqlFence } from '../../src/fences/mysql/index.ts';
 import { mysqlOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
-import { MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
 import {
   CALLS_AFTER_JUMP,
   endsAfterJumpBack,
@@ -20,7 +19,8 @@ import {
   PATIENT,
   shareEndings,
   warnsOfWrongClock,
-} from './shared-endings.ts';
+} from './expired-session-checks.ts';
+import { MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
 import { seeEachOther } from './two-clients.ts';
 
 describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Server }) => {

@@ -3,7 +3,7 @@ import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
-import { sufferFailovers } from '../faults/failovers.ts';
+import { sufferFailovers } from '../fault-injection/failovers.ts';
 import { followsThePrimary } from './new-primary.ts';
 import { PostgresPair } from './postgres-pair.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';

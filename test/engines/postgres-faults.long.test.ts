@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
+import { PATIENT } from './expired-session-checks.ts';
 import { PostgresFixture, put } from './postgres-fixture.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';
-import { PATIENT } from './shared-endings.ts';
 
 async function start(...settings: string[]) {
   const server = new PostgresServer(settings);

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
-import type { ReplicatedStore } from '../faults/failovers.ts';
+import type { ReplicatedStore } from '../fault-injection/failovers.ts';
 import { PostgresServer } from './postgres-server.ts';
 
 /** A primary and an asynchronous standby, for repeated failovers. */

@@ -4,10 +4,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
 import { findProgram } from '../../packages/lab/src/torture/servers/programs.ts';
 import { open } from '../../src/client/open.ts';
+import { PATIENT } from './expired-session-checks.ts';
 import { PostgresFixture, put } from './postgres-fixture.ts';
 import { havePostgres, PostgresServer } from './postgres-server.ts';
 import { freePort, havePackage } from './server-tools.ts';
-import { PATIENT } from './shared-endings.ts';
 import { seeEachOther } from './two-clients.ts';
 
 const findPgBouncer = () => findProgram('pgbouncer', ['/usr/sbin']);

@@ -1,9 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engines/engine.ts';
-import { PostgresDatabase } from './postgres-database.ts';
-import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
-import { havePostgres } from './postgres-server.ts';
 import {
   CALLS_AFTER_JUMP,
   endsAfterJumpBack,
@@ -14,7 +11,10 @@ import {
   PATIENT,
   shareEndings,
   warnsOfWrongClock,
-} from './shared-endings.ts';
+} from './expired-session-checks.ts';
+import { PostgresDatabase } from './postgres-database.ts';
+import { look, PostgresFixture, put, type Store } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
 
 describe.skipIf(!havePostgres())('sessions in Postgres', () => {
   const database = new PostgresDatabase();

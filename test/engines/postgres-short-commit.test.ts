@@ -2,10 +2,10 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { shortCommit } from '../../src/engines/postgres/short-commit.ts';
 import { mustCommit } from '../../src/testing/conformance/subject.ts';
+import { HOUR_MS, LONG_MS, PATIENT } from './expired-session-checks.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, prepareAsPreviousRelease, put } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';
-import { HOUR_MS, LONG_MS, PATIENT } from './shared-endings.ts';
 
 const create = (keys: string[], alive = ['live']) => ({
   ...look(...alive),

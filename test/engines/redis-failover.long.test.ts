@@ -7,7 +7,7 @@ import type { Engine, Version } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
-import { sufferFailovers } from '../faults/failovers.ts';
+import { sufferFailovers } from '../fault-injection/failovers.ts';
 import { followsThePrimary } from './new-primary.ts';
 import { RedisPair, SERVE_REPLICAS_AT_ONCE } from './redis-pair.ts';
 import { haveRedis, RedisServer } from './redis-server.ts';

@@ -1,5 +1,5 @@
 import { Redis } from 'ioredis';
-import type { ReplicatedStore } from '../faults/failovers.ts';
+import type { ReplicatedStore } from '../fault-injection/failovers.ts';
 import { RedisServer } from './redis-server.ts';
 
 /** The primary sends its data to a new replica at once. By default it waits 5 s for more replicas. */

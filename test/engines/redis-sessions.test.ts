@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
-import { haveRedis, RedisServer } from './redis-server.ts';
 import {
   CALLS_AFTER_JUMP,
   endsAfterJumpBack,
@@ -14,7 +13,8 @@ import {
   PATIENT,
   shareEndings,
   warnsOfWrongClock,
-} from './shared-endings.ts';
+} from './expired-session-checks.ts';
+import { haveRedis, RedisServer } from './redis-server.ts';
 
 const look = (...alive: string[]) => ({ conditions: [], alive, puts: [], deletes: [], messages: [] });
 const put = (key: string) => ({ ...look(), puts: [{ key, value: '1' }] });

@@ -2,9 +2,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { PATIENT } from './expired-session-checks.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
-import { PATIENT } from './shared-endings.ts';
 import { seeEachOther } from './two-clients.ts';
 
 describe.skipIf(!haveRedis())('an upgrade in Redis', () => {

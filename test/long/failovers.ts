@@ -7,7 +7,7 @@ import { MongodbTrio } from '../engines/mongodb-trio.ts';
 import { MysqlPair } from '../engines/mysql-pair.ts';
 import { PostgresPair } from '../engines/postgres-pair.ts';
 import { RedisPair } from '../engines/redis-pair.ts';
-import { type ReplicatedStore, sufferFailovers } from '../faults/failovers.ts';
+import { type ReplicatedStore, sufferFailovers } from '../fault-injection/failovers.ts';
 
 const stores: Readonly<
   Record<string, () => ReplicatedStore & { start(): Promise<void>; stop(): Promise<void> }>

@@ -3,7 +3,7 @@
  * for longer than their TTL. Exits with 1 if the job did not write exactly one result for each scheduled time.
  */
 import { parseArgs } from 'node:util';
-import { sufferJobs } from '../faults/jobs.ts';
+import { sufferJobs } from '../fault-injection/jobs.ts';
 
 const { values } = parseArgs({ options: { ticks: { type: 'string', default: '100' } } });
 const ticks = Number(values.ticks);

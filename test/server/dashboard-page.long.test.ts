@@ -139,9 +139,9 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     onTestFinished(() => node.close());
     const session = await node.ask({ method: 'openSession', ttlMs: 600_000 });
     const acquire = (i: number) => {
-      const manner = { wait: false, owner: { text: `holder ${i}.` }, lockDelayMs: 0, barging: false };
+      const options = { wait: false, owner: { text: `holder ${i}.` }, lockDelayMs: 0, barging: false };
       const lock = { name: `lock:${i}`, mode: 'exclusive', permits: null } as const;
-      return node.ask({ method: 'acquire', session, request: `r${i}`, locks: [lock], ...manner });
+      return node.ask({ method: 'acquire', session, request: `r${i}`, locks: [lock], ...options });
     };
     await Promise.all(Array.from({ length: 10_000 }, (_, i) => acquire(i)));
     const page = await BrowserPage.open(server.url);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { OutcomeUnknownError } from '../../src/errors.ts';
-import { ServerProcess } from '../faults/server-process.ts';
+import { ServerProcess } from '../fault-injection/server-process.ts';
 import { client, greeted, running, until } from './setup.ts';
 
 /** Starts a server with its own store. Both are removed after the test. */

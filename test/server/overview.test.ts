@@ -210,10 +210,10 @@ describe('the history of lost grants', () => {
     const engine = memoryEngine({ store, clock });
     const node = new LockNode(engine, { clock });
     const session = await node.ask({ method: 'openSession', ttlMs: 1000 });
-    const manner = { wait: false, owner: {}, lockDelayMs: 0, barging: false };
+    const options = { wait: false, owner: {}, lockDelayMs: 0, barging: false };
     for (let i = 0; i < MOST_LOST + 50; i += 1) {
       const locks = [{ name: `l${i}`, mode: 'exclusive', permits: null }] as const;
-      await node.ask({ method: 'acquire', session, request: `r${i}`, locks, ...manner });
+      await node.ask({ method: 'acquire', session, request: `r${i}`, locks, ...options });
     }
     await time.advance(2000);
     expect(store.list('lost/', 5000)).toHaveLength(MOST_LOST + 50);

@@ -1,5 +1,5 @@
 import { type Passage, TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
-import { ServerProcess } from '../../faults/server-process.ts';
+import { ServerProcess } from '../../fault-injection/server-process.ts';
 import { pause } from './cage.ts';
 import { ClientProcess } from './client-process.ts';
 import { anyOf } from './locks.ts';

@@ -1,4 +1,4 @@
-import type { ServerProcess } from '../../faults/server-process.ts';
+import type { ServerProcess } from '../../fault-injection/server-process.ts';
 import { pause } from './cage.ts';
 
 const LOOK_EVERY_MS = 1000;

@@ -3,7 +3,7 @@ import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { write } from '../../src/testing/conformance/subject.ts';
 
-/* Tests of ended sessions that are the same for Postgres and Redis. */
+/* Checks of expired sessions, shared by the engines that keep sessions as records. */
 
 export const LONG_MS = 60_000;
 export const PATIENT = { timeout: 30_000 };
