@@ -66,6 +66,7 @@ export default defineConfig({
     // Much longer than a test needs, in ms, because the machine may be busy.
     testTimeout: 60_000,
     hookTimeout: 60_000,
+    expect: { poll: { timeout: 30_000 } },
     coverage: {
       include: PROVED.map((layer) => `${layer}/*.ts`),
       reporter: ['text', 'html', 'json-summary'],

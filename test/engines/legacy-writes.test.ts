@@ -24,7 +24,7 @@ describe.each(RELEASES)('an engine written for %s', (release) => {
     const lease = await pawl.acquire('x');
     expect(await pawl.tryAcquire('x')).toBeNull();
     const next = pawl.acquire('x');
-    await vi.waitFor(async () => expect((await pawl.inspect('x')).waiting).toBe(1));
+    await expect.poll(async () => (await pawl.inspect('x')).waiting).toBe(1);
     await lease.release();
     expect((await next).token).toBeGreaterThan(lease.token);
   });

@@ -10,10 +10,10 @@ import { postgresFence } from '../../src/fences/postgres/index.ts';
 const [address = '', resource = '', form = ''] = process.argv.slice(2);
 const pool = new Pool({ connectionString: address, max: 1 });
 pool.on('error', () => {});
-const fence = postgresFence();
+const fence = postgresFence({ maxIdleMs: 3000 });
 const engine = memoryEngine();
 const pawl = open(engine);
-const lease = await pawl.acquire(resource, { ttlMs: 1000 });
+const lease = await pawl.acquire(resource, { ttlMs: 60_000 });
 
 const write = async (client: PoolClient) => {
   const goOn = new Promise((resolve) => process.once('message', resolve));

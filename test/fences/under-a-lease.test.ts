@@ -150,15 +150,16 @@ describe.skipIf(!havePostgres())('a transaction under a lease, in Postgres', () 
     async (_driver, open) => {
       const proxy = new TcpProxy(database.port);
       const own = open(`postgres://postgres@127.0.0.1:${await proxy.listen()}/${database.name}`);
-      const before = (await pool.query('SELECT balance FROM account')).rows[0].balance;
+      const balance = async () => (await pool.query('SELECT balance FROM account')).rows[0].balance;
+      const before = await balance();
       const write = pawl.transaction('x', own as Pool, async (tx) => {
         await run(tx, update);
         proxy.set('mute');
-        setTimeout(() => proxy.set('cut'), 300);
       });
+      await expect.poll(balance).toBe(before + 50);
+      proxy.set('cut');
       await expect(write).rejects.toMatchObject({ code: 'PAWL_WRITE_UNKNOWN', outcome: 'indefinite' });
-      const after = (await pool.query('SELECT balance FROM account')).rows[0].balance;
-      expect(after - before).toBe(50);
+      expect(await balance()).toBe(before + 50);
       proxy.close();
       await own.end();
     },

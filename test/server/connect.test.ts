@@ -8,7 +8,7 @@ import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/client/open.ts';
 import { MemoryStore, memoryEngine, memoryGuarantees } from '../../src/engines/memory/index.ts';
 import type { PawlError } from '../../src/errors.ts';
-import { client, running } from './setup.ts';
+import { client, running, until } from './setup.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });
 
@@ -53,7 +53,7 @@ it('C5: errors come back as the same classes with the same fields', async () => 
   const held = await local.acquire('x');
   const waiting = local.acquire('x');
   waiting.catch(() => {});
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await until(async () => (await local.inspect('x')).waiting === 1);
   await local.semaphore('s', 2).acquire();
   const attempts: ((pawl: typeof local) => Promise<object>)[] = [
     (pawl) => pawl.acquire('x', { waitMs: 0 }),

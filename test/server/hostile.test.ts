@@ -7,7 +7,7 @@ import { acquireMessage, ask, client, greeted, RawSocket, running, until } from 
 /** A normal client that holds one lock and acquires another in a loop. It must never be disturbed. */
 async function bystander(url: string) {
   const pawl = await client(url);
-  const lease = await pawl.acquire('bystander', { ttlMs: 3000 });
+  const lease = await pawl.acquire('bystander');
   return async () => {
     expect(lease.held).toBe(true);
     await (await pawl.acquire('again')).release();
@@ -259,20 +259,21 @@ describe('a hostile client', () => {
   it('that watches, or waits by HTTP, beyond the limit is refused', async () => {
     const { server } = await running({ limits: { watches: 1, longPolls: 1 } });
     const pawl = await client(server.url);
-    await pawl.acquire('x');
+    const held = await pawl.acquire('x');
     const abort = new AbortController();
     await fetch(`${server.url}/v1/locks/x/watch`, { signal: abort.signal });
     expect(await ask(server.url, 'GET', '/v1/locks/x/watch')).toMatchObject({
       status: 429,
       body: { code: 'PAWL_LIMIT', limitName: 'watches' },
     });
-    const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 5000 })).body;
-    const body = (request: string) => ({ session, request, waitMs: 500 });
+    const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
+    const body = (request: string) => ({ session, request, waitMs: 30_000 });
     const waiting = ask(server.url, 'POST', '/v1/locks/x/acquire', body('a'));
     await until(async () => (await pawl.inspect('x')).waiting === 1);
     expect((await ask(server.url, 'POST', '/v1/locks/x/acquire', body('b'))).body).toMatchObject({
       limitName: 'longPolls',
     });
+    await held.release();
     await waiting;
     abort.abort();
   });

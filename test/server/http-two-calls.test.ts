@@ -33,6 +33,11 @@ function abortableAcquire(url: string, waitMs = 0) {
   return { abort, gone };
 }
 
+/** After these requests, the server has noticed that an earlier client is gone. */
+async function untilNoticed(url: string) {
+  for (let i = 0; i < 3; i += 1) await ask(url, 'GET', '/livez');
+}
+
 describe('a lock by HTTP in two calls', () => {
   it('S1, S4, S5: the release takes the answer of the acquire, can be repeated, and ends the session', async () => {
     const clock = new SimulatedClock();
@@ -74,13 +79,16 @@ describe('a lock by HTTP in two calls', () => {
   });
 
   it('S6: a lock is free again if the client went away before the answer', async () => {
+    const clock = new SimulatedClock();
     const faults = new MemoryFaults();
-    const { url, holders, alive } = await server({ engine: memoryEngine({ faults }) });
+    const { url, holders, alive } = await server({ clock, engine: memoryEngine({ clock, faults }) });
     faults.failNext('keepAlive', { replyDelayMs: 500 });
     const { abort, gone } = abortableAcquire(url);
     await until(async () => ((await holders()) as unknown[]).length === 1);
     abort.abort();
     await expect(gone).rejects.toThrow();
+    await untilNoticed(url);
+    await clock.advance(500);
     await until(async () => (await alive()).length === 0);
     expect(await holders()).toEqual([]);
   });
@@ -96,8 +104,7 @@ describe('a lock by HTTP in two calls', () => {
     await until(() => opened.mock.calls.length === 2);
     abort.abort();
     await expect(gone).rejects.toThrow();
-    // After these requests, the server has noticed that the client is gone.
-    for (let i = 0; i < 3; i += 1) await ask(url, 'GET', '/livez');
+    await untilNoticed(url);
     await clock.advance(100);
     expect((await pawl.inspect('x')).waiting).toBe(1);
     await held.release();

@@ -6,7 +6,7 @@ import { hashToken } from '../../src/server/index.ts';
 import { Activity, quantileMs } from '../../src/server/overview/activity.ts';
 import type { LockPage, OverviewPage } from '../../src/server/overview/answers.ts';
 import { troublesOf } from '../../src/server/overview/troubles.ts';
-import { SimulatedTime } from '../../src/testing/index.ts';
+import { SimulatedClock, SimulatedTime } from '../../src/testing/index.ts';
 import { ask, client, running, until } from './setup.ts';
 
 async function overview(url: string, query = '', headers = {}): Promise<OverviewPage> {
@@ -131,12 +131,13 @@ describe('the overview', () => {
 
 describe('one lock', () => {
   it('has a late renewal in its history', async () => {
-    const { server } = await running();
+    const clock = new SimulatedClock();
+    const { server } = await running({ clock, engine: memoryEngine({ clock }) });
     const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 6000 })).body;
     await ask(server.url, 'POST', '/v1/locks/x/acquire', { session, request: 'r' });
     const renew = () => ask(server.url, 'POST', `/v1/sessions/${session}/keepalive`, {});
     for (const pauseMs of [0, 10, 3100]) {
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await clock.advance(pauseMs);
       expect((await renew()).status).toBe(200);
     }
     const { events } = await timeline(server.url, 'x');
@@ -155,9 +156,11 @@ describe('one lock', () => {
   });
 
   it('stays closed for the lock-delay of a lost holder, which may still write', async () => {
-    const { server } = await running();
+    const clock = new SimulatedClock();
+    const { server } = await running({ clock, engine: memoryEngine({ clock }) });
     const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 300 })).body;
     await ask(server.url, 'POST', '/v1/locks/x/acquire', { session, request: 'r', lockDelayMs: 60_000 });
+    await clock.advance(2000);
     await until(async () => (await timeline(server.url, 'x')).lock.holders[0]?.lockDelay === true);
     await until(async () => (await timeline(server.url, 'x')).lost.length === 1);
     const { lock, troubles, events } = await timeline(server.url, 'x');

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { SimulatedClock } from '../../src/testing/index.ts';
 import { PREVIOUS, RELEASES } from '../releases/release.ts';
 import { acquireMessage, client, greeted, running } from './setup.ts';
 
@@ -11,8 +11,8 @@ const [FIRST] = RELEASES;
 vi.setConfig({ testTimeout: 60_000 });
 const soon = (check) => vi.waitFor(check, { timeout: 20_000 });
 
-async function clientOf(release, urls) {
-  const pawl = await (await release.load('pawl')).connect(urls);
+async function clientOf(release, urls, options = {}) {
+  const pawl = await (await release.load('pawl')).connect(urls, options);
   onTestFinished(() => pawl.close());
   return pawl;
 }
@@ -26,12 +26,17 @@ async function serverOf(release) {
 
 describe.each(RELEASES)('a client of %s', (release) => {
   it('C2: keeps its lease beyond the TTL', async () => {
-    const { server } = await running();
-    const pawl = await clientOf(release, server.url);
+    const clock = new SimulatedClock();
+    const { server } = await running({ clock, engine: memoryEngine({ clock }) });
+    const pawl = await clientOf(release, server.url, { clock });
     const failures = [];
     pawl.on('renewFailed', (failure) => failures.push(failure));
     const lease = await pawl.acquire('x', { ttlMs: 3000 });
-    await sleep(3200);
+    for (let passedMs = 0; passedMs < 7000; passedMs += 250) {
+      await clock.advance(250);
+      // A renewal that was due has the same way to go.
+      expect((await pawl.inspect('x')).holders).toHaveLength(1);
+    }
     expect([lease.held, failures]).toEqual([true, []]);
     await lease.release();
   });

@@ -8,21 +8,21 @@ describe('a server that stops', () => {
   it('S9: sends its clients on; leases, waiters and what is under way go on at another', async () => {
     const store = new MemoryStore();
     const [one, two] = [
-      await running({ engine: memoryEngine({ store }), graceMs: 2000 }),
+      await running({ engine: memoryEngine({ store }), graceMs: 30_000 }),
       await running({ engine: memoryEngine({ store }) }),
     ];
     const urls = [one.server.url, two.server.url];
     const [a, b] = [await client(urls), await client(urls)];
     const lost: unknown[] = [];
     for (const pawl of [a, b]) pawl.on('renewFailed', (event) => lost.push(event));
-    const held = await a.acquire('x', { ttlMs: 3000 });
-    const waiting = b.acquire('x', { ttlMs: 3000 });
+    const held = await a.acquire('x');
+    const waiting = b.acquire('x');
     await until(async () => (await a.inspect('x')).waiting === 1);
     let done = 0;
     let stop = false;
     const busy = (async () => {
       while (!stop) {
-        await (await a.acquire('y', { ttlMs: 3000 })).release();
+        await (await a.acquire('y')).release();
         done += 1;
       }
     })();
@@ -43,12 +43,13 @@ describe('a server that stops', () => {
   });
 
   it('says goodbye, is not ready any more, and closes what does not go', async () => {
-    const { server } = await running({ graceMs: 300 });
+    const clock = new SimulatedClock();
+    const { server } = await running({ clock, graceMs: 300 });
     const raw = await greeted(server.url);
     const pawl = await client(server.url);
     const holder = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body.session;
     await ask(server.url, 'POST', '/v1/locks/x/acquire', { session: holder, request: 'h' });
-    const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 5000 })).body;
+    const { session } = (await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
     const polling = ask(server.url, 'POST', '/v1/locks/x/acquire', { session, request: 'r', waitMs: 20_000 });
     await until(async () => (await pawl.inspect('x')).waiting === 1);
     const watch = await fetch(`${server.url}/v1/locks/x/watch`);
@@ -62,6 +63,7 @@ describe('a server that stops', () => {
       body: { code: 'PAWL_OUTCOME_UNKNOWN', outcome: 'indefinite' },
     });
     expect(await watching).toContain('"waiting":1');
+    await clock.advance(300);
     expect(await raw.closed).toMatchObject({ code: 1001 });
     await closing;
     await server.close();

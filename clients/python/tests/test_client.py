@@ -131,8 +131,8 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
                 self.assertIn(name, [each["name"] for each in json.loads(self.server.get("/v1/locks"))["locks"]])
 
     def test_c2_a_lease_is_renewed_for_as_long_as_the_work_takes(self) -> None:
-        with self.client.acquire(self.lock, ttl=2) as lease:
-            time.sleep(2.2)
+        with self.client.acquire(self.lock, ttl=4) as lease:
+            time.sleep(4.2)
             lease.check()
             self.assertEqual(1, len(self.server.holders(self.lock)))
 
@@ -157,7 +157,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
         for lost in ("/v1/sessions ", "/acquire", "/keepalive", "/release", "DELETE"):
             with self.subTest(lost):
                 proxy.lose = lost
-                with client.acquire(self.lock, ttl=2, wait=0) as lease:
+                with client.acquire(self.lock, ttl=6, wait=0) as lease:
                     until(lambda: proxy.lose != "/keepalive")
                     self.assertEqual([str(lease.token)], [each["token"] for each in self.server.holders(self.lock)])
                 self.assertEqual("", proxy.lose)
@@ -166,7 +166,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
     def test_c4_a_lease_that_could_not_be_renewed_is_over_for_good(self) -> None:
         proxy = self.proxy()
         with self.assertRaises(pawl.LeaseLostError) as lost:
-            with pawl.Client(proxy.url).acquire(self.lock, ttl=1) as lease:
+            with pawl.Client(proxy.url).acquire(self.lock, ttl=3) as lease:
                 proxy.down = True
                 until(lambda: lease.remaining == 0)
                 proxy.down = False
@@ -177,7 +177,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
     def test_c4_a_holder_that_was_stopped_for_too_long_knows_it(self) -> None:
         program = (
             "import pawl, sys\n"
-            "lease = pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=1)\n"
+            "lease = pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=3)\n"
             "print(lease.token, flush=True)\n"
             "sys.stdin.readline()\n"
             "print(lease.remaining)\n"
@@ -199,7 +199,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
         with self.assertRaises(pawl.LeaseLostError):
             with self.client.acquire(self.lock, ttl=60) as lease:
                 self.server.ask("POST", f"/v1/locks/{self.lock}/break", {"token": str(lease.token), "reason": "test"})
-        lease = self.client.acquire(self.lock, ttl=1)
+        lease = self.client.acquire(self.lock, ttl=3)
         self.server.ask("POST", f"/v1/locks/{self.lock}/break", {"token": str(lease.token), "reason": "test"})
         until(lambda: lease.remaining == 0)
 
