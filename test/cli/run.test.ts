@@ -92,7 +92,7 @@ describe('pawl run', () => {
     expect((await bench.run('ls')).stdout).toMatch(
       new RegExp(`^x +${holders[0].token} +\\d+s +0 +\\S+:\\d+ command=sh `, 'm'),
     );
-    for (const wait of ['0', '1s']) {
+    for (const wait of ['0', '4s']) {
       // The message must name the holder. Then the user can check the holder, or break the lock.
       const { code, stderr } = await bench.run('run', 'x', '--wait', wait, '--', 'true');
       expect(code).toBe(75);

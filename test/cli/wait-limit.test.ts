@@ -46,13 +46,13 @@ it('L5: a timeout is reported as such, also if the store then does not end the s
   const { url } = (await running({ engine })).server;
   await (await client(url)).acquire('x');
   const ending = vi.spyOn(engine, 'endSession').mockReturnValue(new Promise(() => {}));
-  const run = bench.start(['run', 'x', '--wait', '2s', '--server', url, '--', 'true'], {
+  const run = bench.start(['run', 'x', '--wait', '4s', '--server', url, '--', 'true'], {
     PAWL_DB: undefined,
   });
-  expect(await run.ended).toMatchObject({ code: 75, stderr: expect.stringContaining('within 2000 ms') });
+  expect(await run.ended).toMatchObject({ code: 75, stderr: expect.stringContaining('within 4000 ms') });
   ending.mockRestore();
 });
 
 it('--wait does not limit the command', async () => {
-  expect((await bench.run('run', 'x', '--wait', '2s', '--', 'sleep', '3')).code).toBe(0);
+  expect((await bench.run('run', 'x', '--wait', '4s', '--', 'sleep', '5')).code).toBe(0);
 });
