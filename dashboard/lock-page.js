@@ -36,14 +36,14 @@ export function lockParts({ lock, waiters, troubles, mayBreak, you, events, nowM
       element(
         'section',
         { id: 'holders', class: 'card' },
-        element('h2', {}, holders.length === 0 ? 'Nobody holds it' : 'Held by'),
+        element('h2', {}, holders.length === 0 ? 'No holder' : 'Held by'),
         element('p', { class: 'quiet' }, kind),
         ...holders.map((holder) => holderPart(holder, canBreak ? (you ?? '') : undefined, nowMs)),
       ),
       element(
         'section',
         { id: 'waiters', class: 'card waiters' },
-        element('h2', {}, waiting === 0 ? 'Nobody waits' : `${countText(waiting)} waiting`),
+        element('h2', {}, waiting === 0 ? 'No waiters' : `${countText(waiting)} waiting`),
         element('ol', {}, ...waiters.map(waiterPart)),
         element('p', { class: 'quiet' }, behind > 0 ? `and ${countText(behind)} more behind them` : ''),
       ),
@@ -51,9 +51,9 @@ export function lockParts({ lock, waiters, troubles, mayBreak, you, events, nowM
     element(
       'section',
       { id: 'timeline', class: 'card timeline' },
-      element('h2', {}, 'What happened', element('span', { class: 'quiet' }, 'newest first')),
+      element('h2', {}, 'History', element('span', { class: 'quiet' }, 'newest first')),
       element('ol', {}, ...events.map((event, i) => eventPart(event, events[i + 1], nowMs))),
-      element('p', { class: 'quiet' }, events.length === 0 ? 'Nothing is known. ' : '', REMEMBERED),
+      element('p', { class: 'quiet' }, events.length === 0 ? 'No events. ' : '', REMEMBERED),
     ),
   ];
 }
@@ -79,14 +79,14 @@ function holderPart(holder, you, nowMs) {
     { class: 'held-by', 'data-key': `${token}-${slot}` },
     element('p', { class: 'who' }, element('bdi', {}, text)),
     lockDelay
-      ? element('p', {}, 'lost the lock and may still be working. The lock stays closed for a while.')
+      ? element('p', {}, 'lost the lock and may still be working. The lock-delay keeps the lock closed.')
       : element('p', {}, 'for ', age(sinceMs)),
     leasePart(holder, nowMs),
     tokenPart(token),
   );
   if (you === undefined) return part;
   const grant = { 'data-token': token, 'data-slot': String(slot), 'data-holder': text, 'data-you': you };
-  const label = lockDelay ? 'Open the lock now …' : `Take away from ${nameText(owner)} …`;
+  const label = lockDelay ? 'End the lock-delay …' : `Break the lock of ${nameText(owner)} …`;
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
   const process = processText(owner);
   if (process !== undefined) button.dataset.process = process;

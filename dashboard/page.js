@@ -171,10 +171,10 @@ function tellGuarantees(guarantees) {
     ['Durable grants', durable === true ? 'yes' : 'no'],
     ['Survives', survives],
     ['Expiry is decided by', expiryDecidedBy],
-    ['Tokens rest on', tokensRestOn],
-    ['Waiters are woken by', wakeUp],
+    ['Tokens come from', tokensRestOn],
+    ['Wake-up of waiters', wakeUp],
     ['Shortest TTL', `${guarantees.minTtlMs} ms`],
-    ['A lost holder is noticed within', `${guarantees.sweepMs} ms`],
+    ['Expiry is detected within', `${guarantees.sweepMs} ms`],
   ];
   const parts = entries.map(([term, value]) =>
     element('div', {}, element('dt', {}, term), element('dd', {}, String(value))),
@@ -228,7 +228,7 @@ authentication.addEventListener('submit', (event) => {
 });
 token.addEventListener('input', () => {
   const isText = /^[\x21-\x7e]*$/.test(token.value.trim());
-  token.setCustomValidity(isText ? '' : 'A token has neither blanks nor characters beyond ASCII.');
+  token.setCustomValidity(isText ? '' : 'An access token is ASCII without spaces.');
 });
 forget.addEventListener('click', () => useToken(''));
 

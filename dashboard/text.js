@@ -40,7 +40,7 @@ export function ownerText(owner) {
   if (host !== undefined) parts.push(host);
   if (pid !== undefined) parts.push(`pid ${pid}`);
   for (const [key, value] of Object.entries(rest)) parts.push(key === 'text' ? value : `${key}=${value}`);
-  return parts.length === 0 ? 'somebody without a name' : printable(parts.join(' · '));
+  return parts.length === 0 ? 'an unnamed client' : printable(parts.join(' · '));
 }
 
 /**

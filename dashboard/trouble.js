@@ -26,7 +26,7 @@ export function troubleIn(status, body) {
   } catch {
     // The answer is not JSON, so it came from a proxy and not from the server.
   }
-  return new Trouble(status, `The answer was ${status}.`);
+  return new Trouble(status, `HTTP status ${status}.`);
 }
 
 /**
@@ -37,15 +37,15 @@ export function troubleIn(status, body) {
 export function troubleText({ status, message }, hasToken) {
   switch (status) {
     case 0:
-      return 'The server cannot be reached. What is shown is old; the page keeps trying.';
+      return 'The server cannot be reached. The data is stale. Retrying …';
     case 401:
       return hasToken
         ? `The server does not accept this access token. ${message}`
-        : 'This server wants to know who asks. Enter an access token that has the right to read.';
+        : 'This server requires authentication. Enter an access token with the right to read.';
     case 403:
       return `${message} Another access token may have the right.`;
     case 503:
-      return `The server answers, but cannot serve: ${message} What is shown is old; the page keeps trying.`;
+      return `The server answers, but cannot serve: ${message} The data is stale. Retrying …`;
     default:
       return message;
   }

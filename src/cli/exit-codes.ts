@@ -40,14 +40,14 @@ export const EXIT = {
 } as const;
 
 export const EXIT_MEANINGS: Readonly<Record<keyof typeof EXIT, string>> = {
-  ok: 'done, also if the tick of --tick or a later one was already done',
-  failed: 'nobody holds the lock with that token, a fence refused the token, or the demo went wrong',
-  usage: 'the command line is wrong',
+  ok: 'success, also if a job was skipped because its tick is done',
+  failed: 'nobody holds the lock with that token, a fence refused the token, or the demo failed',
+  usage: 'usage error',
   unavailable: 'the store or server cannot be used or did not answer, or Node is too old',
   internal: 'a bug in pawl; please report it',
   notAcquired: 'the lock was not acquired in time',
   forbidden: 'your access token does not allow this',
-  lost: 'the lease was lost or at risk, so pawl ended the command',
+  lost: 'the lease was lost or at risk, so pawl killed the command',
   notExecutable: 'the command cannot be executed',
   notFound: 'the command was not found',
 };

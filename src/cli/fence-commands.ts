@@ -5,7 +5,7 @@ export const FENCE_COMMANDS = {
   'fence-write': {
     meaning: 'replace a file, unless it was written with a higher token',
     details:
-      'pawl reads the new content from standard input and replaces the file in one step. FILE.pawl-fence stores the highest token so far, and pawl refuses lower tokens.\n\n' +
+      'pawl reads the new content from standard input and replaces the file atomically. FILE.pawl-fence stores the highest token so far, and pawl refuses lower tokens.\n\n' +
       'Call pawl fence-write --raise before a script reads FILE, so that earlier holders can no longer change FILE.',
     positionals: ['FILE'],
     examples: [
@@ -19,15 +19,15 @@ export const FENCE_COMMANDS = {
         value: 'N',
         env: 'PAWL_TOKEN',
         required: true,
-        meaning: 'the token of your lease',
+        meaning: 'the fencing token of your lease',
       },
-      raise: { type: 'flag', meaning: 'write nothing, but refuse older tokens from now on' },
+      raise: { type: 'flag', meaning: 'write nothing, but refuse lower tokens from now on' },
     },
   },
   fence: {
-    meaning: 'find or refuse database writes without a token',
+    meaning: 'audit or refuse unfenced writes to a table',
     details:
-      'ACTION is install, report, remove or clean. Run pawl fence install --audit, correct all programs that pawl fence report lists, then run pawl fence install --enforce.\n\n' +
+      'ACTION is install, report, remove or clean. Run pawl fence install --audit, fix every writer that pawl fence report lists, then run pawl fence install --enforce.\n\n' +
       'If you lock many names, run pawl fence clean each night to delete old tokens. ' +
       'For pawl fence clean, all tokens in the database must come from the one store of --locks or --server.\n\n' +
       'In Postgres, your account must own the table for pawl fence install.',

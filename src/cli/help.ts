@@ -38,12 +38,12 @@ export function noCommand(name: string): UsageError {
 function overview(): string {
   const lines = names.map((name) => entry(`  ${name}`, 15, COMMANDS[name].meaning));
   return `${[
-    'Pawl: locks whose every grant carries a fencing token.',
+    'Pawl: distributed locks with fencing tokens.',
     '',
     ...lines,
     '',
     'pawl COMMAND --help shows the options and exit codes of a command.',
-    'pawl demo shows in five seconds what a fencing token is good for.',
+    'pawl demo shows why a lock needs fencing tokens.',
   ].join('\n')}\n`;
 }
 
@@ -90,9 +90,9 @@ function referencePage(): string {
     '- A TIME has a unit, such as `500ms`, `10s`, `5min`, `1h30m` or `1d`.',
     '- A DATE is a date (midnight in UTC), a time with its zone, or a whole number. [Some ticks are refused](jobs.md#wrong-ticks).',
     '- Text that looks like a host, a connection string, a quoted value or an unexpanded variable never becomes a new STORE, nor do `undefined` and `null`. To create a file with such a name, begin it with `./`. Percent-encode the password in a URL.',
-    '- A text file can be UTF-8 or UTF-16, with a BOM or CRLF. In JSON, an unknown or doubled field is an error. Certificates and keys can be PEM or DER.',
-    '- A secret of `--sequencer-key` in text is used as UTF-8, without the white space around it. Line breaks within it count. A binary secret is used byte for byte.',
-    '- Names of locks are compared byte for byte. Pawl does not trim them, fold their case or normalize their Unicode: `café` in NFC and in NFD are two locks, and so are `deploy` with and without a CR.',
+    '- A text file can be UTF-8 or UTF-16, with a BOM or CRLF. In JSON, an unknown or duplicate field is an error. Certificates and keys can be PEM or DER.',
+    '- A secret of `--sequencer-key` in text is used as UTF-8, without surrounding whitespace. Line breaks within it count. A binary secret is used byte for byte.',
+    '- Lock names are compared byte for byte. Pawl does not trim them, fold their case or normalize their Unicode: `café` in NFC and in NFD are two locks, and so are `deploy` with and without a CR.',
     '',
     '## Exit codes',
     '',

@@ -5,20 +5,20 @@ export const LOCK_COMMANDS = {
   run: {
     meaning: 'run a command while holding a lock',
     details:
-      'The command finds the name of its lock in PAWL_LOCK, and its token in PAWL_TOKEN. The command runs without a shell, and gets the signals that pawl gets.\n\n' +
-      'If pawl cannot renew the lease, it sends SIGTERM to the command, and SIGKILL before the lease ends. When the command exits, pawl ends the rest of its process group, and releases the lock. A process that has left the group, such as a daemon or a child of setsid, keeps running without the lock.\n\n' +
+      'The command gets the name of the lock in PAWL_LOCK, and the fencing token in PAWL_TOKEN. It runs without a shell, and pawl forwards signals to it.\n\n' +
+      'If pawl cannot renew the lease, it sends SIGTERM to the command, and SIGKILL before the lease ends. When the command exits, pawl kills the rest of its process group, and releases the lock. A process that has left the group, such as a daemon or a child of setsid, keeps running without the lock.\n\n' +
       'pawl does not reap orphans. As PID 1 of a container, start it under an init, such as tini or docker run --init. The Docker image of Pawl does that.\n\n' +
       'Other clients see the command as owner.command, up to its first option or special character, because the rest may contain a password.\n\n' +
       'If pawl itself is killed or paused, the command continues without the lock, and only a fence can refuse its writes.\n\n' +
       'The command cannot open /dev/tty, and Ctrl-Z does not pause it. Inside the command, another pawl run for this LOCK fails.\n\n' +
-      'Without --db, --server, PAWL_DB or PAWL_SERVER, the lock works only between programs on one machine.\n\n' +
-      'With --tick-every, cron can start a job on several machines, but only one machine runs the job. ' +
+      'Without --db, --server, PAWL_DB or PAWL_SERVER, the lock is local to this machine.\n\n' +
+      'With --tick-every, cron can start a job on several machines, and only one runs it. ' +
       'Pass the shortest gap between two scheduled times. Calls less than half of it apart are one tick.\n\n' +
       'Or pass the scheduled time to --tick, such as 2026-03-01 or 2026-03-01T03:00Z: date -I for a daily job, date -Ihours or date -Iminutes for a more frequent job. ' +
       'For --tick, all machines need the same time zone.\n\n' +
       'If this tick or a later one is done, pawl says which, and exits with 0.\n\n' +
-      'With --wait, another machine repeats the job if the first machine dies or the command fails. ' +
-      'Without --wait, nobody repeats a failed job. pawl jobs shows how the last run ended.',
+      'With --wait, another machine retries the job if the first one dies or the command fails. ' +
+      'Without --wait, a failed job is not retried. pawl jobs shows how the last run ended.',
     positionals: ['LOCK'],
     takesCommand: true,
     examples: [
@@ -80,20 +80,20 @@ export const LOCK_COMMANDS = {
     options: { json, db, server },
   },
   inspect: {
-    meaning: 'show the holders and queue of a lock, and who last took it away',
+    meaning: 'show the holders and the queue of a lock, and who last broke it',
     positionals: ['LOCK'],
     examples: ['pawl inspect deploy'],
     exits: ['unavailable', 'forbidden'],
     options: { json, db, server },
   },
   top: {
-    meaning: 'watch the locks in use, those with the longest queues first',
-    details: 'GRANTS/S is how often a lock was granted in a second; "≥ 90" means 90 times or more.',
+    meaning: 'watch the locks in use, longest queue first',
+    details: 'GRANTS/S is the number of grants per second. With "≥", it is a lower bound.',
     positionals: ['PREFIX?'],
     examples: ['pawl top --once'],
     exits: ['unavailable', 'forbidden'],
     options: {
-      every: { type: 'duration', value: 'TIME', default: '1s', meaning: 'how often to refresh' },
+      every: { type: 'duration', value: 'TIME', default: '1s', meaning: 'the refresh interval' },
       count: { type: 'count', value: 'N', meaning: 'exit after N screens', otherwise: 'Ctrl-C' },
       once: { type: 'flag', meaning: 'show one screen, without GRANTS/S' },
       db,
@@ -101,9 +101,9 @@ export const LOCK_COMMANDS = {
     },
   },
   break: {
-    meaning: 'take a lock away from its holder',
+    meaning: 'force the release of a lock',
     details:
-      'Only the holder with this --token loses the lock, but may still write, unless a fence refuses the writes.',
+      'Only the holder with this --token loses the lock. It is not stopped, and only a fence can refuse its writes.',
     positionals: ['LOCK'],
     examples: ["pawl break deploy --token 42 --reason 'the host is gone'"],
     exits: ['failed', 'unavailable', 'forbidden'],
@@ -112,16 +112,16 @@ export const LOCK_COMMANDS = {
         type: 'token',
         value: 'N',
         required: true,
-        meaning: 'the token of the holder; pawl inspect shows it',
+        meaning: 'the fencing token of the holder; pawl inspect shows it',
       },
       reason: {
         type: 'text',
         value: 'TEXT',
         required: true,
-        meaning: 'why you break the lock; pawl records this',
+        meaning: 'the reason, which pawl records',
       },
-      by: { type: 'text', value: 'WHO', meaning: 'who decided this', otherwise: 'your user name' },
-      slot: { type: 'count', value: 'N', meaning: 'which of several holders with this token' },
+      by: { type: 'text', value: 'WHO', meaning: 'the name to record', otherwise: 'your user name' },
+      slot: { type: 'count', value: 'N', meaning: 'the slot of the holder, if several have this token' },
       json,
       db,
       server,

@@ -71,7 +71,7 @@ export const server = {
   value: 'URL',
   env: 'PAWL_SERVER',
   meaning:
-    'a server (pawl serve) instead of a store, or several with commas; $PAWL_SERVER_TOKEN is your access token, $PAWL_SERVER_CA the file with the CA certificate of the server',
+    'a server (pawl serve) instead of a store, or a comma-separated list; $PAWL_SERVER_TOKEN is your access token, $PAWL_SERVER_CA the CA file',
   inPlaceOf: 'db',
 } as const satisfies OptionSpec;
 

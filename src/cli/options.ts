@@ -25,16 +25,16 @@ export const COMMANDS = {
     },
   },
   migrate: {
-    meaning: 'create the tables in a store, or upgrade the tables of an older Pawl',
+    meaning: 'create or upgrade the tables of a store',
     details:
-      'pawl migrate is needed only if your program has no right to create tables. Use an account with this right.',
+      'Needed only if the account of your application may not create tables. Run it with one that may.',
     positionals: [],
     examples: ['pawl migrate --db locks.db'],
     exits: ['unavailable'],
     options: { json, db },
   },
   'token-floor': {
-    meaning: 'make all later tokens higher, after you restored an old backup',
+    meaning: 'raise all future tokens, after the restore of a backup',
     details:
       'A restored store would grant old tokens again, and fences would refuse them. Pass the highest token that the errors name.',
     positionals: [],
@@ -52,7 +52,7 @@ export const COMMANDS = {
     },
   },
   advise: {
-    meaning: 'measure the pauses of this machine and advise a TTL',
+    meaning: 'measure the pauses of this machine and recommend a TTL',
     positionals: [],
     options: {
       for: {
@@ -76,7 +76,7 @@ export const COMMANDS = {
       pauses: {
         type: 'text',
         value: 'FILE',
-        meaning: 'read pauses from this file instead, in ms, one a line',
+        meaning: 'read pauses from this file instead, in ms, one per line',
       },
       json,
       db: {
@@ -87,7 +87,7 @@ export const COMMANDS = {
     },
   },
   demo: {
-    meaning: 'see a process write too late, with a fence and without',
+    meaning: 'show the late write of a paused holder, with and without a fence',
     positionals: [],
     exits: ['failed'],
     options: {},

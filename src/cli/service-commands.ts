@@ -5,8 +5,8 @@ export const SERVICE_COMMANDS = {
   serve: {
     meaning: 'serve the locks of a store to clients in any language',
     details:
-      'docs/service.md explains how clients use a server.\n\n' +
-      'The server writes its log to standard error, as JSON lines. docs/reference/configuration.md lists the keys of the --config file. Options and environment variables override the file of --config.',
+      'Clients connect over HTTP or WebSocket: see docs/service.md. The server logs JSON lines to standard error.\n\n' +
+      'Options and environment variables override the --config file. docs/reference/configuration.md lists its keys.',
     positionals: [],
     exits: ['unavailable'],
     options: {
@@ -28,14 +28,14 @@ export const SERVICE_COMMANDS = {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_CONFIG',
-        meaning: 'a JSON file with settings',
+        meaning: 'a JSON config file',
       },
       auth: {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_AUTH',
         meaning: 'a JSON list of clients and their rights; pawl token writes the entries',
-        otherwise: 'everybody may do everything',
+        otherwise: 'no authentication',
       },
       insecure: { type: 'flag', meaning: 'serve without --auth on any address' },
       'tls-cert': {
@@ -54,8 +54,7 @@ export const SERVICE_COMMANDS = {
         type: 'text',
         value: 'FILE',
         env: 'PAWL_CLIENT_CA',
-        meaning:
-          'require client certificates of this CA (mutual TLS); --auth gives these clients their rights',
+        meaning: 'require client certificates signed by this CA (mutual TLS); --auth assigns their rights',
       },
       'sequencer-key': {
         type: 'text',
@@ -79,7 +78,7 @@ export const SERVICE_COMMANDS = {
     },
   },
   token: {
-    meaning: 'make an access token for a client of pawl serve',
+    meaning: 'generate an access token for a client of pawl serve',
     details:
       'pawl prints the access token to standard output, and its entry for the --auth file to standard error.',
     positionals: ['NAME'],
@@ -89,7 +88,7 @@ export const SERVICE_COMMANDS = {
         type: 'text',
         value: 'LIST',
         default: 'acquire,read',
-        meaning: 'what the client may do: acquire, read, break or admin, with commas',
+        meaning: 'comma-separated rights: acquire, read, break or admin',
       },
       prefix: {
         type: 'text',
@@ -101,7 +100,7 @@ export const SERVICE_COMMANDS = {
         type: 'duration',
         value: 'TIME',
         meaning: 'how long the access token is valid',
-        otherwise: 'for ever',
+        otherwise: 'no expiry',
       },
     },
   },

@@ -238,7 +238,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
 
     await use('admin');
     await page.evaluate("location.hash = 'lock=other'");
-    await says(page, '#holders', 'Take away from');
+    await says(page, '#holders', 'Break the lock of');
     await page.click('.break');
     // The server knows who breaks the lock from the access token. So the user cannot type a name.
     const name = "(({ value, readOnly }) => [value, readOnly])(document.querySelector('#break-by'))";

@@ -38,7 +38,7 @@ describe('what the page says', () => {
   it('tells an owner in a line in which no character moves another', () => {
     const owner = { text: 'nightly', pid: '5', job: '\u202egnp\n', host: 'h', traceparent: '00-1-2-01' };
     expect(ownerText(owner)).toBe('h · pid 5 · nightly · job=\\u{202e}gnp\\u{a}');
-    expect([ownerText({}), ownerText(null)]).toEqual(new Array(2).fill('somebody without a name'));
+    expect([ownerText({}), ownerText(null)]).toEqual(new Array(2).fill('an unnamed client'));
     expect(printable('a\u0000\u2066<b>')).toBe('a\\u{0}\\u{2066}<b>');
     expect([shortened('abcd', 4), shortened('abcde', 4), shortened('😀😀😀', 2)]).toEqual([
       'abcd',
@@ -86,6 +86,6 @@ describe('what the page says', () => {
     expect(troubleText(new Trouble(401, 'no token came'), false)).toMatch(/Enter an access token/);
     expect(troubleText(new Trouble(401, 'It has expired.'), true)).toContain('It has expired.');
     expect(troubleText(new Trouble(0, ''), true)).toMatch(/cannot be reached/);
-    expect(troubleText(troubleIn(503, '<html>bad gateway'), true)).toContain('The answer was 503.');
+    expect(troubleText(troubleIn(503, '<html>bad gateway'), true)).toContain('HTTP status 503.');
   });
 });

@@ -32,8 +32,8 @@ const COLUMNS: readonly Column[] = [
 const LEGEND = [
   'ZOMBIES       operations that outlive their lease',
   'NO RENEWAL    the same if the lease is not renewed',
-  'DEAD HOLDERS  how long others wait for them, for each operation',
-  'RENEWALS      how long they take, for each operation',
+  'DEAD HOLDERS  how long others wait for them, per operation',
+  'RENEWALS      how long they take, per operation',
   'TAKEOVER      the longest wait for the lock after its holder died',
   'COST          dead holders, renewals, and the work that zombies do again',
 ];
@@ -58,8 +58,7 @@ export function adviceText(report: AdviceReport): string {
   });
   return [
     ...(measured === null ? [] : [...hostLines(measured), '']),
-    `Pauses took this much of an operation of ${workMs} ms: half of the time up to ${ms(stallsMs.p50)}, ` +
-      `99% of the time up to ${ms(stallsMs.p99)}, at most ${ms(stallsMs.max)}.`,
+    `Pause time per operation of ${workMs} ms: p50 ${ms(stallsMs.p50)}, p99 ${ms(stallsMs.p99)}, max ${ms(stallsMs.max)}.`,
     `If ${Number((crashRate * 1000).toFixed(3))} of 1000 holders die, each TTL costs:`,
     '',
     ...tableLines([...COLUMNS, { head: '' }], rows, undefined),
@@ -69,7 +68,7 @@ export function adviceText(report: AdviceReport): string {
     reason(advice),
     howSure(sureness, workMs, measured !== null),
     '',
-    'No TTL prevents zombies. With a fence, a zombie does its work again. Without a fence, it writes over the work of others.',
+    'No TTL prevents zombies. With a fence, a zombie does its work again. Without a fence, it overwrites the work of others.',
     '',
   ].join('\n');
 }
@@ -77,26 +76,26 @@ export function adviceText(report: AdviceReport): string {
 function hostLines({ forMs, pauses, roundTripsMs, throttling, stealMs }: HostMeasurement): string[] {
   const late = pauses.map((pause) => pause.forMs);
   const lines = [
-    `Measured for ${duration(Math.round(forMs))}. The program was paused ${late.length} times for 1 ms or more, ` +
-      `half of them for up to ${ms(quantile(late, 0.5))}, at most for ${ms(quantile(late, 1))}.`,
+    `Measured for ${duration(Math.round(forMs))}. The program was paused ${late.length} times for 1 ms or more: ` +
+      `p50 ${ms(quantile(late, 0.5))}, max ${ms(quantile(late, 1))}.`,
   ];
-  if (throttling === undefined) lines.push('CPU quota: this system does not tell.');
+  if (throttling === undefined) lines.push('CPU quota: not reported by this system.');
   else if (throttling.quotaCores === null) lines.push('CPU quota: none.');
   else {
     lines.push(
-      `CPU quota: ${throttling.quotaCores} cores. It paused the program in ${throttling.throttledPeriods} of ${throttling.periods} ` +
+      `CPU quota: ${throttling.quotaCores} cores. It throttled the program in ${throttling.throttledPeriods} of ${throttling.periods} ` +
         `periods, for ${ms(throttling.throttledMs)} in all.`,
     );
   }
   lines.push(
     stealMs === undefined
-      ? 'Steal: this system does not tell.'
+      ? 'Steal: not reported by this system.'
       : `Steal: other virtual machines took ${ms(stealMs)} of CPU time.`,
   );
   if (roundTripsMs.length > 0) {
     lines.push(
-      `The store answered ${roundTripsMs.length} times, half of them within ${ms(quantile(roundTripsMs, 0.5))}, ` +
-        `at most after ${ms(quantile(roundTripsMs, 1))}.`,
+      `The store answered ${roundTripsMs.length} times: ` +
+        `p50 ${ms(quantile(roundTripsMs, 0.5))}, max ${ms(quantile(roundTripsMs, 1))}.`,
     );
   }
   return lines;
