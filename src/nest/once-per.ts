@@ -10,8 +10,11 @@ import { copyMetadata, injectIntoProperty } from './metadata.ts';
 /** The interval of the job, and the options of `Pawl.oncePer`. */
 export interface OncePerOptions extends JobInterval, JobSettings {}
 
-/** The property in which Nest puts the client. So each application in a process uses its own. */
-const CLIENT = 'pawl client of @OncePer';
+/**
+ * The property in which Nest puts the client. So each application in a process uses its own. If the module is missing, Nest's
+ * error quotes this name.
+ */
+const CLIENT = 'client for @OncePer: import PawlModule.forRoot()';
 
 /**
  * Makes a method run on one replica for each tick, as `Pawl.oncePer` does. Put it above or below `@Cron`. The method gets the
