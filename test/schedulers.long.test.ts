@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { installedOnce } from './engines/installed-once.ts';
 import { haveRedis, RedisServer } from './engines/redis-server.ts';
-import { documentedPrograms, saveProgram } from './engines/server-tools.ts';
+import { documentedPrograms } from './engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const EVERY_MS = 2000;
@@ -15,7 +15,8 @@ const NEST = 'reflect-metadata@0.2.2 rxjs@7.8.2 @types/node@24.19.4';
 const PACKAGES = {
   'nest-11': `@nestjs/common@11.2.14 @nestjs/core@11.2.14 @nestjs/schedule@6.1.3 ${NEST}`,
   'nest-12': `@nestjs/common@12.7.2 @nestjs/core@12.7.0 @nestjs/schedule@12.0.2 ${NEST}`,
-  schedulers: 'cron@4.4.2 croner@11.2.0 node-schedule@2.1.2 bullmq@6.9.0 ioredis@6.0.0',
+  schedulers:
+    'cron@4.4.2 croner@11.2.0 node-schedule@2.1.2 bullmq@6.9.0 ioredis@6.0.0 @types/node-schedule@2.1.8 @types/node@24.19.4',
 };
 const SKEWED_CLOCK = `const [Real, skewMs] = [Date, Number(process.env.SKEW_MS)];
 globalThis.Date = new Proxy(Real, {
@@ -47,7 +48,7 @@ function project(packages: keyof typeof PACKAGES, type: 'commonjs' | 'module'): 
   return cwd;
 }
 
-/** Checks the types of a Nest program, and compiles it to `main.js`. */
+/** Checks the types of a program, and compiles it to `main.js`. */
 function compile(cwd: string, program: string): void {
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const compilerOptions = {
@@ -81,7 +82,8 @@ async function expectEachTickOnce(cwd: string, count: number): Promise<ChildProc
       { cwd, env },
     );
     replica.stdout.on('data', (text) => (said += text));
-    replica.stderr.on('data', (text) => (errors += text));
+    // The package cron warns if a replica starts just before a tick, or the machine is busy.
+    replica.stderr.on('data', (text) => (errors += String(text).replaceAll(/^\[Cron\] Missed .*\n/gm, '')));
     onTestFinished(() => void replica.kill('SIGKILL'));
     return replica;
   });
@@ -116,7 +118,7 @@ describe('docs/schedulers.md', { timeout: 600_000 }, () => {
 
   it.each(['cron', 'croner', 'node-schedule'])('J1: %s runs each tick once', async (name) => {
     const cwd = project('schedulers', 'module');
-    saveProgram(join(cwd, 'main.js'), example(name));
+    compile(cwd, example(name));
     await expectEachTickOnce(cwd, 4);
   });
 
@@ -132,7 +134,7 @@ describe('docs/schedulers.md', { timeout: 600_000 }, () => {
         .replace("* *' }", "* *' }, { opts: { attempts: 2 } }")
         .replace('{ takeOver: true });', "$& if (job.attemptsMade === 0) throw new Error('once more');");
       expect(program).toMatch(/127\.0\.0\.1.*attempts: 2.*once more/s);
-      saveProgram(join(cwd, 'main.js'), program);
+      compile(cwd, program);
       await expectEachTickOnce(cwd, 4);
     },
   );
@@ -186,7 +188,7 @@ async function main() {
   const { lastRun } = (await jobs[1].pawl.inspect('fails')).job!;
   assert.deepEqual([lastRun?.outcome, lastRun?.error], ['failed', undefined]);
   await assert.rejects(new Jobs(jobs[0].pawl).works(), /that Nest constructs/);
-  await assert.rejects(NestFactory.createApplicationContext(Feature, { logger: false, abortOnError: false }), /Pawl/);
+  await assert.rejects(NestFactory.createApplicationContext(Feature, { logger: false, abortOnError: false }), /import PawlModule/);
   await assert.rejects(start('postgress://typo'), { code: 'PAWL_INVALID_ARGUMENT' });
   assert.throws(() => OncePer('job', { everyMs: 0 }), /everyMs must be/);
   await jobs[0].pawl.acquire('held');
