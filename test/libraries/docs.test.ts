@@ -67,11 +67,7 @@ describe.concurrent('docs/libraries.md', () => {
       async ({ file }) => {
         const database = await (await deployment.reserve())();
         const { url, entryPort } = await database.address();
-        const env = {
-          ...process.env,
-          [variable]: url ?? `redis://${HOST}:${entryPort}`,
-          LOCKS: `${file}.db`,
-        };
+        const env = { ...process.env, [variable]: url ?? `redis://${HOST}:${entryPort}` };
         const running = run(process.execPath, ['--conditions=pawl-source', file], { cwd: folder, env });
         const { stdout } = await running.finally(() => database.stop());
         expect(stdout).toMatch(deployment === sqlite ? /pass [1-9]\d+\n.*fail 0/ : /total: 100\b/);
