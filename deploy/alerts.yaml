@@ -82,19 +82,19 @@ groups:
         expr: max by (job, store) (pawl_store_lost_leases) > 0
         labels: { severity: info }
         annotations:
-          summary: Holders lost {{ $value }} leases in the last 15 minutes.
-          description: Their work may still be running. The dashboard names the holders, and shows whether a late write was refused.
+          summary: "Leases lost in the last 15 minutes: {{ $value }}."
+          description: Their holders' work may still be running. The dashboard names the holders, and shows whether a late write was refused.
 
       - alert: PawlJobFailed
         expr: max by (job, store) (pawl_store_jobs_failed) > 0
         labels: { severity: warning }
         annotations:
-          summary: The last run of {{ $value }} jobs failed or was lost.
+          summary: "Jobs whose last run failed or was lost: {{ $value }}."
           description: The command "pawl jobs" and the dashboard show the errors. The alert ends when the next run succeeds.
 
       - alert: PawlJobOverdue
         expr: max by (job, store) (pawl_store_jobs_overdue) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} jobs have not succeeded within their overdueAfterMs."
-          description: Check that their scheduler runs. To forget a job that you have removed, use "pawl reset-job".
+          summary: "Jobs that have not succeeded within their overdueAfterMs: {{ $value }}."
+          description: The command "pawl jobs" and the dashboard name them. Check that their scheduler runs. To forget a job that you have removed, use "pawl reset-job".
