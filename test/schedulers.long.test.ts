@@ -171,6 +171,13 @@ class Jobs {
 @Module({ providers: [Jobs] })
 class Feature {}
 
+class Forgetful {
+  @OncePer('forgetful', { everyMs: 1000 })
+  run() {}
+}
+@Module({ providers: [Forgetful] })
+class WithoutPawl {}
+
 function start(path: string) {
   @Module({ providers: [{ provide: 'PATH', useValue: path }], exports: ['PATH'] })
   class Config {}
@@ -188,7 +195,7 @@ async function main() {
   const { lastRun } = (await jobs[1].pawl.inspect('fails')).job!;
   assert.deepEqual([lastRun?.outcome, lastRun?.error], ['failed', undefined]);
   await assert.rejects(new Jobs(jobs[0].pawl).works(), /that Nest constructs/);
-  await assert.rejects(NestFactory.createApplicationContext(Feature, { logger: false, abortOnError: false }), /import PawlModule/);
+  await assert.rejects(NestFactory.createApplicationContext(WithoutPawl, { logger: false, abortOnError: false }), /import PawlModule/);
   await assert.rejects(start('postgress://typo'), { code: 'PAWL_INVALID_ARGUMENT' });
   assert.throws(() => OncePer('job', { everyMs: 0 }), /everyMs must be/);
   await jobs[0].pawl.acquire('held');
