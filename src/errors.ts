@@ -148,7 +148,7 @@ export class RequestMismatchError extends PawlError {
 }
 
 /**
- * The acquire with this request id has ended. It was cancelled, its lock was released, or somebody took the lock away by force.
+ * The acquire with this request id has ended. It was cancelled, or its lock was released or broken.
  * The request id cannot be used again.
  */
 export class RequestFinishedError extends PawlError {
@@ -207,8 +207,7 @@ export class OutcomeUnknownError extends PawlError {
 }
 
 /**
- * The lease ended although its holder did not release it. The lease expired, somebody took the lock away by force, or the
- * client's session ended.
+ * The lease ended although its holder did not release it. It expired, it was broken, or the client's session ended.
  */
 export class LeaseLostError extends PawlError {
   readonly code = 'PAWL_LEASE_LOST';
@@ -263,7 +262,7 @@ export class LeaseAtRiskError extends PawlError {
   }
 }
 
-/** The client's session ended before the client got the lock. (A session tells the store that a client is alive.) */
+/** The client's session ended before the client got the lock. */
 export class SessionEndedError extends PawlError {
   readonly code = 'PAWL_SESSION_ENDED';
   override readonly retryable = true;
@@ -273,7 +272,7 @@ export class SessionEndedError extends PawlError {
   }
 }
 
-/** Nobody holds the lock with this token now. So the lock cannot be released, taken away, or passed on to another process. */
+/** Nobody holds the lock with this token now. So the lock cannot be released, broken or handed over. */
 export class NotHeldError extends PawlError {
   readonly code = 'PAWL_NOT_HELD';
   readonly lock: string;
@@ -284,7 +283,7 @@ export class NotHeldError extends PawlError {
   }
 }
 
-/** Code that already holds a lock tried to acquire the same lock again. The code would wait for itself for ever. */
+/** Code that already holds a lock tried to acquire it again, which would deadlock. */
 export class ReentrantAcquireError extends PawlError {
   readonly code = 'PAWL_REENTRANT_ACQUIRE';
   readonly lock: string;

@@ -10,10 +10,13 @@ const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));
 const pages = [
   'README.md',
+  'ARCHITECTURE.md',
+  'CHANGELOG.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
   ...pagesUnder('docs'),
   ...pagesUnder('clients/python'),
+  ...pagesUnder('test/failure-catalog'),
 ];
 
 /** Commands that this test must not run. Other tests run them, or they would start the tests again. */

@@ -2,13 +2,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 
 const root = new URL('../', import.meta.url);
-const page = readFileSync(new URL('docs/failures.md', root), 'utf8');
-/** How many failures of other locks docs/failures.md describes. */
+const page = readFileSync(new URL('test/failure-catalog/README.md', root), 'utf8');
+/** How many failures of other locks the catalog describes. */
 const FAILURES = 82;
 /** The numbers of the failures that need no test, because Pawl has no such feature. */
 const UNTESTED = [60];
 
-/** The numbers of the entries in docs/failures.md. */
+/** The numbers of the entries in the catalog. */
 const entries = [...page.matchAll(/^(\d+)\. \*\*/gm)].map(([, number]) => Number(number));
 
 /** The tests for all entries. Each line of the file has a number, a test file and the title of a test. */
@@ -26,7 +26,7 @@ function isThere({ file, title }: { readonly file: string; readonly title: strin
   return existsSync(url) && readFileSync(url, 'utf8').includes(`'${title}'`);
 }
 
-describe('docs/failures.md', () => {
+describe('the failure catalog', () => {
   it('has an entry for each failure, in order', () => {
     expect(entries).toEqual(Array.from({ length: FAILURES }, (_, i) => i + 1));
   });
@@ -34,7 +34,7 @@ describe('docs/failures.md', () => {
   it('has a test for each entry, or says why there is none', () => {
     const tested = new Set(tests.map(({ number }) => number));
     expect(entries.filter((number) => !tested.has(number))).toEqual(UNTESTED);
-    const last = page.slice(page.indexOf('## Not (yet) handled'));
+    const last = page.slice(page.indexOf('## Not handled'));
     for (const number of UNTESTED) expect(last).toContain(`(${number})`);
   });
 

@@ -42,7 +42,7 @@ interface ConfigFile {
   readonly tlsKey?: string;
   /** The file with the CA of client certificates. It turns on mutual TLS. */
   readonly clientCa?: string;
-  /** The clients and their rights. Default: everybody may do everything. */
+  /** The clients and their rights. Default: no authentication. */
   readonly auth?: readonly KnownClient[];
   /** Serves without `auth` on any address. Default: false. */
   readonly insecure?: boolean;

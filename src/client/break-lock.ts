@@ -6,15 +6,15 @@ import { isToken } from '../token.ts';
 import type { ClientContext } from './context.ts';
 import { answerOf } from './retries.ts';
 
-/** Options of `breakLock`, which takes a lock away from its holder by force. */
+/** Options of `breakLock`, which forces the release of a lock. */
 export interface BreakSettings {
   /** The token of the holder that must lose the lock. If another client has the lock by now, that client keeps it. */
   readonly token: bigint;
   /** The number of the holder, as `inspect` shows it. Required if several holders have the same token, as in a shared lock. */
   readonly slot?: number;
-  /** Why you take the lock away. `inspect` shows this text. 1 to 512 bytes. */
+  /** Why you break the lock. `inspect` shows this text. 1 to 512 bytes. */
   readonly reason: string;
-  /** Who takes the lock away. `inspect` shows this text. A Pawl server also adds the name of your client. 1 to 512 bytes. */
+  /** Who breaks the lock. `inspect` shows this text. A Pawl server also adds the name of your client. 1 to 512 bytes. */
   readonly by?: string;
 }
 

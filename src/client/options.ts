@@ -37,12 +37,12 @@ export interface AcquireSettings {
   /** Ends the wait for the lock when this signal aborts. The signal has no effect after the lock was granted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * A name for this acquire, so that you can repeat it safely. While you hold the lease, an acquire with the same id returns the
+   * An idempotency key, so that you can retry this acquire safely. While you hold the lease, an acquire with the same id returns the
    * same lease. After a failed acquire, you can use the id again. After the release, an acquire with the same id is refused. 1 to
    * 512 bytes. Default: a new id.
    */
   readonly requestId?: string | undefined;
-  /** A few short texts that tell others who holds the lock. `inspect` shows them. Pawl adds the host name and process id. */
+  /** Labels that tell others who holds the lock. `inspect` shows them. Pawl adds the host name and process id. */
   readonly owner?: Owner | undefined;
   /** How long the lock stays closed after its holder dies or loses its lease, in ms. Default: 0. */
   readonly lockDelayMs?: number | undefined;

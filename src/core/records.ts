@@ -149,13 +149,13 @@ export interface MarkedTick {
   readonly before?: { readonly tickMs: number; readonly untilMs: number } | undefined;
 }
 
-/** Says that a lock was taken away from its holder by force: who did it, when, and why. */
+/** A forced release: who broke the lock, when, and why. */
 export interface BreakRecord {
   readonly token: Token;
   readonly slot: number;
   readonly by: string;
   readonly reason: string;
-  /** When the lock was taken away, in ms since 1970. Only shown to people, since clocks can be wrong. */
+  /** When the lock was broken, in ms since 1970. For display only, since clocks can be wrong. */
   readonly atMs: number;
   readonly owner: Owner;
 }

@@ -25,10 +25,7 @@ export interface LockState {
   readonly waiting: number;
   /** The first clients in the queue, in order. */
   readonly waiters: readonly { readonly mode: Mode; readonly owner: Owner }[];
-  /**
-   * The last time that somebody took this lock away from its holder by force. For a semaphore, this is the case with the highest
-   * token.
-   */
+  /** The last forced release of this lock. For a semaphore, the one with the highest token. */
   readonly lastBreak: BreakRecord | null;
   /** For a scheduled job: the last scheduled time (tick) whose work is done, in ms since 1970. */
   readonly doneTickMs?: number | undefined;

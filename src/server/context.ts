@@ -37,8 +37,8 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
   const exported = new ExportedLeases(engine);
   const events = new RecentEvents();
   const sessions = new SessionTable(node, clock, limits);
-  metrics.addGauge('pawl_queue_depth', 'Acquires that wait here in a queue.', () => sessions.queueDepth);
-  metrics.addGauge('pawl_sessions', 'Sessions that are served here.', () => sessions.size);
+  metrics.addGauge('pawl_queue_depth', 'Waiting acquires on this server.', () => sessions.queueDepth);
+  metrics.addGauge('pawl_sessions', 'Sessions on this server.', () => sessions.size);
   const readStore = addStoreGauges(metrics, engine, clock);
   const tracing = tracer === undefined ? undefined : new Tracing(tracer, clock, log);
   return {

@@ -107,7 +107,7 @@ export class ServerMetrics {
   readonly refused = new Counter('pawl_refused_total', 'Requests answered with an error.', 'code', CODES);
   readonly orphans = new Counter(
     'pawl_orphans_total',
-    'Grants and places in queues that no client knew of, and that were given back.',
+    'Orphaned grants and waiters, which no client knew of, that were cleaned up.',
   );
   readonly storeErrors = new Counter(
     'pawl_store_errors_total',
@@ -115,15 +115,15 @@ export class ServerMetrics {
   );
   readonly acquireSeconds = new Histogram(
     'pawl_acquire_seconds',
-    'From an acquire to its grant, waits included.',
+    'Latency of an acquire, including its wait in the queue.',
     SECONDS,
   );
   readonly handoverSeconds = new Histogram(
     'pawl_handover_seconds',
-    'From a release to the grant of the next in line.',
+    'Time from a release to the grant for the next waiter.',
     SECONDS,
   );
-  readonly commitSeconds = new Histogram('pawl_commit_seconds', 'One commit of the engine.', SECONDS);
+  readonly commitSeconds = new Histogram('pawl_commit_seconds', 'Latency of a commit to the store.', SECONDS);
   readonly batchSize = new Histogram('pawl_batch_size', 'Conditional writes in one commit.', SIZES);
   readonly activity: Activity;
   readonly #gauges: Metric[] = [];

@@ -39,7 +39,7 @@ export interface ServeOptions {
   readonly port?: number | undefined;
   /** Serves HTTPS and WSS. Default: no TLS. */
   readonly tls?: ServerTls | undefined;
-  /** Clients and their rights. Default: everybody may do everything. */
+  /** Clients and their rights. Default: no authentication. */
   readonly auth?: readonly KnownClient[] | undefined;
   /**
    * Allows clients on other machines without `auth`. Everybody who can connect may then do everything. If `tls.clientCa` is set,

@@ -50,7 +50,7 @@ export function addStoreGauges(metrics: ServerMetrics, engine: Engine, clock: Cl
     'Leases of pawl_store_lost_leases whose late write was refused.',
     (totals) => recent(totals).filter(({ refusedAtMs }) => refusedAtMs !== null).length,
   );
-  gauge('pawl_store_jobs', 'Jobs in the store that remember a run.', ({ jobs }) => jobs);
+  gauge('pawl_store_jobs', 'Jobs in the store that have a recorded run.', ({ jobs }) => jobs);
   gauge(
     'pawl_store_jobs_failed',
     'Jobs in the store whose last run failed or was lost.',

@@ -84,8 +84,8 @@ export interface Redlock {
 
 /**
  * Locks with the Redlock algorithm, which is described in "Distributed Locks with Redis" (redis.io). Pawl adds fencing tokens. A
- * client holds a lock if it has stored a random value on most of several independent Redis servers. The lock ends a little before
- * its TTL is over, because the requests take time and clocks are not exact.
+ * client holds a lock if it has stored a random value on a majority of several independent Redis servers. The lock ends a little
+ * before its TTL is over, to allow for latency and clock drift.
  *
  * Use Redlock if your application already uses it, or to compare it with the engines. Redlock is not an {@link Engine}, because
  * it has no conditional writes.
@@ -99,8 +99,8 @@ export interface Redlock {
  * See Kleppmann, "How to do distributed locking" (2016). So send the fencing token with each write, and let the resource refuse
  * lower tokens.
  *
- * **Tokens** are not part of Redlock. Each server has a token counter for each lock name. A client reads the counters of most
- * servers, and its token is one more than the highest of them. The token is valid only after most servers have stored it. So each
+ * **Tokens** are not part of Redlock. Each server has a token counter for each lock name. A client reads the counters of a
+ * majority, and its token is one more than the highest of them. The token is valid only after a majority has stored it. So each
  * token is higher than all earlier ones, unless a server loses its counters.
  *
  * A server without persistence loses its counters when it restarts. Then a new token can be equal to an old one, or lower. The

@@ -21,7 +21,7 @@ export function releaseEverywhere(instances: Instances, name: string, value: str
 }
 
 /**
- * A lock that this client holds on most Redis servers. Pawl does not renew this lock, so call {@link extend} in time. If a
+ * A lock that this client holds on a majority of the servers. Pawl does not renew it, so call {@link extend} in time. If a
  * server's clock jumps, you can lose the lock without notice. So send {@link token} with each write, and let the resource refuse
  * lower tokens.
  */

@@ -24,7 +24,7 @@ export class BusyRetry {
   /**
    * Runs `attempt` again and again until the database is not locked. If `attempt` throws, it must have undone its changes.
    *
-   * @throws {EngineUnavailableError} if the database is still locked after the timeout. The outcome is `definite`: nothing has
+   * @throws EngineUnavailableError if the database is still locked after the timeout. The outcome is `definite`: nothing has
    * happened.
    * @throws every other error of `attempt`.
    */

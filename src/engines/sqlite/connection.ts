@@ -5,7 +5,7 @@ export class SqliteConnection {
   readonly db: DatabaseSync;
   /** The database's name for error messages. */
   readonly where: string;
-  /** @throws {StoreUnusableError} if the database file was removed or replaced after it was opened. */
+  /** @throws StoreUnusableError if the database file was removed or replaced after it was opened. */
   readonly checkFile: () => void;
   readonly #begin: StatementSync;
   readonly #beginImmediate: StatementSync;

@@ -54,11 +54,11 @@ export interface SqliteEngineOptions {
  * Subscribe to an inbox with only one engine object. If an engine sends a message to an inbox and has itself subscribed to it, no
  * other engine gets the message.
  *
- * @throws {InvalidArgumentError} if an option is invalid.
- * @throws {StoreUnusableError} if the file or its directory cannot be used, or if the file belongs to another application.
- * @throws {StoreVersionError} if a newer Pawl created the database.
- * @throws {StoreCorruptError} if the database is damaged.
- * @throws {EngineUnavailableError} if other processes keep the database locked, or if the disk fails.
+ * @throws InvalidArgumentError if an option is invalid.
+ * @throws StoreUnusableError if the file or its directory cannot be used, or if the file belongs to another application.
+ * @throws StoreVersionError if a newer Pawl created the database.
+ * @throws StoreCorruptError if the database is damaged.
+ * @throws EngineUnavailableError if other processes keep the database locked, or if the disk fails.
  */
 export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine> {
   checkOptions(options, { path: 1, busyTimeoutMs: 1, clock: 1 });

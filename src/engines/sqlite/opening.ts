@@ -20,7 +20,7 @@ export function nameOf(path: string): string {
  * Checks the path of a database file.
  *
  * @returns the absolute path. SQLite could mistake a relative path for a URI.
- * @throws {InvalidArgumentError} if `path` cannot be the path of a file.
+ * @throws InvalidArgumentError if `path` cannot be the path of a file.
  */
 export function checkPath(path: unknown): string {
   if (typeof path !== 'string' || path === '' || path.includes('\0')) {
@@ -40,7 +40,7 @@ export function checkPath(path: unknown): string {
  * Opens the database file. Creates or upgrades the tables if necessary. Several processes may do this at the same time.
  *
  * @param path an absolute path.
- * @throws {StoreUnusableError} {@link StoreVersionError} {@link StoreCorruptError} {@link EngineUnavailableError}
+ * @throws StoreUnusableError {@link StoreVersionError} {@link StoreCorruptError} {@link EngineUnavailableError}
  */
 export async function openDatabase(
   path: string,

@@ -57,9 +57,9 @@ const TABLES = `
  * Finds out whether the database has Pawl's tables.
  *
  * @returns `empty` if there are no tables, `old` if the tables have an older format or revision, otherwise `ready`.
- * @throws {StoreUnusableError} if the database belongs to another application.
- * @throws {StoreVersionError} if a newer Pawl created the tables.
- * @throws {StoreCorruptError} if the database has Pawl's mark but not Pawl's data.
+ * @throws StoreUnusableError if the database belongs to another application.
+ * @throws StoreVersionError if a newer Pawl created the tables.
+ * @throws StoreCorruptError if the database has Pawl's mark but not Pawl's data.
  */
 export function identify(db: DatabaseSync, where: string): 'empty' | 'old' | 'ready' {
   const applicationId = pragma(db, 'application_id');
