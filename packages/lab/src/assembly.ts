@@ -118,7 +118,7 @@ export const assembly: Chapter = {
         ]),
       },
       finding:
-        'If a lock has no expiry, no update is lost, but a crashed client blocks the lock for ever. With a lease, a crashed client cannot block the lock for ever, but updates are lost. Only a lease with fencing tokens avoids both problems. Fencing tokens protect the data even with a wrong timeout, a slow network or a high load.',
+        'Without expiry, no update is lost, but a crash blocks the lock for ever. A lease fixes that, but loses updates. Only a lease with fencing tokens avoids both, whatever the timeout, latency or load.',
       tryIt: {
         invitation:
           'How good is the check in the client? That depends on the time between the check and the write.',
@@ -138,8 +138,8 @@ export const assembly: Chapter = {
     },
   ],
   more: [
-    'A lock lets only one client work at a time, as long as no client is paused for too long. Fencing tokens protect the data from a client that was paused and writes too late. So use fencing tokens with each lock.',
-    'If your storage can refuse a write because somebody else has changed the data, you need no lock. If your storage can check fencing tokens, a simple lease is enough. If your storage can neither notice changes nor check tokens, no lock makes your data safe. With such a storage, make sure that doing the same work twice does no harm.',
+    'A lock gives mutual exclusion only while no holder pauses for too long. Fencing tokens protect the data when one does.',
+    'If your storage has conditional writes, you need no lock. If it can check fencing tokens, a simple lease is enough. If it can do neither, no lock makes the data safe: make the work idempotent.',
   ],
   sources: [],
   experiment: {

@@ -5,9 +5,9 @@ import { sentence, textOf } from './render.ts';
 
 const INTRODUCTION = `# The lab
 
-The lab shows why a correct lock is not enough to protect your data. Each lesson asks a question, runs an experiment with locks, and explains the result. To see the answer to a question, click the question.
+The lab shows why a correct lock is not enough to protect your data. Each lesson asks a question, runs an experiment, and explains the result. Click a question to see its answer.
 
-To run the lab on your own machine, use one of these commands. The lab then computes all figures again, and gets the same figures on every machine.
+The experiments are deterministic simulations, so every machine gets the same figures. Run them in a checkout:
 
 \`\`\`sh
 npx pawl-lab page --out lab.html       # a page to play with; without --out it is served
@@ -16,7 +16,7 @@ npx pawl-lab --block 2 --pause 12      # the same with your own numbers
 npx pawl-lab --verify                  # derives every claim again, with code of its own
 \`\`\`
 
-In the terminal, each lesson also explains the most important lines of its code, and shows a second experiment. With \`--predict\`, the lab asks you to guess each result before it shows the result. You learn the most when your guess is wrong.
+In the terminal, each lesson also explains the key lines of its code, and shows a second experiment. With \`--predict\`, you guess each result first.
 
 The command \`npx pawl-lab --markdown\` generates this page.
 `;

@@ -69,7 +69,7 @@ export const noExpiry: Block = {
   lesson: 'if a client crashes while it holds the lock, all other clients wait for ever',
   needs: [],
   question: {
-    text: 'Ten clients have the numbers 0 to 9. The clients take the same lock, in the order of their numbers. The lock never ends by itself. Client 3 crashes while it holds the lock. How many of the ten clients finish their work?',
+    text: 'Clients 0 to 9 take the same lock, in order. The lock never expires. Client 3 crashes while it holds the lock. How many clients finish their work?',
     answer: () =>
       `${noExpiryFigures().rows[1]?.completed} clients finish: those that took the lock before client ${CRASH_AT}.`,
   },
@@ -78,7 +78,7 @@ export const noExpiry: Block = {
     const { tryIt } = figures;
     return {
       figures,
-      setting: `${CLIENTS} clients take the same lock, one after the other. Only the client that holds the lock can release it. The first client has the number 0.`,
+      setting: `${CLIENTS} clients take the same lock, one after the other. Only the holder can release it.`,
       table: {
         columns: ['client that crashes', 'clients that finish', 'do clients wait for ever?'],
         rows: figures.rows.map((row) => [
@@ -88,7 +88,7 @@ export const noExpiry: Block = {
         ]),
       },
       finding:
-        'The lock works correctly, but after the crash, no other client can ever get it. For the lock service, a crashed client looks the same as a slow client. So the service cannot know when to take the lock away from a client.',
+        'The lock is correct, but nobody can get it after the crash. A lock service cannot tell a crashed client from a slow one, so it cannot know when to revoke the lock.',
       tryIt: {
         invitation: `Six clients take the lock in turn. ${tryIt.diesAt} dies while it holds the lock.`,
         table: {
@@ -114,9 +114,9 @@ export const noExpiry: Block = {
     },
   ],
   more: [
-    'A lock service uses a timeout to guess whether a client has crashed. If the timeout is too short, a client loses its lock while it still works. If the timeout is too long, the other clients wait longer than necessary.',
-    'In ZooKeeper and etcd, each client has a session. If a client sends no message for too long, the server ends its session and releases its locks.',
-    'Sometimes you need no lock at all. For example, a message queue can deliver a message again if the first worker crashes. The storage can also refuse a write if the data has changed since the client read it.',
+    'A lock service uses a timeout as its failure detector. If the timeout is too short, a live holder loses its lock. If it is too long, failover is slow.',
+    'In ZooKeeper and etcd, each client has a session. If its heartbeats stop, the server ends the session and releases its locks.',
+    'Sometimes you need no lock. A message queue can redeliver the message of a crashed worker, and a storage with optimistic concurrency control refuses a write that is based on stale data.',
   ],
   sources: [
     'Fischer, Lynch and Paterson, “Impossibility of distributed consensus with one faulty process” (1985)',

@@ -21,10 +21,10 @@ export function leaseFigures() {
 export const lease: Block = {
   number: 2,
   title: 'A lease',
-  lesson: 'a lease ends by itself, so a paused client can lose its lock and still write',
+  lesson: 'a lease expires, so a paused client can lose its lock and still write',
   needs: [1],
   question: {
-    text: 'Client A gets a lock that ends by itself after 10 s. Then client A is paused for 10.1 s. During the pause, client B gets the lock and writes 100. After the pause, client A writes 200. Which value does the storage have at the end?',
+    text: 'Client A gets a lease of 10 s, and is paused for 10.1 s. Meanwhile, B gets the lock and writes 100. Then A writes 200. What is the final value?',
     answer: () =>
       `The value is ${leaseFigures().rows[2]?.final}: client A has overwritten the value of client B.`,
   },
@@ -32,7 +32,7 @@ export const lease: Block = {
     const figures = leaseFigures();
     return {
       figures,
-      setting: `A lease is a lock that ends by itself, here after ${TTL_S} s. Client A gets the lease, is paused, and then writes 200. If the lease ends during the pause, client B gets the lock and writes 100 first.`,
+      setting: `A lease is a lock that expires, here after ${TTL_S} s. Client A gets the lease, is paused, and then writes 200. If the lease ends during the pause, client B gets the lock and writes 100 first.`,
       table: {
         columns: [
           "client A's pause",
@@ -50,7 +50,7 @@ export const lease: Block = {
         ]),
       },
       finding:
-        'If the pause is longer than the lease, client A overwrites the newer value of client B. The verdict “split brain” means that two clients worked as if both held the lock. The lock and both clients worked correctly, so nobody sees an error.',
+        'If the pause outlasts the lease, A overwrites the newer value of B. This is split brain: two clients act as the holder. Neither the lock nor a client has a bug, so nobody sees an error.',
       tryIt: {
         invitation: 'Move the pause across the end of the lease.',
         table: {
@@ -76,8 +76,8 @@ export const lease: Block = {
     },
   ],
   more: [
-    'It is normal that a program is sometimes paused. If a program uses much memory, its garbage collector can pause it for hundreds of milliseconds, and sometimes for minutes. A virtual machine can stand still for seconds while it moves to another host. A container has a limit of CPU time for each period of 100 ms. If the container reaches this limit, it is paused until the next period.',
-    'Chubby, the lock service of Google, has a setting called lock-delay. If a client loses its lock, no other client gets this lock until the lock-delay is over. A late write comes from a client that has already lost its lock. A lock-delay makes late writes rarer. But the paper about Chubby says that a lock-delay cannot prevent all late writes. In Pawl, the option `lockDelayMs` sets the lock-delay.',
+    'Pauses are normal. A stop-the-world garbage collection can take hundreds of milliseconds, and on a large heap minutes. The live migration of a virtual machine can take seconds. A container that has used up its CPU quota is throttled until the next period of 100 ms.',
+    "Google's Chubby has a lock-delay: after a holder loses its lock, nobody gets the lock for a while. This makes late writes rarer, but the Chubby paper says that it cannot prevent them all. Pawl's option is `lockDelayMs`.",
   ],
   sources: [
     'Gray and Cheriton, “Leases: an efficient fault-tolerant mechanism for distributed file cache consistency” (1989)',

@@ -43,7 +43,7 @@ export const fencingTokens: Block = {
   lesson: 'each grant of the lock has a higher number, and the storage checks this number',
   needs: [2],
   question: {
-    text: 'Client A gets the lock with token 1, and is paused until its lease has ended. Client B gets the lock with token 2, and writes 100. Then client A continues, and tries to write 200. The storage refuses a token that is lower than the highest it has seen. Which value does the storage have at the end?',
+    text: 'Client A gets token 1, and is paused until its lease expires. B gets token 2, and writes 100. Then A tries to write 200. The storage refuses any token below the highest that it has seen. What is the final value?',
     answer: () =>
       `The value is ${fencingFigures().rows[1]?.final}: the storage has refused the write of client A.`,
   },
@@ -52,7 +52,7 @@ export const fencingTokens: Block = {
     const word = (write: string) => verdict(write === 'ok' ? 'accepted' : 'refused', write === 'ok');
     return {
       figures,
-      setting: `Client A gets a lease of ${TTL_S} s, and is paused for ${PAUSE_S} s. Each grant of the lock has a token: a number that is higher than all earlier tokens. A storage with a fence remembers the highest token that it has seen, and refuses lower tokens.`,
+      setting: `Client A gets a lease of ${TTL_S} s, and is paused for ${PAUSE_S} s. Each grant carries a fencing token, which increases monotonically. A storage with a fence remembers the highest token that it has seen, and refuses lower tokens.`,
       table: {
         columns: [
           'storage',
@@ -72,7 +72,7 @@ export const fencingTokens: Block = {
         ]),
       },
       finding:
-        'The storage refuses client A because client B has a higher token, not because client A was slow. The storage only compares two numbers, and does not ask the lock service. So the fence works even while the lock service is down.',
+        'The storage refuses A because it has seen a higher token, not because A was slow. It only compares two numbers, so the fence works even while the lock service is down.',
       tryIt: {
         invitation: 'Write as B, as A, as B again, and then as C, without a token.',
         table: {
@@ -95,9 +95,9 @@ export const fencingTokens: Block = {
     },
   ],
   more: [
-    'Many lock services already have a number that you can use as a fencing token. Examples are the transaction id of ZooKeeper, the revision of etcd, and the index in a Raft log. Chubby, the lock service of Google, calls its fencing tokens sequencers.',
-    'A number that grows each time a name or a role is used again is called an epoch. A fencing token is an epoch. Other epochs are the terms of Raft, the generation of a cluster member, and the boot count of a machine.',
-    'Fencing tokens help only if the storage checks them. A payment service or an e-mail server does not check tokens. If you use such a service, make sure that repeating a request does no harm.',
+    'Many lock services already have a number that can serve as a fencing token: the zxid of ZooKeeper, the revision of etcd, or the index in a Raft log. Chubby calls its tokens sequencers.',
+    'A fencing token is an epoch number, like a term in Raft, the generation of a cluster member, or the boot count of a machine.',
+    'Fencing tokens help only if the storage checks them. A payment service or a mail server does not, so make such requests idempotent.',
   ],
   sources: [
     'Kleppmann, “How to do distributed locking” (2016)',

@@ -43,7 +43,7 @@ export const whereToCheck: Block = {
   lesson: 'a client can lose its lock after it has checked the lock, and before it writes',
   needs: [3],
   question: {
-    text: 'The storage does not check tokens. Instead, client A checks that it still holds the lock, and then writes. Is the data safe if client A is paused before its check? And is the data safe if client A is paused between its check and its write?',
+    text: 'The storage does not check tokens. Instead, client A checks that it still holds the lock, and then writes. Is the data safe if A is paused before its check? And between its check and its write?',
     answer: () => {
       const [before, after] = whereToCheckFigures().rows;
       return `The data is ${before?.verdict} if the pause comes before the check. The data is ${after?.verdict} if the pause comes between the check and the write.`;
@@ -54,7 +54,7 @@ export const whereToCheck: Block = {
     return {
       figures,
       setting:
-        'The storage does not check tokens. Client A checks whether it still holds the lock. If client A still holds the lock, it writes 200. If client A loses the lock during its pause, client B gets the lock and writes 100.',
+        'The storage does not check tokens. Client A writes 200 only if it still holds the lock. If A loses the lock during its pause, B gets it and writes 100.',
       table: {
         columns: ['when client A is paused', 'who writes, in this order', 'value at the end', 'verdict'],
         rows: figures.rows.map((row, i) => [
@@ -65,7 +65,7 @@ export const whereToCheck: Block = {
         ]),
       },
       finding:
-        'The check only shows that client A held the lock at the moment of the check. If client A is paused after the check, it can lose the lock before it writes. So the check and the write must be one step. Only the storage can check a token and write in one step.',
+        'The check only shows that A held the lock at that moment. A can still lose it before the write. The check and the write must be atomic, and only the storage can make them so.',
       tryIt: {
         invitation: 'The same program and the same pause. Only the moment differs.',
         table: {
@@ -87,7 +87,7 @@ export const whereToCheck: Block = {
     },
   ],
   more: [
-    'A check that happens too early is a well-known mistake, called “time of check to time of use”. To avoid this mistake, check and change the data in one step. For example, the flag `O_EXCL` creates a file only if the file does not exist yet. In SQL, `UPDATE … WHERE balance >= amount` takes money from an account only if the balance is high enough.',
+    'This is a time-of-check to time-of-use race (TOCTOU). The fix is always an atomic check and write, such as `O_EXCL` for a new file, or `UPDATE … WHERE balance >= amount` in SQL.',
   ],
   sources: ['Bishop and Dilger, “Checking for race conditions in file accesses” (1996)'],
   experiment: lateWriterExperiment(['client', 'fence']),

@@ -72,7 +72,7 @@ export const sizingTheLease: Block = {
   lesson: 'a short TTL and a long TTL both cost you something',
   needs: [2],
   question: {
-    text: 'Each client holds a lock with a TTL of 1 s, and never renews it. The work of a client takes 0.5 s on average. 2% of the clients have a long pause during their work, of 8 s on average. How many clients are still working when their lease ends?',
+    text: 'Clients hold a lock with a TTL of 1 s, and never renew it. Their work takes 0.5 s on average. 2% of them have a long pause, of 8 s on average. What share is still working when the lease expires?',
     answer: () =>
       `${percent(sizingFigures().rows[0]?.late ?? 0)} of the clients are still working when their lease ends.`,
   },
@@ -96,7 +96,7 @@ export const sizingTheLease: Block = {
         ]),
       },
       finding:
-        'With a short TTL, many clients are still working when their lease ends. If two clients work as if both held the lock, this is called split brain. With a long TTL, other clients wait longer after a crash, which is called slow failover. No TTL avoids both problems. If the storage checks fencing tokens, a client whose lease has ended can do no harm. So with fencing tokens, you can choose a short TTL, and clients wait less after a crash.',
+        'A short TTL causes split brain, and a long TTL slow failover. No TTL avoids both. With fencing tokens, an expired holder does no harm, so you can choose a short TTL.',
       tryIt: {
         invitation:
           'Add both costs. One second of waiting counts as much as one late holder. Which TTL is the cheapest?',
@@ -124,7 +124,7 @@ export const sizingTheLease: Block = {
     },
   ],
   more: [
-    'Clients usually renew their lease each time a third of the TTL has passed. So two renewals in a row can fail before the lease ends. The command `pawl advise` measures the pauses on your own machine, and shows what each TTL would cost there.',
+    'Clients usually renew after a third of the TTL, which leaves time to retry a failed renewal. `pawl advise` measures the pauses of your machine, and shows what each TTL would cost there.',
   ],
   sources: ['Kleppmann, “Designing Data-Intensive Applications”, chapter 8'],
   experiment: {

@@ -63,7 +63,7 @@ export const replication: Block = {
     'with several servers, a lock service survives crashes, but it cannot stop a client that writes too late',
   needs: [3],
   question: {
-    text: 'Five servers run a lock service, and two of them fail. Client A is paused until its lease has ended. Then client B gets the lock. After the pause, client A writes to the storage. Can the lock service stop this write of client A?',
+    text: 'A lock service has five servers, and two fail. Client A is paused until its lease expires, and B gets the lock. Then A writes to the storage. Can the lock service stop this write?',
     answer: () =>
       afterServersFailed(3, false).value === 200
         ? 'No: client A sends its write to the storage, not to the lock service.'
@@ -75,7 +75,7 @@ export const replication: Block = {
     return {
       figures,
       setting:
-        'The table shows what each design promises. The lab has not measured these promises. The entry “f of 2f+1” means that fewer than half of the servers may fail, for example 2 of 5.',
+        'The table shows what each design promises, not a measurement. “f of 2f+1” means that a minority may fail, such as 2 of 5.',
       table: {
         columns: [
           'design',
@@ -86,7 +86,7 @@ export const replication: Block = {
         rows: figures.rows,
       },
       finding:
-        'All designs in the table need a storage that checks fencing tokens. The lock servers decide which client gets the lock. But the lock servers cannot stop a client that is paused, loses its lock, and then writes.',
+        'Every design needs fencing. Replication makes the lock service available, but does not stop the write of a paused holder.',
       tryIt: {
         invitation: `${NODES} servers keep a lock. A gets it. Then servers fail, one after the other.`,
         table: {
@@ -116,11 +116,11 @@ export const replication: Block = {
     },
   ],
   more: [
-    'Redlock is a lock that uses several independent Redis servers. A client gets the lock if more than half of the servers grant it quickly enough. Experts disagree about the safety of Redlock.',
-    'Sanfilippo, the author of Redlock, says that Redlock is safe enough in practice. Redlock assumes that all clocks run at nearly the same speed. Redlock also assumes that pauses and network delays are short. Sanfilippo states the assumptions of Redlock openly, and says that many other systems assume the same.',
-    'Kleppmann, a researcher, says that Redlock is not safe enough. On real machines, there is no upper limit for clock errors, pauses and network delays. So Kleppmann says that Redlock is safe most of the time, but not always.',
-    'If the storage checks fencing tokens, the data is safe with Redlock, and also with a single Redis server. If the storage does not check fencing tokens, the data is not safe with any lock. So the data is safe because of the storage, not because of the lock.',
-    'A lock service is also one more service that can fail. If the lock service is down, you must stop all work, or work without a lock. If your storage has conditional writes, you need no lock service. A conditional write changes the data only if nobody else has changed it since you read it.',
+    'Redlock takes a lock on a majority of independent Redis servers, within a time limit. Its safety is disputed.',
+    'Its author, Sanfilippo, holds it safe enough in practice. It assumes bounded clock drift, and short pauses and network delays, as many other systems do.',
+    'Kleppmann objects that real machines have no bound on clock error, pauses or network delay, so Redlock is safe only most of the time.',
+    'If the storage checks fencing tokens, and tokens never repeat or fall, the data is safe with Redlock, and also with a single Redis. Without that check, no lock makes it safe.',
+    'A lock service is also one more dependency. While it is down, you must stop the work, or work without a lock. If your storage has conditional writes (compare-and-swap), you may need no lock service.',
   ],
   sources: [
     'Sanfilippo, “Is Redlock safe?” (2016)',

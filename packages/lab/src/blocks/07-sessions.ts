@@ -36,7 +36,7 @@ export const sessions: Block = {
   lesson: 'a client with a session renews all its locks with one message',
   needs: [2],
   question: {
-    text: `A client holds ${LOCKS} locks for a minute, with a TTL of ${TTL_S} s. The client renews its locks each time a third of the TTL has passed. The client can renew each lock separately, or renew one session for all its locks. How many renewals does the client send for separate locks, and how many for one session?`,
+    text: `A client holds ${LOCKS} locks for a minute, with a TTL of ${TTL_S} s. It renews after each third of the TTL. How many renewals does it send for separate locks, and how many for one session?`,
     answer: () => {
       const { keepAlivesForEach, keepAlivesForAll } = sessionsFigures();
       return `The client sends ${keepAlivesForEach} renewals for separate locks, or ${keepAlivesForAll} renewals for one session.`;
@@ -46,7 +46,7 @@ export const sessions: Block = {
     const figures = sessionsFigures();
     return {
       figures,
-      setting: `A client holds ${LOCKS} locks with a TTL of ${TTL_S} s. The client sends renewals each time a third of the TTL has passed. After ${DIES_AT_S} s, the client crashes.`,
+      setting: `A client holds ${LOCKS} locks with a TTL of ${TTL_S} s. It renews after each third of the TTL. After ${DIES_AT_S} s, the client crashes.`,
       table: {
         columns: ['what the client renews', 'renewals in a minute'],
         rows: [
@@ -55,7 +55,7 @@ export const sessions: Block = {
         ],
       },
       finding:
-        'If a client crashes, it stops using all its locks at the same moment. So the client can renew all its locks with one message. One server decides, with its own clock, when the session of a client ends.',
+        "A client's locks all fail together when it crashes, so one heartbeat can renew them all. One server decides by its own clock when the session expires.",
       tryIt: {
         invitation: `The last renewal went out at ${figures.lastKeepAliveS} s. Look right before the session ends, and at its end. Then renew once more.`,
         table: {
@@ -74,7 +74,7 @@ export const sessions: Block = {
     },
   ],
   more: [
-    'ZooKeeper, etcd, Consul and Chubby have sessions. In some other lock libraries, a renewal that arrives too late creates the lost lock again. With such a library, two clients can hold the same lock.',
+    'ZooKeeper, etcd, Consul and Chubby have sessions. In some other libraries, a late renewal recreates the expired lock, so that two clients can hold it.',
   ],
   sources: ['Burrows, “The Chubby lock service for loosely-coupled distributed systems” (2006)'],
 };

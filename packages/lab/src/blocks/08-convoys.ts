@@ -85,7 +85,7 @@ export const convoys: Block = {
         rows: figures.curve.map((row) => [`${row.switchMs} ms`, row.handOver, row.barging]),
       },
       finding:
-        'With hand-over, no client works while the next client wakes up. With barging, one wake-up is enough for ten tasks. A queue that is slow because of its many wake-ups is called a lock convoy.',
+        'With hand-over, nobody works while the next client wakes up. This is a lock convoy. Barging spreads one wake-up over ten tasks.',
       tryIt: {
         invitation: 'Barging has a price too. Who is overtaken, and who waits the longest?',
         table: {
@@ -103,7 +103,7 @@ export const convoys: Block = {
     },
   ],
   more: [
-    'Many locks in databases and operating systems allow barging, because it is faster. Fair locks, which always keep the order of the queue, are less common.',
+    'Many locks in databases and operating systems allow barging, because it is faster. Strict FIFO locks are less common.',
   ],
   sources: ['Blasgen, Gray, Mitoma and Price, “The convoy phenomenon” (1979)'],
 };

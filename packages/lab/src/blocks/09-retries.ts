@@ -61,7 +61,7 @@ export const retries: Block = {
         ]),
       },
       finding:
-        'If the second request has the same id, the server sends its first answer again. If the second request has a new id, the server treats it like a request from another client. Then client A waits until its own first lease ends.',
+        'The request id is an idempotency key. With the same id, the server repeats its first answer. With a new id, the retry looks like another client, and A waits until its own lease expires.',
       tryIt: {
         invitation: 'A releases the lock. Then the network delivers its first request a second time.',
         table: {
@@ -84,7 +84,7 @@ export const retries: Block = {
     },
   ],
   more: [
-    'Curator, a library for ZooKeeper, writes a unique id into the name of each node for a lock. Hazelcast sends a unique id with each call. Pawl remembers the request ids of a session until the session ends.',
+    'Curator, a library for ZooKeeper, writes a unique id into the name of each node for a lock. Hazelcast sends a unique id with each call. Pawl has the option `requestId`.',
   ],
   sources: ['Helland, “Idempotence is not a medical condition” (2012)'],
 };

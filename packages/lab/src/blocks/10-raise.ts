@@ -61,7 +61,7 @@ export const raiseBeforeYouRead: Block = {
   lesson: 'show your token to the storage before you read, or an update can be lost',
   needs: [3],
   question: {
-    text: `The balance of an account is ${START}. Client A wants to add ${A_ADDS}, and client B wants to add ${B_ADDS}. Each client reads the balance, adds its amount, and writes the sum. The storage checks the fencing token of each write. Client A has lost the lock to client B, but still writes. The write of client A arrives after client B has read the balance, and before client B writes. What is the balance at the end?`,
+    text: `A balance is ${START}. Client A adds ${A_ADDS} and B adds ${B_ADDS}, each by read-modify-write. The storage checks the token of each write. A has lost the lock to B, and its write arrives between the read and the write of B. What is the final balance?`,
     answer: () =>
       `The balance is ${raiseFigures().rows[0]?.final}: the ${raiseFigures().rows[0]?.lost} that client A has added is lost.`,
   },
@@ -88,7 +88,7 @@ export const raiseBeforeYouRead: Block = {
         ]),
       },
       finding:
-        'To raise the fence means that a client shows its token to the storage before it reads. If client B does not raise the fence, the storage does not know the token of client B yet. So the storage still accepts the write of client A, and then client B overwrites this write.',
+        'A client raises the fence by showing its token to the storage before it reads. Otherwise the storage has not seen the token of B yet. It accepts the write of A, and B overwrites it: a lost update.',
       tryIt: {
         invitation: 'A was refused, so A knows it. It gets the lock again, and adds to what it reads now.',
         table: {
@@ -106,7 +106,7 @@ export const raiseBeforeYouRead: Block = {
     },
   ],
   more: [
-    'If only a fence protects your data, call `fence.raise` before you read. You do not need `fence.raise` if you read and write in one serializable transaction. `fence.raise` is also unnecessary if the storage refuses writes that are based on old data.',
+    'If only a fence protects your data, call `fence.raise` before you read. You do not need it if you read and write in one serializable transaction, or with a conditional write.',
   ],
   sources: ['Berenson and others, “A critique of ANSI SQL isolation levels” (1995)'],
 };

@@ -57,7 +57,7 @@ export const tokenReuse: Block = {
   lesson: 'if a lock service counts its tokens from 1 again, the storage refuses the new holder',
   needs: [3],
   question: {
-    text: 'A lock service keeps its last token only in memory. The service restarts after token 5, and gives token 1 to the next holder. The storage refuses a token that is lower than the highest it has seen. Does the storage accept writes from the old holder with token 5, or from the new holder with token 1?',
+    text: 'A lock service keeps its token counter in memory. It restarts after token 5, and gives token 1 to the next holder. Whose writes does the fence accept: those of the old holder, or of the new one?',
     answer: () =>
       tokenReuseFigures().rows[0]?.zombieAccepted
         ? 'The storage accepts writes from the old holder.'
@@ -86,7 +86,7 @@ export const tokenReuse: Block = {
         ]),
       },
       finding:
-        'If the tokens start at 1 again, the storage refuses the new holder and accepts the old holder. So a lock service must store its last token as safely as its locks.',
+        'If tokens restart at 1, the fence refuses the new holder and accepts the old one. The token counter must be as durable as the locks.',
       tryIt: {
         invitation: 'How does Pawl count? Its token is the version of the commit that granted the lock.',
         table: {

@@ -64,7 +64,7 @@ export const semaphoreTokens: Block = {
         ],
       },
       finding:
-        'After the newest holder has written, the fence refuses the older holders, although they also hold a permit. So treat each permit as a separate lock, with its own fence.',
+        'After the newest holder has written, the fence refuses the others, although they hold permits too. So treat each permit as a separate lock, with its own fence.',
       tryIt: {
         invitation: 'Whose writes does the one fence accept?',
         table: {
@@ -85,7 +85,7 @@ export const semaphoreTokens: Block = {
     },
   ],
   more: [
-    'Most semaphores do not have fencing tokens. In Pawl, each permit of a semaphore has its own tokens and a number, called `slot`. A shared lock is different: all clients that share the lock have the same token. So one fence can check the writes of all holders of a shared lock.',
+    'Most semaphores have no fencing tokens. In Pawl, each permit has a `slot` with its own series of tokens. The holders of a shared lock all have the same token, so one fence is enough for them.',
   ],
   sources: [],
 };

@@ -94,7 +94,7 @@ export const safeStop: Block = {
         rows: figures.map((row) => [row.policy, row.zombie, percent(row.zombie / OPERATIONS, 3), row.stops]),
       },
       finding:
-        'Renewals help if the work takes longer than the TTL. Safe-stop means that a client stops its work before its lease can end. Safe-stop helps clients that cannot reach the lock service. Safe-stop also helps clients that were paused, if they check their lease before they write.',
+        'Renewals help if the work outlasts the TTL. Safe-stop ends the work before the lease can expire. It helps clients that cannot reach the lock service, and paused clients that check their lease before they write.',
       tryIt: {
         invitation: `Who is left? Clients that are paused in the last ${GAP_S * 1000} ms, between their look and their write.`,
         table: {
@@ -112,7 +112,7 @@ export const safeStop: Block = {
     },
   ],
   more: [
-    'Chubby, the lock service of Google, warns a client if its lease may have ended. Then the client stops its work. Many lock libraries only write a log message when a renewal fails. In Pawl, `lease.signal` aborts if the client could not renew its lease for half of the TTL.',
+    'Chubby tells a client when its session is in jeopardy, so that it can stop its work. Many lock libraries only log a failed renewal. In Pawl, `lease.signal` aborts if no renewal has succeeded for half of the TTL.',
   ],
   sources: ['Burrows, “The Chubby lock service for loosely-coupled distributed systems” (2006)'],
 };

@@ -46,7 +46,7 @@ export const herd: Block = {
         rows: figures.map((row) => [row.waiters, row.all, row.one]),
       },
       finding:
-        'If a release wakes up all waiting clients, only one client gets the lock. All other clients wake up for nothing. If many clients wake up for nothing, this is called a thundering herd. With 50 waiting clients instead of 10, there are 23 times as many wake-ups.',
+        'A release that wakes all waiters causes a thundering herd: only one gets the lock, and the total of wake-ups is quadratic. With 50 waiting clients instead of 10, there are 23 times as many wake-ups.',
       tryIt: {
         invitation: 'How many woke up for nothing?',
         table: {
@@ -65,7 +65,7 @@ export const herd: Block = {
     },
   ],
   more: [
-    'In ZooKeeper and etcd, each waiting client watches only the client before it in the queue. So each release wakes up only one client. In some lock libraries, the thundering herd never ends: all waiting clients keep asking whether the lock is free.',
+    'In ZooKeeper and etcd, each waiter watches only its predecessor, so a release wakes one client. In libraries whose waiters poll, the herd never ends.',
   ],
   sources: [
     'Hunt, Konar, Junqueira and Reed, “ZooKeeper: wait-free coordination for internet-scale systems” (2010)',

@@ -67,7 +67,7 @@ export const inFlight: Block = {
         ]),
       },
       finding:
-        'Client A made no mistake. But if the network is slow, the old value of client A arrives after the new value of client B. Only a storage that checks fencing tokens can notice that the value of client A is old.',
+        'Client A made no mistake, but on a slow network its write arrives after that of B. Only a storage that checks fencing tokens can tell that it is stale.',
       tryIt: {
         invitation: 'Would one more check help, right before A sends?',
         table: {
@@ -86,7 +86,7 @@ export const inFlight: Block = {
     },
   ],
   more: [
-    'Proxies, queues and database drivers can send a message again if the first attempt fails. So the network can delay a write for much longer than half a second.',
+    'Proxies, queues and database drivers retry failed messages, so a write can be delayed for much longer than half a second.',
   ],
   sources: ['Kleppmann, “How to do distributed locking” (2016)'],
   experiment: {

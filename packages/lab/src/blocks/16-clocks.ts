@@ -106,7 +106,7 @@ export const clocks: Block = {
         ]),
       },
       finding:
-        'A client that starts to count when the answer arrives always trusts its lease for too long. The error is largest when the network is slow. A client that starts to count before it asks for the lease never trusts it for too long.',
+        'A client that counts from the answer always trusts its lease for too long, by the latency of that answer. A client that counts from before its request never does.',
       tryIt: {
         invitation:
           'Which clock should a client use? It has a lease of 10 s. After each event, which clock says that the lease goes on?',
@@ -131,7 +131,7 @@ export const clocks: Block = {
     },
   ],
   more: [
-    'Spanner, a database of Google, knows how large the error of its clocks can be. Before Spanner completes a transaction, it waits until this error can do no harm. To keep the error small, Spanner uses atomic clocks and GPS. In Pawl, the store that keeps the locks decides when a lease ends, not the client. A client uses its own clocks only to stop its work in time.',
+    "Google's Spanner bounds its clock error with atomic clocks and GPS, and waits out that bound before each commit. In Pawl, the store decides when a lease expires. A client uses its own clocks only to stop its work in time.",
   ],
   sources: [
     'Corbett and others, “Spanner: Google’s globally-distributed database” (2012)',
