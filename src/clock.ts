@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import timers from 'node:timers';
-import { withResolvers } from './builtins.ts';
 
 /** A timer that was set. If it has fired or was cancelled, `cancel` does nothing. */
 export interface Timer {
@@ -143,15 +142,26 @@ export function within<T>(
   work: Promise<T>,
   signal?: AbortSignal,
 ): Promise<{ value: T } | undefined> {
-  const { promise, resolve, reject } = withResolvers<{ value: T } | undefined>();
-  const giveUp = () => resolve(undefined);
-  const timer = clock.setTimer(limitMs, giveUp);
-  signal?.addEventListener('abort', giveUp, { once: true });
-  if (signal?.aborted === true) giveUp();
-  work.then((value) => resolve({ value }), reject);
-  return promise.finally(() => {
-    timer.cancel();
-    signal?.removeEventListener('abort', giveUp);
+  return new Promise((resolve, reject) => {
+    const stop = () => {
+      timer.cancel();
+      signal?.removeEventListener('abort', giveUp);
+    };
+    const end = (answer?: { value: T }) => {
+      stop();
+      resolve(answer);
+    };
+    const giveUp = () => end();
+    const timer = clock.setTimer(limitMs, giveUp);
+    signal?.addEventListener('abort', giveUp, { once: true });
+    if (signal?.aborted === true) giveUp();
+    work.then(
+      (value) => end({ value }),
+      (error) => {
+        stop();
+        reject(error);
+      },
+    );
   });
 }
 

@@ -65,9 +65,9 @@ export const ioredis: Adapter<RedisHandle> = {
 
 function senderOf(client: IoRedis): RedisHandle['send'] {
   const isPlain = !client.options.keyPrefix && client.isCluster !== true;
-  return async ([name, ...args], { key } = {}) => {
-    const wire = args.map(toWire);
-    if (isPlain) return client.call(name, wire).catch(withoutPassword);
+  return async (command, options) => {
+    const [name, wire, key] = [command[0], command.slice(1).map(toWire), options?.key];
+    if (isPlain) return await client.call(name, wire).catch(withoutPassword);
     // `call` would add the prefix to the keys that its version knows of, and route by them. This caller prevents both.
     const exact: Caller = {
       options: {},

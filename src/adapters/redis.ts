@@ -53,6 +53,15 @@ export function toWire(argument: RedisArgument): string | Uint8Array {
 
 const digests = new Map<string, string>();
 
+function digestOf(script: string): string {
+  let digest = digests.get(script);
+  if (digest === undefined) {
+    digest = createHash('sha1').update(script).digest('hex');
+    digests.set(script, digest);
+  }
+  return digest;
+}
+
 /** Runs a Lua script. If Redis has the script in its cache, only the script's hash is sent. */
 export async function runScript(
   redis: RedisHandle,
@@ -61,8 +70,7 @@ export async function runScript(
   args: readonly RedisArgument[],
   { forUser = false } = {},
 ): Promise<unknown> {
-  const digest = digests.get(script) ?? createHash('sha1').update(script).digest('hex');
-  digests.set(script, digest);
+  const digest = digestOf(script);
   const options = { key: keys[0], forUser };
   try {
     return await redis.send(['EVALSHA', digest, keys.length, ...keys, ...args], options);

@@ -1,5 +1,6 @@
+import { randomBytes } from 'node:crypto';
 import type { CommitResult, ConditionalWrite } from '../engine.ts';
-import { CHECK_CLOCK, timed } from './scripts.ts';
+import { ANSWER_FIELD, CHECK_CLOCK, timed } from './scripts.ts';
 
 /** The most keys of one command. Lua can pass only 8,000 arguments. */
 const KEYS_AT_ONCE = 1000;
@@ -14,8 +15,8 @@ const ANY = '*';
  * "conflict", although the first run has committed. So each commit has a number. If Redis gets a number again, it repeats its
  * first answer.
  *
- * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the engine's field of `state`; 3 the number of the commit, which is higher
- * than the engine's last one, or 0 if the batch only checks conditions. Then for each write:
+ * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the lane's field of `state`; 3 the number of the commit, which is higher
+ * than the lane's last one, or 0 if the batch only checks conditions. Then for each write:
  *
  * - five counts: sessions, puts, deletes, keys, messages;
  * - the sessions that must be alive;
@@ -93,6 +94,18 @@ local answer = table.concat(answers, ' ')
 if wrote and number > 0 then call('HSET', STATE, ARGV[2], ARGV[3] .. ' ' .. time[1] .. ' ' .. answer) end
 return { now, correction, answer }
 `;
+
+/** A series of numbered commits. Redis remembers only its last answer, so commits that run at the same time use different lanes. */
+export class Lane {
+  readonly field = ANSWER_FIELD + randomBytes(12).toString('hex');
+  running = 0;
+  #number = 0;
+
+  nextNumber(): number {
+    this.#number += 1;
+    return this.#number;
+  }
+}
 
 /** A batch of writes in the form of the script {@link COMMIT}. */
 export class Batch {

@@ -30,7 +30,6 @@ export class ScriptRunner {
   readonly #tag: string;
   readonly #primary: Primary;
   #keys: readonly string[] | undefined;
-  #lastReady: Promise<unknown> | undefined;
 
   /** @param onMoved called when the calls have moved to a new primary. */
   constructor(redis: RedisHandle, clock: Clock, tag: string, onMoved: () => void) {
@@ -64,10 +63,8 @@ export class ScriptRunner {
 
   /** Waits until all subscriptions are active. @throws EngineUnavailableError if this fails or takes too long. */
   async until(ready: Promise<unknown>): Promise<void> {
-    if (ready === this.#lastReady) return;
     try {
       await inTime(this.#clock, ready);
-      this.#lastReady = ready;
     } catch (error) {
       const message = `Pawl could not subscribe to messages of Redis: ${messageOf(error)}. Check that it is running and accepts more clients.`;
       throw new EngineUnavailableError(message, 'definite', { cause: error });

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
 import { preparingOnce } from '../../caches.ts';
@@ -23,7 +22,7 @@ import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
-import { Batch, COMMIT } from './commit.ts';
+import { Batch, COMMIT, Lane } from './commit.ts';
 import { type RedisEngineClient, ScriptRunner } from './connection.ts';
 import { rangeOf, toEntries, toEntry } from './entries.ts';
 import { toPawlError } from './failures.ts';
@@ -32,7 +31,6 @@ import { Inboxes, type OpenSubscriber } from './inboxes.ts';
 import { FORMAT, PREPARE } from './prepare.ts';
 import { rightsFinding, TRY_RIGHTS } from './rights.ts';
 import {
-  ANSWER_FIELD,
   CORRECT,
   END,
   FORGET,
@@ -54,6 +52,8 @@ export type { NodeRedisClient, RedisConnection } from './connection.ts';
 const SHORT_SESSIONS = 'short-sessions';
 /** The inbox with which `check` tries the rights to publish and to subscribe. */
 const CHECK = 'check';
+/** With two commits under way, Redis runs one while this process prepares the other. */
+const COMMITS_AT_ONCE = 2;
 
 /** Options of `redisEngine`. */
 export interface RedisEngineOptions {
@@ -90,6 +90,7 @@ export function redisEngine(options: RedisEngineOptions): Engine {
 
 class RedisEngine implements Engine {
   readonly guarantees = redisGuarantees;
+  readonly commitsAtOnce = COMMITS_AT_ONCE;
   readonly #scripts: ScriptRunner;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
@@ -99,8 +100,9 @@ class RedisEngine implements Engine {
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(() => this.#checkFormat());
   readonly #isCluster: boolean;
-  readonly #answerField = ANSWER_FIELD + randomBytes(12).toString('hex');
-  #commits = 0;
+  readonly #lanes = [new Lane(), new Lane()] as const;
+  /** The subscriptions that were active when a call last found the store prepared. */
+  #readyWith: Promise<unknown> | undefined;
   #closed = false;
 
   constructor(client: RedisHandle, openSubscriber: OpenSubscriber, tag: string, clock: Clock) {
@@ -140,19 +142,23 @@ class RedisEngine implements Engine {
     return toEntries(list ?? []);
   }
 
-  async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
-    if (batch.length === 0) return [];
+  commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    if (batch.length === 0) return Promise.resolve([]);
     return this.#ownInboxes.commit(batch, (rest) => this.#commit(rest));
   }
 
   async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
     const looksOnly = writes.every(changesNothing);
     const batch = new Batch(writes, this.#channels);
-    const answer = await this.#runTimed<string>(COMMIT, () => {
-      if (!looksOnly) this.#commits += 1;
-      return [this.#answerField, looksOnly ? 0 : this.#commits, ...batch.args];
-    });
-    return batch.results(answer);
+    const [first, second] = this.#lanes;
+    const lane = second.running < first.running ? second : first;
+    lane.running += 1;
+    try {
+      const args = () => [lane.field, looksOnly ? 0 : lane.nextNumber(), ...batch.args];
+      return batch.results(await this.#runTimed<string>(COMMIT, args));
+    } finally {
+      lane.running -= 1;
+    }
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
@@ -219,10 +225,10 @@ class RedisEngine implements Engine {
 
   /** Runs a script that may end sessions. @param args makes the arguments. Called again for each attempt. */
   async #runTimed<T>(script: string, args: () => readonly (string | number)[]): Promise<T> {
-    await this.#ready();
-    return this.#storeClock.ask<T>({
+    if (!this.#isReady) await this.#ready();
+    return await this.#storeClock.ask<T>({
       ask: async (latestMs) => {
-        const answer = await this.#send(script, [latestMs, ...args()]);
+        const answer = await this.#scripts.run(script, [latestMs, ...args()]).catch(this.#onFailure);
         const [storeMs, correction, value] = answer as [number, number, T?];
         return { storeMs: Number(storeMs), correction: Number(correction), value };
       },
@@ -231,23 +237,27 @@ class RedisEngine implements Engine {
   }
 
   async #run(script: string, args: readonly (string | number)[]): Promise<unknown> {
-    await this.#ready();
-    return this.#send(script, args);
+    if (!this.#isReady) await this.#ready();
+    return this.#scripts.run(script, args).catch(this.#onFailure);
   }
 
   /** A process of 4c317ed that was not stopped can bring its layout back. Preparing converts it again, for the next call. */
-  #send(script: string, args: readonly (string | number)[]): Promise<unknown> {
-    return this.#scripts.run(script, args).catch(async (error) => {
-      if (messageOf(error).includes('WRONGTYPE')) await this.#checkFormat();
-      throw error;
-    });
+  readonly #onFailure = async (error: unknown): Promise<never> => {
+    if (messageOf(error).includes('WRONGTYPE')) await this.#checkFormat();
+    throw error;
+  };
+
+  get #isReady(): boolean {
+    return !this.#closed && this.#readyWith === this.#inboxes.ready;
   }
 
   async #ready(): Promise<void> {
     this.#checkOpen();
     await this.#prepare();
     // When a call returns, all earlier subscriptions must be active. So wait for them first.
-    await this.#scripts.until(this.#inboxes.ready);
+    const { ready } = this.#inboxes;
+    await this.#scripts.until(ready);
+    this.#readyWith = ready;
   }
 
   /** @throws StoreVersionError, StoreCorruptError */

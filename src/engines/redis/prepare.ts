@@ -9,7 +9,7 @@ const REVISION = 1;
 /** How long Redis at least remembers the answer to an engine's last commit, in s. This is longer than the engine waits for it. */
 const REMEMBER_S = 60;
 
-/** Each engine leaves at most one answer. So each new engine deletes the old ones among the next few. */
+/** Each engine leaves at most two answers. So each new engine deletes the old ones among the next few. */
 const FORGET_ANSWERS = `
 local page = redis.pcall('HSCAN', STATE, call('HGET', STATE, 'cursor') or 0, 'MATCH', '${ANSWER_FIELD}*', 'COUNT', 50)
 if not page.err then

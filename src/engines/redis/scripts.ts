@@ -19,7 +19,7 @@ import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
 export const KEYS = ['version', 'values', 'index', 'ttls', 'expiry', 'ended', 'format', 'state'] as const;
 
 /**
- * With an engine's id after it, the name of a field of `state`. Its value: the number of the engine's last commit that changed
+ * With a lane's id after it, the name of a field of `state`. Its value: the number of the lane's last commit that changed
  * data, the time in seconds, and the answer, with spaces between them.
  */
 export const ANSWER_FIELD = 'answer:';
