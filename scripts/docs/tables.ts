@@ -10,9 +10,13 @@ import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
 import { MOST_LOST } from '../../src/node/lost-grants.ts';
 import { MOST_SURVEYED } from '../../src/node/survey.ts';
-import { LONGEST_MS, MOST_LOCKS, OWNER_BYTES } from '../../src/protocol/arguments.ts';
-import { LONGEST_PAGE } from '../../src/protocol/calls.ts';
-import { LONGEST_INTERVAL_MS } from '../../src/protocol/jobs.ts';
+import {
+  LONGEST_INTERVAL_MS,
+  LONGEST_MS,
+  LONGEST_PAGE,
+  MOST_LOCKS,
+  OWNER_BYTES,
+} from '../../src/protocol/arguments.ts';
 import { MOST_AHEAD_MS } from '../../src/protocol/ticks.ts';
 import { DEFAULT_LIMITS, serve } from '../../src/server/index.ts';
 import { LONGEST_GRACE_MS } from '../../src/server/options.ts';

@@ -9,7 +9,7 @@ import {
   type PawlError,
 } from '../errors.ts';
 import type { AnswerOf, CallOf } from '../protocol/calls.ts';
-import { refusalOf } from '../protocol/errors.ts';
+import { refusalOf } from '../protocol/refusals.ts';
 import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
 import { LockRequest, type RequestSession } from './request.ts';

@@ -1,8 +1,7 @@
 import type { Tick } from '../core/records.ts';
 import { tickText, unitOf } from '../core/ticks.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { checkDuration } from '../protocol/arguments.ts';
-import { LONGEST_INTERVAL_MS } from '../protocol/jobs.ts';
+import { checkDuration, LONGEST_INTERVAL_MS } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
 
 /** The schedule of a job whose scheduler does not pass the scheduled time. */

@@ -4,7 +4,8 @@ import { type JobState, jobState } from '../core/jobs.ts';
 import { encodeName, JOB_PREFIX, jobKey, lockKey, nameOfKey } from '../core/names.ts';
 import { decodeLock } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
-import { type AnswerOf, type CallOf, LONGEST_PAGE } from '../protocol/calls.ts';
+import { LONGEST_PAGE } from '../protocol/arguments.ts';
+import type { AnswerOf, CallOf } from '../protocol/calls.ts';
 import { endedOf } from './inspection.ts';
 import { inHalves, jobIn } from './reading.ts';
 

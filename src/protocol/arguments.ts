@@ -10,10 +10,14 @@ import { isPermitResource } from '../token.ts';
 
 /** Longest TTL, wait and lock-delay, in ms: 30 days. */
 export const LONGEST_MS = 30 * 24 * 3_600_000;
+/** The longest `everyMs` and `overdueAfterMs`: 1,000 days. */
+export const LONGEST_INTERVAL_MS = 1000 * 24 * 3_600_000;
 /** The last time that a `Date` can hold, in ms since 1970. */
 export const LAST_DATE_MS = 8.64e15;
 /** The maximum number of locks in one acquire. */
 export const MOST_LOCKS = 64;
+/** The maximum number of locks in one answer to `list`. */
+export const LONGEST_PAGE = 100;
 /** The maximum size of `owner` as JSON, in bytes. The store keeps the owner together with each lock. */
 export const OWNER_BYTES = 1024;
 

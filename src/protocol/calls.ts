@@ -1,13 +1,10 @@
 import { MAX_HOLDERS } from '../core/holders.ts';
 import { nameProblem } from '../core/names.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
-import { MOST_LOCKS } from './arguments.ts';
+import { LONGEST_PAGE, MOST_LOCKS } from './arguments.ts';
 import * as k from './codecs.ts';
 import { jobState, result, tick, time } from './jobs.ts';
 import type { HolderState, LockState } from './lock-state.ts';
-
-/** The maximum number of locks in one answer to `list`. */
-export const LONGEST_PAGE = 100;
 
 export const mode = k.oneOf('exclusive', 'shared');
 const whole = k.integer(0);

@@ -3,11 +3,8 @@
 import { type JobState, MOST_ERROR_LENGTH } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors.ts';
-import { LAST_DATE_MS } from './arguments.ts';
+import { LAST_DATE_MS, LONGEST_INTERVAL_MS } from './arguments.ts';
 import * as k from './codecs.ts';
-
-/** The longest `everyMs` and `overdueAfterMs`: 1,000 days. */
-export const LONGEST_INTERVAL_MS = 1000 * 24 * 3_600_000;
 
 /** A time in ms since 1970. */
 export const time = k.integer(0, LAST_DATE_MS);

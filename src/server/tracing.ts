@@ -2,7 +2,7 @@ import { isError } from '../builtins.ts';
 import type { Clock } from '../clock.ts';
 import { isPawlError } from '../errors.ts';
 import type { LockCall } from '../protocol/calls.ts';
-import { REFUSALS } from '../protocol/errors.ts';
+import { REFUSALS } from '../protocol/refusals.ts';
 import type { GrantedLock } from '../protocol/service.ts';
 import {
   ERROR_STATUS,

@@ -6,7 +6,7 @@ import type { Engine } from '../../engines/engine.ts';
 import { AcquireTimeoutError, OutcomeUnknownError, SessionEndedError } from '../../errors.ts';
 import { holdersOf, storedRequestOf } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
-import { refusalOf } from '../../protocol/errors.ts';
+import { refusalOf } from '../../protocol/refusals.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
 import { tickErrorOf } from '../../protocol/ticks.ts';
 import type { ServerContext } from '../context.ts';

@@ -1,5 +1,6 @@
 import { DEFAULT_TTL_MS } from '../../client/options.ts';
 import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../errors.ts';
+import { LONGEST_PAGE } from '../../protocol/arguments.ts';
 import {
   type AnswerOf,
   acquireOptions,
@@ -9,7 +10,6 @@ import {
   grantFields,
   guarantees,
   id,
-  LONGEST_PAGE,
   type LockCall,
   lockState,
   lockType,
