@@ -239,8 +239,9 @@ export function decodeRequest(key: string, text: string, version: Version): Requ
   return record.state === 'held' ? { ...record, token: version } : record;
 }
 
+/** Writes a record, which has at least one field, with its format. A copy of the record with one more field would take longer. */
 export function stringify(record: object): string {
-  return JSON.stringify({ format: FORMAT, ...record });
+  return `{"format":${FORMAT},${JSON.stringify(record).slice(1)}`;
 }
 
 /** @param upgrade converts a record without a format number, if it has an older layout. */

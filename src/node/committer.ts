@@ -50,6 +50,7 @@ const ENDED_MEMORY = 10_000;
 export class Committer {
   readonly #options: CommitterOptions;
   readonly #maxConditions: number;
+  readonly #lanes: number;
   readonly #ended = new Set<string>();
   readonly #lastKnown = new LastKnown(HEAD_WINDOW);
   readonly #queue = new CommandQueue<Submission>();
@@ -59,6 +60,7 @@ export class Committer {
   constructor(options: CommitterOptions) {
     this.#options = options;
     this.#maxConditions = options.engine.maxConditions ?? Number.POSITIVE_INFINITY;
+    this.#lanes = options.engine.commitsAtOnce ?? 1;
   }
 
   /** Queues a command. The caller gets the answer after the commit. */
@@ -105,7 +107,7 @@ export class Committer {
 
   /** Starts the next batch. If many commands wait and the store can run several commits at once, starts more batches. */
   #pump(): void {
-    const lanes = this.#options.engine.commitsAtOnce ?? 1;
+    const lanes = this.#lanes;
     while (this.#queue.length > 0 && this.#queue.underWay < lanes) {
       const few = this.#queue.underWay > 0 && this.#queue.length < LANE_FROM;
       const fair = Math.max(LANE_FROM, Math.ceil(this.#queue.length / (lanes - this.#queue.underWay)));

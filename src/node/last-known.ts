@@ -69,8 +69,9 @@ export class LastKnown {
 
   note({ locks, requests }: Known): void {
     for (const [name, lock] of locks) {
-      const head = lock.head.length > this.#headWindow ? lock.head.slice(0, this.#headWindow) : lock.head;
-      update(this.#locks, name, lock.record === null ? undefined : { ...lock, head });
+      const isLong = lock.head.length > this.#headWindow;
+      const kept = isLong ? { ...lock, head: lock.head.slice(0, this.#headWindow) } : lock;
+      update(this.#locks, name, lock.record === null ? undefined : kept);
     }
     for (const [key, request] of requests)
       update(this.#requests, key, request.record === null ? undefined : request);

@@ -94,23 +94,24 @@ export function checkPermits(permits: unknown): asserts permits is number {
  * @returns the merged owner.
  * @throws InvalidArgumentError if `owner` is not an object of strings, or if the merged owner is larger than {@link OWNER_BYTES}.
  */
-export function checkOwner(owner: unknown, addTo: Owner = {}): Owner {
-  if (owner === undefined) return addTo;
-  if (!isObject(owner) || Object.values(owner).some((value) => typeof value !== 'string')) {
-    throw new InvalidArgumentError('owner', 'an object whose values are strings', owner);
+export function checkOwner(owner: unknown, addTo?: Owner): Owner {
+  if (owner === undefined) return addTo ?? {};
+  if (!isObject(owner)) throw notTexts(owner);
+  const whole = addTo === undefined ? owner : { ...addTo, ...owner };
+  // One UTF-16 unit needs at most six bytes in JSON. So most owners need no exact count.
+  let mostBytes = 2;
+  for (const key of Object.keys(whole)) {
+    const value = whole[key];
+    if (typeof value !== 'string') throw notTexts(owner);
+    mostBytes += 6 + (key.length + value.length) * 6;
   }
-  const whole: Owner = { ...addTo, ...(owner as Owner) };
-  if (isSurelySmall(whole)) return whole;
-  const bytes = Buffer.byteLength(JSON.stringify(whole));
+  const bytes = mostBytes <= OWNER_BYTES ? mostBytes : Buffer.byteLength(JSON.stringify(whole));
   if (bytes > OWNER_BYTES) {
     throw new InvalidArgumentError('owner', `at most ${OWNER_BYTES} bytes as JSON (it has ${bytes})`, owner);
   }
-  return whole;
+  return whole as Owner;
 }
 
-/** Whether an owner is certainly small enough, by a quick estimate. One UTF-16 unit needs at most six bytes in JSON. */
-function isSurelySmall(owner: Owner): boolean {
-  let bytes = 2;
-  for (const key of Object.keys(owner)) bytes += 6 + (key.length + (owner[key]?.length ?? 0)) * 6;
-  return bytes <= OWNER_BYTES;
+function notTexts(owner: unknown): InvalidArgumentError {
+  return new InvalidArgumentError('owner', 'an object whose values are strings', owner);
 }

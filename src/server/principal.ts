@@ -92,6 +92,7 @@ export class Principal {
 
   /** @throws ForbiddenError unless the client may use this session. */
   requireSession(session: string): void {
+    if (this === ANYBODY) return;
     this.requireSessions();
     if (!this.owns(session)) throw foreignSession();
   }
