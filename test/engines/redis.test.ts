@@ -64,14 +64,20 @@ describe.skipIf(!have)('with a Redis server', () => {
         { kind: 'committed', version },
       ]);
     }
-    // The connection breaks while two commits are on their way. Only the outcome of the last commit can be found later.
-    client.stream.pause();
-    const answers = Promise.allSettled([engine.commit([write('third')]), engine.commit([write('fourth')])]);
-    await expect.poll(async () => (await witness.list('fourth', 1)).length).toBe(1);
-    client.stream.destroy();
-    expect(await answers).toMatchObject([
+    const interrupted = async (keys: string[]) => {
+      client.stream.pause();
+      const answers = Promise.allSettled(keys.map((key) => engine.commit([write(key)])));
+      await expect.poll(async () => (await witness.list(keys.at(-1), 1)).length).toBe(1);
+      client.stream.destroy();
+      return answers;
+    };
+    const committed = { value: [{ kind: 'committed' }] };
+    expect(await interrupted(['x', 'y'])).toMatchObject([committed, committed]);
+    // Redis remembers two answers of an engine, as many as a node has commits under way.
+    expect(await interrupted(['p', 'q', 'r'])).toMatchObject([
       { reason: { code: 'PAWL_ENGINE_UNAVAILABLE', outcome: 'indefinite' } },
-      { value: [{ kind: 'committed' }] },
+      committed,
+      committed,
     ]);
     await engine.close();
     await witness.close();

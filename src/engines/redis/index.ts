@@ -30,17 +30,7 @@ import { redisFindings } from './findings.ts';
 import { Inboxes, type OpenSubscriber } from './inboxes.ts';
 import { FORMAT, PREPARE } from './prepare.ts';
 import { rightsFinding, TRY_RIGHTS } from './rights.ts';
-import {
-  CORRECT,
-  END,
-  FORGET,
-  KEEP_ALIVE,
-  LOOK,
-  OPEN,
-  RAISE,
-  READ,
-  TIMES_LEFT,
-} from './scripts.ts';
+import { CORRECT, END, FORGET, KEEP_ALIVE, LOOK, OPEN, RAISE, READ, TIMES_LEFT } from './scripts.ts';
 
 export type { RedisSubscriber } from '../../adapters/ioredis.ts';
 export { redisGuarantees } from '../guarantees.ts';
