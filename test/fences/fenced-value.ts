@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Bearer, MAX_TOKEN } from '../../src/fences/index.ts';
+import { expectReportedRefusal } from './reported-refusal.ts';
 
 /** A number behind a fence. It is 0 at the start. */
 export interface FencedValue {
@@ -51,6 +52,12 @@ export function fencedValue(make: () => Promise<FencedValue>): void {
           outcome: 'definite',
         }),
       );
+    });
+
+    it('S7: the client of a lease hears of its refused write, and of its refused raise', async () => {
+      const [written, raised] = [await make(), await make()];
+      await expectReportedRefusal((bearer) => written.write(bearer, 1));
+      await expectReportedRefusal((bearer) => raised.raise(bearer));
     });
 
     it.each(NO_TOKENS)('S7: refuses %s, and nothing is written', async (_what, bearer, code) => {

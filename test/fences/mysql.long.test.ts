@@ -12,6 +12,7 @@ import { PREVIOUS } from '../releases/release.ts';
 import { databaseFence } from './database-fences.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { tellPauses } from './pauses.ts';
+import { expectReportedRefusal } from './reported-refusal.ts';
 
 const have = haveMariadb();
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN' });
@@ -318,7 +319,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
       await pool.query('CREATE TABLE invoice (id INT PRIMARY KEY, paid INT, fence BIGINT NULL)');
       await pool.query('INSERT INTO invoice VALUES (1, 0, NULL)');
     });
-    const pay = async (token: bigint, id: number, paid: number) => {
+    const pay = async (token, id: number, paid: number) => {
       const column = columnFence(`invoice:${id}`, token);
       const [{ affectedRows }] = await pool.query<ResultSetHeader>(
         `UPDATE invoice SET paid = ?, ${column.set} WHERE id = ? AND ${column.where}`,
@@ -326,6 +327,11 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
       );
       return column.settle(pool, affectedRows, 'invoice WHERE id = ?', [id]);
     };
+
+    it('S7: the client of a lease hears of its refused write', async () => {
+      await pool.query('INSERT INTO invoice VALUES (3, 0, NULL)');
+      await expectReportedRefusal((bearer) => pay(bearer, 3, 1));
+    });
 
     it('S7: lets equal and higher tokens write, and tells a stale token from a row that is not there', async () => {
       expect(await pay(MAX_TOKEN - 1n, 1, 5)).toBe(true);

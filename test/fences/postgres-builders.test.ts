@@ -4,6 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { columnFence, installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
+import { expectReportedRefusal } from './reported-refusal.ts';
 
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN', resource: 'account:1', highest: 7n });
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
@@ -87,7 +88,7 @@ describe.skipIf(!havePostgres())('the fence in Postgres, by other ways', () => {
 
   describe('the column fence', () => {
     beforeEach(() => pool.query('DROP TRIGGER zzz_pawl_guard ON account'));
-    const write = async (token: bigint, id: number, to: number) => {
+    const write = async (token, id: number, to: number) => {
       const column = columnFence('account:1', token, { position: 3 });
       const { rowCount } = await pool.query(
         `UPDATE account SET value = $2, ${column.set} WHERE id = $1 AND ${column.where}`,
@@ -95,6 +96,9 @@ describe.skipIf(!havePostgres())('the fence in Postgres, by other ways', () => {
       );
       return column.settle(pool, rowCount, 'account WHERE id = $1', [id]);
     };
+
+    it('S7: the client of a lease hears of its refused write', () =>
+      expectReportedRefusal((bearer) => write(bearer, 1, 1)));
 
     it('S7: lets equal and higher tokens write, and tells a stale token from a row that is not there', async () => {
       expect(await write(7n, 1, 1)).toBe(true);

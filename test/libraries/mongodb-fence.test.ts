@@ -8,6 +8,7 @@ import { connect } from '../../src/index.ts';
 import { documentedPrograms, runProgram } from '../engines/server-tools.ts';
 import { fencedValue } from '../fences/fenced-value.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
+import { expectReportedRefusal } from '../fences/reported-refusal.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -81,6 +82,14 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     await expect(fence.transaction(client, 'invoice', first.token, add(1000))).rejects.toThrow(stale);
     expect(await total()).toBe(121);
     await pawl.close();
+  });
+
+  it('S7: the client of a lease hears once of its refused transaction or raise', async () => {
+    await expectReportedRefusal((bearer) => fence.transaction(client, 'a', bearer, add(1)));
+    await expectReportedRefusal((bearer) => fence.raise(client, 'b', bearer));
+    await expectReportedRefusal((bearer) =>
+      mongoose.connection.transaction((session) => fence.fenced(session, 'c', bearer)),
+    );
   });
 
   it('the program of the document does what it says', () => {
