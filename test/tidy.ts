@@ -37,7 +37,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   protocol: ['core', 'clock', 'engines', 'token', 'errors'],
   node: ['core', 'clock', 'caches', 'transient-map', 'engines', 'protocol', 'token', 'errors'],
-  fences: ['adapters', 'caches', 'same-class', 'sqlite-driver', 'token', 'option-names', 'as-json'],
+  fences: ['adapters', 'caches', 'clock', 'same-class', 'sqlite-driver', 'token', 'option-names', 'as-json'],
   client: [
     'adapters',
     'input',

@@ -46,3 +46,21 @@ export function overlay<T extends object>(target: T, members: Readonly<Record<Pr
     get: (_, name) => (Object.hasOwn(members, name) ? members[name] : Reflect.get(target, name)),
   });
 }
+
+/** A view of `target` whose method calls go through `handle`. Native methods and private fields need `target` itself as `this`. */
+export function around<T extends object>(
+  target: T,
+  handle: (method: PropertyKey, args: unknown[], call: () => unknown) => unknown,
+): T {
+  const view: T = new Proxy(target, {
+    get(_, name) {
+      const member = Reflect.get(target, name);
+      if (typeof member !== 'function' || name === 'constructor') return member;
+      return (...args: unknown[]) => {
+        const result = handle(name, args, () => member.apply(target, args));
+        return result === target ? view : result;
+      };
+    },
+  });
+  return view;
+}

@@ -1,4 +1,4 @@
-import { type Adapter, has } from './adapter.ts';
+import { type Adapter, around, has } from './adapter.ts';
 import {
   dialectNamed,
   numbered,
@@ -26,6 +26,10 @@ interface Connection {
   executeQuery(query: object): Promise<{ rows: Row[]; numAffectedRows?: bigint }>;
 }
 
+interface Provider {
+  provideConnection<T>(use: (connection: Connection) => Promise<T>, options?: object): Promise<T>;
+}
+
 interface Builder {
   setIsolationLevel(level: string): Builder;
   execute<T>(body: (tx: KyselyDatabase) => Promise<T>): Promise<T>;
@@ -33,10 +37,11 @@ interface Builder {
 
 export interface KyselyDatabase extends Connection {
   readonly isTransaction: boolean;
-  getExecutor(): {
+  getExecutor(): Provider & {
     readonly adapter: object;
-    provideConnection(use: (connection: Connection) => Promise<Connection>): Promise<Connection>;
+    withConnectionProvider(provider: Provider): unknown;
   };
+  withPlugin(plugin: object): KyselyDatabase;
   transaction(): Builder;
 }
 
@@ -51,16 +56,18 @@ export const kysely: Adapter<SqlHandle> = {
       dialect,
       owner: adapter,
       inTransaction: db.isTransaction,
+      mayHaveEnded: !db.getExecutor().constructor.name.includes('NotCommittedOrRolledBack'),
       ...statements(db, dialect),
-      surviveLoss: () => surviveLoss(db),
+      surviveLoss: async () => surviveLoss(await connectionOf(db)),
       transaction(body, guard) {
-        const builder = db.transaction();
         const isPostgres = dialect === 'postgres';
-        return (isPostgres ? builder.setIsolationLevel('read committed') : builder).execute(async (tx) => {
-          if (isPostgres) await surviveLoss(tx);
-          await guardKysely(tx, guard);
-          return body(tx, statements(tx, dialect));
-        });
+        const builder = lending(db, async (connection) => {
+          if (isPostgres) await surviveLoss(connection);
+          return guarded(connection, guard);
+        }).transaction();
+        return (isPostgres ? builder.setIsolationLevel('read committed') : builder).execute((tx) =>
+          body(tx, statements(tx, dialect)),
+        );
       },
     };
   },
@@ -74,12 +81,35 @@ function dialectOf(adapter: object | null): SqlDialect | undefined {
   );
 }
 
-function connectionOf(tx: KyselyDatabase): Promise<Connection> {
+export function connectionOf(tx: KyselyDatabase): Promise<Connection> {
   return tx.getExecutor().provideConnection(async (connection) => connection);
 }
 
-export async function guardKysely(tx: KyselyDatabase, guard: StatementGuard): Promise<void> {
-  guard.watch(await connectionOf(tx), 'executeQuery', ({ sql }: { sql: string }) => sql);
+const NO_CHANGE = {
+  transformQuery: ({ node }: { node: unknown }) => node,
+  transformResult: async ({ result }: { result: unknown }) => result,
+};
+
+/** A copy of `db` whose transactions run their statements on what `lend` makes of the connection. */
+function lending(db: KyselyDatabase, lend: (connection: Connection) => Promise<Connection>): KyselyDatabase {
+  // A plugin gives the copy an executor of its own.
+  const copy = db.withPlugin(NO_CHANGE);
+  copy.getExecutor().withConnectionProvider = (provider) =>
+    db.getExecutor().withConnectionProvider({
+      provideConnection: (use, options) =>
+        provider.provideConnection(async (connection) => use(await lend(connection)), options),
+    });
+  return copy;
+}
+
+/** Older versions of Kysely go on sending the statements of a transaction after its end. */
+function guarded(connection: Connection, guard: StatementGuard): Connection {
+  return around(connection, (method, [query], call) => {
+    const { sql = '' } = (query ?? {}) as { sql?: string };
+    if (method === 'executeQuery') return guard.send(sql, async () => call());
+    if (method === 'streamQuery') guard.check(sql);
+    return call();
+  });
 }
 
 function compiled(sql: unknown, parameters: readonly unknown[] = []): object {
@@ -102,8 +132,7 @@ const surviving = new WeakSet<Connection>();
  * When Postgres ends an idle transaction, the client of `pg` emits `error`. Kysely does not listen, so the process would end, and
  * Kysely hides the client. But `pg` hands its protocol connection to a query with `submit`, and the error is thrown through there.
  */
-async function surviveLoss(tx: KyselyDatabase): Promise<void> {
-  const connection = await connectionOf(tx);
+async function surviveLoss(connection: Connection): Promise<void> {
   if (surviving.has(connection)) return;
   surviving.add(connection);
   const submit = (wire: { emit(event: string, ...args: unknown[]): unknown }) => {

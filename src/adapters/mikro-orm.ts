@@ -1,5 +1,5 @@
 import { type Adapter, has } from './adapter.ts';
-import { guardKysely, type KyselyDatabase } from './kysely.ts';
+import { connectionOf, type KyselyDatabase } from './kysely.ts';
 import { dialectNamed, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
 
 /** A `MikroORM`, or an `EntityManager` of it. */
@@ -46,7 +46,8 @@ export const mikroOrm: Adapter<SqlHandle> = {
           if (tx === undefined)
             throw new Error('MikroORM began no transaction. Remove "disableTransactions".');
           // MikroORM 7 runs on Kysely. Earlier versions run on Knex, which refuses statements after the end.
-          if (has(tx, 'getExecutor')) await guardKysely(tx, guard);
+          if (has(tx, 'getExecutor'))
+            guard.watch(await connectionOf(tx), 'executeQuery', ({ sql }: { sql: string }) => sql, true);
           return body(fork, { ...statements(fork, tx), flush: () => fork.flush() });
         }, options),
       outside: (text) => statements(em, undefined).change(text),

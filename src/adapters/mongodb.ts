@@ -68,6 +68,11 @@ function mayHideDatabase(client: Driver): boolean {
   return options?.driverInfo?.name === 'Mongoose' && !/:\/\/[^/]*\/[^?]/.test(s?.url ?? '');
 }
 
+/** A model of Mongoose has the same methods, but is a function. Its schema would drop the fields of a fence. */
+export function isCollection(object: unknown): boolean {
+  return typeof object === 'object' && has(object, 'updateOne', 'findOne');
+}
+
 export function isDatabaseName(name: unknown): name is string {
   return typeof name === 'string' && /^[^/\\. "$\0]{1,63}$/.test(name);
 }

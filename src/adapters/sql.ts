@@ -41,11 +41,16 @@ export interface StatementGuard {
    * Passes all calls of a method through {@link send}, until the transaction has ended.
    *
    * @param textOf gives the statement for the method's first argument
+   * @param isShared the object serves others once the library has sent COMMIT or ROLLBACK. From then on, the library itself must
+   *   refuse the statements of the work.
    */
-  watch<A>(object: object, method: string, textOf: (argument: A) => string): void;
+  watch<A>(object: object, method: string, textOf: (argument: A) => string, isShared?: boolean): void;
   /** Tells the guard that the server has ended the transaction. */
   ended(): void;
 }
+
+/** Runs a statement on another connection than that of a transaction. */
+export type RunOutside = (text: string) => Promise<unknown>;
 
 /** A user's client of an SQL database, whatever its library. */
 export interface SqlHandle<Tx = unknown> extends SqlStatements {
@@ -54,10 +59,12 @@ export interface SqlHandle<Tx = unknown> extends SqlStatements {
   readonly owner: object;
   /** Whether the object is a transaction. `undefined` for a single connection, where only the server knows. */
   readonly inTransaction: boolean | undefined;
+  /** For a transaction: the library sends its statements even after its end, so only the database knows whether it is open. */
+  readonly mayHaveEnded?: boolean;
   /** Begins a transaction and calls `body`. Commits if `body` resolves, and rolls back if it rejects. */
   transaction<T>(body: (tx: Tx, inside: SqlTransaction) => Promise<T>, guard: StatementGuard): Promise<T>;
-  /** For a transaction: runs a statement on another connection. MySQL needs this to create a table without a commit. */
-  outside?(text: string): Promise<unknown>;
+  /** For a transaction: runs a statement on another connection. The fence creates its tables with it. */
+  readonly outside?: RunOutside;
   /** For a transaction: why `lease.fence` cannot protect it, and what to do instead. */
   readonly unfenceable?: string | undefined;
   /** For a transaction: keeps the process alive if the server ends its connection, as Postgres does after the idle limit. */

@@ -1,4 +1,4 @@
-import { type Adapter, has } from './adapter.ts';
+import { type Adapter, around, has } from './adapter.ts';
 import type { Row, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
 
 const RUNNING = new Set<PropertyKey>(['run', 'get', 'all', 'iterate']);
@@ -27,21 +27,3 @@ export const sqlite: Adapter<SyncSqliteHandle> = {
     };
   },
 };
-
-/** A view of `target` whose method calls go through `handle`. Native methods need `target` itself as `this`. */
-function around<T extends object>(
-  target: T,
-  handle: (method: PropertyKey, args: unknown[], call: () => unknown) => unknown,
-): T {
-  const view: T = new Proxy(target, {
-    get(_, name) {
-      const member = Reflect.get(target, name);
-      if (typeof member !== 'function' || name === 'constructor') return member;
-      return (...args: unknown[]) => {
-        const result = handle(name, args, () => member.apply(target, args));
-        return result === target ? view : result;
-      };
-    },
-  });
-  return view;
-}

@@ -1,3 +1,4 @@
+import type { RunOutside } from '../adapters/sql.ts';
 import type { Clock } from '../clock.ts';
 import type { LockService } from '../protocol/service.ts';
 import type { Announcer } from './events.ts';
@@ -9,4 +10,6 @@ export interface ClientContext {
   readonly clock: Clock;
   readonly announcer: Announcer;
   readonly refusedWrites: RefusedWrites;
+  /** Runs a statement in the store, if that is a Postgres database. */
+  readonly runInPostgres?: RunOutside | undefined;
 }

@@ -114,7 +114,7 @@ abstract class Held implements AsyncDisposable {
    * @throws as {@link Lease.transaction}; FenceUsageError outside a transaction
    */
   fence<D extends OpenTransaction>(tx: D, place?: TokenPlace<D>): Promise<void> {
-    return fenceTransaction(tx, () => this.checksForWrite(), place);
+    return fenceTransaction(tx, () => this.checksForWrite(), place, this.request.context.runInPostgres);
   }
 
   /**

@@ -13,6 +13,7 @@ import { checkTracer } from '../protocol/tracer.ts';
 import type { Token } from '../token.ts';
 import { nullIfHeld } from './acquisition.ts';
 import { type BreakSettings, breakLock } from './break-lock.ts';
+import type { ClientContext } from './context.ts';
 import { type Campaign, type ElectSettings, elect, observe } from './election.ts';
 import { Announcer, type PawlEventName, type PawlEvents } from './events.ts';
 import { type JobInterval, TickWarnings } from './job-schedule.ts';
@@ -67,7 +68,12 @@ export class Pawl implements AsyncDisposable {
   #closing: Promise<void> | undefined;
 
   /** @param closeStore closes the store. Called at the end of `close()`. */
-  constructor(service: LockService, options: PawlOptions = {}, closeStore?: () => Promise<void>) {
+  constructor(
+    service: LockService,
+    options: PawlOptions = {},
+    closeStore?: () => Promise<void>,
+    runInPostgres?: ClientContext['runInPostgres'],
+  ) {
     const { clock = systemClock, tracer, meter } = options;
     checkTracer(tracer);
     this.#tracing = tracer === undefined ? undefined : new Tracing(tracer, service);
@@ -78,7 +84,13 @@ export class Pawl implements AsyncDisposable {
     this.#closeStore = closeStore;
     const announcer = this.#announcer;
     this.#refusedWrites = new RefusedWrites({ service, clock, announcer });
-    this.#keeper = new LeaseKeeper({ service, clock, announcer, refusedWrites: this.#refusedWrites });
+    this.#keeper = new LeaseKeeper({
+      service,
+      clock,
+      announcer,
+      refusedWrites: this.#refusedWrites,
+      runInPostgres,
+    });
     this.#metering =
       meter === undefined ? undefined : new Metering(meter, clock, announcer, () => this.#keeper.heldLocks);
   }

@@ -194,6 +194,9 @@ export interface Engine {
   /** Checks the settings of the store that matter for its guarantees. Some stores do not report all settings. */
   check?(): Promise<readonly Finding[]>;
 
+  /** Only for a store in Postgres: runs a statement there. `lease.fence` creates its tables with it, outside the user's transaction. */
+  runInPostgres?(text: string): Promise<unknown>;
+
   /**
    * Stops all timers and closes the connections that the engine has opened. Does not end sessions. A second call waits for the
    * first one.

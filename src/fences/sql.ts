@@ -67,13 +67,20 @@ export function highestInColumn(rows: readonly { readonly highest: string | null
  */
 export function firstText(resource: string, rows: readonly Row[]): string | undefined {
   if (Array.isArray(rows) && rows.length === 0) return undefined;
-  let value: unknown = rows?.[0];
-  // Some clients put the columns into one object for each table.
-  while (typeof value === 'object' && value !== null && !(value instanceof Uint8Array))
-    [value] = Object.values(value);
-  if (value instanceof Uint8Array) return Buffer.from(value).toString();
-  if (typeof value === 'string') return value;
-  throw unreadable(resource, 'the client gave no rows of text');
+  return textsOf(resource, rows)[0];
+}
+
+/** Like {@link firstText}, for all columns of a row that must exist. */
+export function textsOf(resource: string, rows: readonly Row[]): string[] {
+  const textsIn = (value: unknown): string[] => {
+    if (typeof value === 'string') return [value];
+    if (value instanceof Uint8Array) return [Buffer.from(value).toString()];
+    // Some clients put the columns into one object for each table.
+    const inner = typeof value === 'object' && value !== null ? Object.values(value) : [];
+    if (inner.length === 0) throw unreadable(resource, 'the client gave no rows of text');
+    return inner.flatMap(textsIn);
+  };
+  return textsIn(rows?.[0]);
 }
 
 /** Like {@link firstText}, for a stored token. */

@@ -81,7 +81,7 @@ export class Guard implements StatementGuard {
     return sent;
   }
 
-  watch<A>(object: object, method: string, textOf: (argument: A) => string): void {
+  watch<A>(object: object, method: string, textOf: (argument: A) => string, isShared = false): void {
     const own = Object.getOwnPropertyDescriptor(object, method);
     const original = Reflect.get(object, method);
     const watched = (...args: [A, ...unknown[]]) => {
@@ -89,8 +89,8 @@ export class Guard implements StatementGuard {
       const send = () => original.apply(object, args);
       if (this.#phase === 'working' || text === this.#own || !endsTransaction(text, this.#dialect))
         return this.send(text, send);
-      // The library ends its transaction. Then it gives the connection to others.
-      this.release();
+      // The library ends its transaction.
+      if (isShared) this.release();
       return send();
     };
     Object.defineProperty(object, method, { value: watched, configurable: true, writable: true });

@@ -8,6 +8,7 @@ import type {
 } from '../adapters/list.ts';
 import { handleOf } from '../adapters/list.ts';
 import type { RedisArgument } from '../adapters/redis.ts';
+import type { RunOutside } from '../adapters/sql.ts';
 import type { Checks } from './bearer.ts';
 import { handleFor } from './clients.ts';
 import { FenceUsageError } from './errors.ts';
@@ -84,7 +85,7 @@ type AnyWork = (tx: unknown) => unknown;
 interface Tokens<H> {
   transaction(handle: H, checks: Checks, work: AnyWork): Promise<unknown>;
   /** Checks the tokens in a transaction that is open. */
-  fence?(handle: H, checks: Checks): Promise<void> | void;
+  fence?(handle: H, checks: Checks, inPostgresStore?: RunOutside): Promise<void> | void;
 }
 
 interface Dialect<H> {
@@ -153,22 +154,33 @@ export async function fencedTransaction(
  * Checks the tokens in a transaction that somebody else has begun. For a synchronous client it throws at once, because its
  * transaction cannot wait for a promise.
  *
+ * @param inPostgresStore runs a statement in the store of the locks, which may be the transaction's database
  * @throws as {@link fencedTransaction}; FenceUsageError outside a transaction
  */
-export function fenceTransaction(tx: unknown, checksOf: () => Checks, place: object = {}): Promise<void> {
+export function fenceTransaction(
+  tx: unknown,
+  checksOf: () => Checks,
+  place: object = {},
+  inPostgresStore?: RunOutside,
+): Promise<void> {
   try {
-    return Promise.resolve(fence(tx, checksOf(), place));
+    return Promise.resolve(fence(tx, checksOf(), place, inPostgresStore));
   } catch (error) {
     if (handleOf(tx)?.dialect === 'sqlite-sync') throw error;
     return Promise.reject(error);
   }
 }
 
-function fence(tx: unknown, checks: Checks, place: object): Promise<void> | void {
+function fence(
+  tx: unknown,
+  checks: Checks,
+  place: object,
+  inPostgresStore?: RunOutside,
+): Promise<void> | void {
   const [{ resource }] = checks;
   const [handle, tokens] = tokensOf(resource, tx, place);
   if ('unfenceable' in handle && handle.unfenceable) throw new FenceUsageError(resource, handle.unfenceable);
-  if (tokens.fence !== undefined) return tokens.fence(handle, checks);
+  if (tokens.fence !== undefined) return tokens.fence(handle, checks, inPostgresStore);
   throw new FenceUsageError(
     resource,
     `A transaction of ${handle.dialect} cannot be fenced from inside. Use lease.transaction.`,

@@ -64,6 +64,7 @@ export const CELLS: readonly Cell[] = [
   row('Drizzle on postgres.js', ['Postgres'], drizzleOnPostgresJs),
   row('Drizzle on libsql', ['SQLite'], drizzle, { support: 'use better-sqlite3' }),
   row('Kysely', SQL, kysely, NO_NESTING),
+  row('Kysely, oldest', SQL, oldest(kysely, 'kysely'), NO_NESTING),
   row('Knex', SQL, knex),
   row('TypeORM', ['Postgres', 'MySQL'], typeorm),
   row('TypeORM', ['SQLite'], typeorm, { support: 'all transactions share one connection' }),

@@ -1,4 +1,4 @@
-import { has } from '../../adapters/adapter.ts';
+import { isPlainPool } from '../../adapters/legacy/plain-sql.ts';
 import { handleOf, type OrmClient, sourceOf } from '../../adapters/list.ts';
 import type { ConnectionSource } from '../../adapters/sql.ts';
 import { InvalidArgumentError } from '../../errors.ts';
@@ -70,8 +70,7 @@ const PARSERS = new Map<number, (text: string) => unknown>([
  */
 export async function ownPool(client: unknown): Promise<OwnPool> {
   const handle = handleOf(client);
-  if (handle === undefined && has<Required<PostgresPool>>(client, 'connect', 'query'))
-    return borrowedPool(client);
+  if (handle === undefined && isPlainPool<Required<PostgresPool>>(client)) return borrowedPool(client);
   if (handle === undefined) throw new InvalidArgumentError('pool', 'a Pool of pg', client);
   const source = sourceOf(handle, 'postgres');
   if ('reason' in source)

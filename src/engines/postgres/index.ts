@@ -119,6 +119,10 @@ class PostgresEngine implements Engine {
     await this.#database.finish([]);
   }
 
+  runInPostgres(text: string): Promise<unknown> {
+    return this.#database.query(text, []);
+  }
+
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
     const parts = await this.#read(
       keys,

@@ -1,5 +1,14 @@
+import { failureOf } from '../../adapters/aws-failure.ts';
+import {
+  type DynamodbDocumentLike,
+  type DynamodbInput,
+  type DynamodbLike,
+  type DynamodbPut,
+  type DynamodbUpdate,
+  type DynamodbWritten,
+  driverOf,
+} from '../../adapters/dynamodb.ts';
 import type { Token } from '../../token.ts';
-import { failureOf } from '../aws-failure.ts';
 import {
   type Bearer,
   type BearerRules,
@@ -12,15 +21,6 @@ import {
 import { FenceUsageError, StaleTokenError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../layout.ts';
 import { DIGITS, parseSortable, sortable } from '../sortable-token.ts';
-import {
-  type DynamodbDocumentLike,
-  type DynamodbInput,
-  type DynamodbLike,
-  type DynamodbPut,
-  type DynamodbUpdate,
-  type DynamodbWritten,
-  driverOf,
-} from './client.ts';
 
 type Item = Readonly<Record<string, unknown>>;
 

@@ -1,5 +1,4 @@
-import { has } from '../../adapters/adapter.ts';
-import { failureOf, type MongoCollection, type MongoDocument } from '../../adapters/mongodb.ts';
+import { failureOf, isCollection, type MongoCollection, type MongoDocument } from '../../adapters/mongodb.ts';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
@@ -57,8 +56,7 @@ export function documentFence(
 ): DocumentFence {
   checkRules(options, { field: 1 });
   const { field = 'pawl_token', ...rules } = options;
-  // A model of Mongoose is a function. Its schema would drop the token.
-  if (typeof collection !== 'object' || !has(collection, 'updateOne', 'findOne')) {
+  if (!isCollection(collection)) {
     throw new FenceUsageError(
       'mongodb',
       'A document fence needs a Collection of mongodb. With Mongoose, pass Model.collection.',

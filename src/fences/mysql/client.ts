@@ -1,6 +1,5 @@
-import { has } from '../../adapters/adapter.ts';
 import { databaseError } from '../../adapters/errors.ts';
-import { type MysqlClient, type MysqlPool, mysqlConnection, mysqlPool } from '../../adapters/mysql2.ts';
+import { plainMysql } from '../../adapters/legacy/plain-sql.ts';
 import type { SqlHandle } from '../../adapters/sql.ts';
 import { sqlHandleFor } from '../clients.ts';
 
@@ -11,10 +10,7 @@ export const LOCKED = 1205;
 
 /** The handle for a client of a known library, or for an object that only has `getConnection` or `query`. */
 export function mysqlHandle(resource: string, client: unknown): SqlHandle {
-  return sqlHandleFor('mysql', resource, client, () => {
-    if (has<MysqlPool>(client, 'getConnection')) return mysqlPool(client);
-    return has<MysqlClient>(client, 'query') ? mysqlConnection(client) : undefined;
-  });
+  return sqlHandleFor('mysql', resource, client, plainMysql);
 }
 
 /**

@@ -1,10 +1,19 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
+import { systemClock, within } from '../../clock.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
+import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
-import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, hex, outsideTransaction } from '../sql.ts';
+import {
+  checkFenceTable,
+  DEFAULT_TABLE,
+  firstText,
+  firstToken,
+  hex,
+  outsideTransaction,
+  textsOf,
+} from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
 import { endedEarly } from '../statement-guard.ts';
@@ -22,6 +31,8 @@ const NOT_ALLOWED = [1044, 1142];
 const NOT_WAITING = 3572;
 /** Error numbers after which InnoDB has rolled back: a deadlock, a full lock table, and MariaDB's write conflict. */
 const ROLLED_BACK = [DEADLOCK, 1206, 1020];
+/** How long a transaction waits for another connection, in ms. All connections of a pool may be in transactions that wait. */
+const OUTSIDE_LIMIT_MS = 4000;
 const REPETITIONS = 5;
 const LONGEST_NAME = 2048;
 /** A savepoint ends with its transaction, so its release shows that this transaction is open. */
@@ -79,7 +90,7 @@ export class MysqlTokens {
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
     const [{ resource }] = checks;
     if (handle.inTransaction === false) throw outsideTransaction(resource);
-    if (handle.inTransaction === undefined) {
+    if (handle.inTransaction === undefined || handle.mayHaveEnded) {
       await handle.change(SAVEPOINT);
       await release(handle, () => outsideTransaction(resource));
     }
@@ -88,7 +99,8 @@ export class MysqlTokens {
       await this.raise(handle, check).catch(async (error) => {
         // If only the first row is missing, this transaction has locked its place.
         if (outside === undefined || databaseError(error).errno !== NO_SUCH_TABLE) throw error;
-        await this.#create(outside);
+        if (!(await within(systemClock, OUTSIDE_LIMIT_MS, this.#create(outside))))
+          throw notYetCreated(this.table);
         await this.raise(handle, check);
       });
     }
@@ -106,6 +118,7 @@ export class MysqlTokens {
           `SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${key} ${lock}`,
         ),
       );
+    if (this.#fatal === undefined) await this.checkFormat(client);
     const isNear = `AND (forgotten.token >= ${floor} OR EXISTS (SELECT 1 FROM ${table} known WHERE known.resource = ${name}))`;
     // The row with the empty name stores the lowest token that `forget` still allows. Each check locks this row, so `forget`
     // cannot run at the same time. Libraries hide what an upsert did, so the next statement reads it.
@@ -117,11 +130,8 @@ export class MysqlTokens {
         const { errno } = databaseError(error);
         if (errno === NO_SUCH_TABLE || errno === TABLE_TOO_NEW) throw notMigrated(resource, table, error);
         if (NOT_ALLOWED.includes(errno)) throw lacksRights(table, error);
-        if (this.#fatal === undefined) await this.checkFormat(client);
-        throw error;
+        throw errno === LOCKED ? kept(resource, error) : error;
       });
-    // Not earlier, because a read could fix the transaction's snapshot before the check.
-    if (this.#fatal === undefined) await this.checkFormat(client);
     const honoured = await stored(name, 'FOR UPDATE');
     if (honoured === token) return;
     const forgotten = await stored("''", 'LOCK IN SHARE MODE');
@@ -137,12 +147,16 @@ export class MysqlTokens {
 
   /** @returns whether the table exists @throws FenceVersionError if a newer version of Pawl has changed it */
   async checkFormat(client: SqlStatements): Promise<boolean> {
-    const text = `SELECT CAST(CONCAT(@@innodb_rollback_on_timeout + 0, ' ', table_comment) AS CHAR) AS state
-      FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '${this.table}'`;
-    const state = firstText(this.table, await client.rows(text));
-    if (state === undefined) return false;
-    checkFormat(this.table, state);
-    this.#fatal = state.startsWith('0') ? ROLLED_BACK : [...ROLLED_BACK, LOCKED];
+    const { table } = this;
+    // A query of `information_schema` would fix the transaction's snapshot, perhaps before the check of a further token.
+    const rows = await client.rows(`SHOW CREATE TABLE ${table}`).catch((error) => {
+      const { errno } = databaseError(error);
+      if (errno !== NO_SUCH_TABLE) throw NOT_ALLOWED.includes(errno) ? lacksRights(table, error) : error;
+    });
+    if (rows === undefined) return false;
+    checkFormat(table, textsOf(table, rows).join(' '));
+    const setting = await client.rows('SELECT CAST(@@innodb_rollback_on_timeout + 0 AS CHAR) AS setting');
+    this.#fatal = firstText(table, setting) === '0' ? ROLLED_BACK : [...ROLLED_BACK, LOCKED];
     return true;
   }
 
@@ -226,6 +240,25 @@ function notMigrated(resource: string, table: string, cause?: unknown): FenceUsa
     `The table ${table} of the fences does not exist, or is not complete. Call mysqlFence().migrate(db) once, outside a transaction.`,
     { cause: new NotMigrated('The table or its first row is missing.', { cause }) },
   );
+}
+
+function notYetCreated(table: string): FenceBusyError {
+  return new FenceBusyError(
+    table,
+    `The table ${table} of the fences does not exist, and no other connection has created it within ${OUTSIDE_LIMIT_MS} ms. ` +
+      'Repeat the transaction, or call mysqlFence().migrate(db) at the start of your program.',
+  );
+}
+
+function kept(resource: string, cause: unknown): FenceBusyError {
+  const error = new FenceBusyError(
+    resource,
+    `Another transaction has kept the fence of "${resource}" for longer than innodb_lock_wait_timeout. Try again. ` +
+      'If it stays busy, a holder has stopped inside its transaction: end its connection with KILL.',
+    { cause },
+  );
+  // Programs repeat a transaction after this error number.
+  return Object.assign(error, { errno: LOCKED });
 }
 
 function lacksRights(table: string, cause: unknown): FenceUsageError {

@@ -1,6 +1,5 @@
-import { has } from '../../adapters/adapter.ts';
-import { type PostgresConnection, type PostgresPool, pgConnection, pgPool } from '../../adapters/pg.ts';
-import { numbered, type SqlHandle } from '../../adapters/sql.ts';
+import { plainPostgres } from '../../adapters/legacy/plain-sql.ts';
+import type { SqlHandle } from '../../adapters/sql.ts';
 import { sqlHandleFor } from '../clients.ts';
 import { FenceUsageError } from '../errors.ts';
 import { hex } from '../sql.ts';
@@ -15,28 +14,7 @@ export interface PostgresClient {
 
 /** The handle for a client of a known library, or for an object that only has `query` or `connect`. */
 export function postgresHandle(resource: string, client: unknown): SqlHandle {
-  return sqlHandleFor('postgres', resource, client, () => {
-    const isPool = has(client, 'connect') && ('totalCount' in client || !('query' in client));
-    if (isPool) return pgPool(client as PostgresPool);
-    return has<PostgresConnection>(client, 'query') ? plainHandle(client) : undefined;
-  });
-}
-
-/** Any library can be behind `query`, so it gets one statement at a time, and its answers have several forms. */
-function plainHandle(client: PostgresConnection): SqlHandle {
-  const { script: _, ...connection } = pgConnection(client);
-  return {
-    ...connection,
-    rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
-    change: async (text, values) =>
-      (await client.query(numbered(text, values), values && [...values]))?.rowCount ?? 0,
-  };
-}
-
-export function rowsOf<Row>(answer: unknown): Row[] {
-  if (!Array.isArray(answer)) return (answer as { rows: Row[] } | undefined)?.rows as Row[];
-  // Some libraries answer with the rows and their description.
-  return answer.length === 2 && Array.isArray(answer[0]) ? answer[0] : answer;
+  return sqlHandleFor('postgres', resource, client, plainPostgres);
 }
 
 /** An SQL expression for `text`. It means the same with all settings of the connection, and in all libraries. */

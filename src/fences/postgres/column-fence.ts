@@ -1,8 +1,8 @@
+import { rowsOf } from '../../adapters/legacy/plain-sql.ts';
 import { type Bearer, checkResource, claimOf } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { highestInColumn, identifier, settleColumn } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import { rowsOf } from './client.ts';
 
 /** A Postgres client that can run a query with parameters. */
 export interface PostgresReader {

@@ -1,3 +1,4 @@
+import { rowsOf } from '../../adapters/legacy/plain-sql.ts';
 import { FenceUsageError } from '../errors.ts';
 import {
   checkColumns,
@@ -16,15 +17,7 @@ import {
 } from '../guard.ts';
 import { identifier } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import {
-  checkSchema,
-  checkText,
-  literal,
-  type PostgresClient,
-  postgresHandle,
-  rowsOf,
-  textValue,
-} from './client.ts';
+import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, textValue } from './client.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
 
 /** Options of `installGuard`. */

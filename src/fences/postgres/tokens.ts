@@ -1,5 +1,5 @@
 import { databaseError } from '../../adapters/errors.ts';
-import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
+import type { RunOutside, SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { parseToken } from '../../token.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf } from '../bearer.ts';
 import { FenceUsageError, TokenJumpError } from '../errors.ts';
@@ -60,10 +60,14 @@ export class PostgresTokens {
   }
 
   /** Checks the tokens in a transaction that is open. */
-  async fence(handle: SqlHandle, checks: Checks): Promise<void> {
+  async fence(handle: SqlHandle, checks: Checks, inStore?: RunOutside): Promise<void> {
     if (handle.inTransaction === false) throw outsideTransaction(checks[0].resource);
     await handle.surviveLoss?.();
-    await this.#prepare(handle);
+    // The store comes first, because the user's pool may have no free connection.
+    await this.#prepare(
+      handle,
+      [inStore, handle.outside].filter((run) => run !== undefined),
+    );
     for (const check of checks) await this.#check(handle, check, [SAVEPOINT, `RELEASE ${SAVEPOINT}`]);
   }
 
@@ -86,8 +90,9 @@ export class PostgresTokens {
     await this.#check(client, check, [], false);
   }
 
-  async #prepare(client: SqlStatements): Promise<void> {
-    if (this.#installed?.isLasting !== true) this.#installed = await prepareSchema(client, this.schema);
+  async #prepare(client: SqlStatements, outside?: readonly RunOutside[]): Promise<void> {
+    if (this.#installed?.isLasting !== true)
+      this.#installed = await prepareSchema(client, this.schema, outside);
   }
 
   /** @param before statements that run before the check, in the same round trip if the client can */

@@ -1,5 +1,5 @@
+import { failureOf } from '../../adapters/aws-failure.ts';
 import type { Token } from '../../token.ts';
-import { failureOf } from '../aws-failure.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { ContentionError, FenceUsageError, WriteUnknownError } from '../errors.ts';
 import type { S3Head, S3Like, S3Put } from './client.ts';

@@ -1,9 +1,13 @@
 import type { Row, SqliteDatabase } from '../../adapters/sql.ts';
+import { sqliteResultCode } from '../../sqlite-driver.ts';
 import { FenceBusyError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { firstText } from '../sql.ts';
 
 export type { SqliteDatabase };
+
+/** Result code: the database is locked. */
+const BUSY = 5;
 
 export function hasTable(db: SqliteDatabase, table: string): boolean {
   return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").get(table) !== undefined;
@@ -17,6 +21,14 @@ export function pragma(db: { prepare(sql: string): { get(): unknown } }, name: s
 /** SQLite keeps a comment inside the brackets as part of the table's definition. */
 export function fenceTable(table: string): string {
   return `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT PRIMARY KEY, token INTEGER NOT NULL /* ${formatComment()} */) WITHOUT ROWID`;
+}
+
+/**
+ * A statement that deletes nothing, and only locks the database for other writers. A transaction waits for them only if it has not
+ * read yet, so this comes before a look at the table.
+ */
+export function reservation(table: string): string {
+  return `DELETE FROM ${table} WHERE 0`;
 }
 
 /** A query for the definition of a table. @param table a checked name, with or without that of a database */
@@ -107,10 +119,6 @@ export function whenFreeInOwn<T>(resource: string, act: () => T): T {
   }
 }
 
-/**
- * Whether SQLite has reported that the database is locked. `node:sqlite` and `better-sqlite3` report this in different fields.
- */
 function isBusy(error: unknown): boolean {
-  const { errcode, code } = (error ?? {}) as { errcode?: unknown; code?: unknown };
-  return (Number(errcode) & 0xff) === 5 || String(code).startsWith('SQLITE_BUSY');
+  return sqliteResultCode(error) === BUSY;
 }

@@ -17,6 +17,7 @@ import {
   atomically,
   createFenceTable,
   inTransaction,
+  reservation,
   type SqliteDatabase,
   whenFree,
   whenFreeInOwn,
@@ -92,8 +93,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
      RETURNING 1 AS honoured`,
   );
   const current = db.prepare(`SELECT 1 FROM ${table} WHERE resource = ? AND token = ?`);
-  // This deletes nothing. It only makes SQLite lock the database for other writers.
-  const reserve = db.prepare(`DELETE FROM ${table} WHERE 0 RETURNING 1`);
+  const reserve = db.prepare(`${reservation(table)} RETURNING 1`);
   const begin = db.prepare('BEGIN IMMEDIATE');
   const commit = db.prepare('COMMIT');
   // The token is read as text, because a JavaScript number is not exact enough.

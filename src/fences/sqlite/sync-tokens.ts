@@ -1,10 +1,10 @@
 import type { SyncSqliteHandle } from '../../adapters/sql.ts';
 import { type Checks, checkSynchronous } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
-import { outsideTransaction } from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { rolledBack, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
 import { endsTransaction } from '../statement-kinds.ts';
-import { inTransaction, type SqliteDatabase } from './client.ts';
+import { inTransaction, reservation, type SqliteDatabase } from './client.ts';
 import { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
 
 /** The databases on which a work is running. A statement that was prepared in one work also runs in the next. */
@@ -51,9 +51,20 @@ export class SyncSqliteTokens {
   /** Checks the tokens in a transaction that is open. It does all its work before it returns, so the caller need not wait. */
   fence({ database }: SyncSqliteHandle, checks: Checks): void {
     if (!inTransaction(database)) throw outsideTransaction(checks[0].resource, 'Begin one first.');
-    // A fence that is made here is not kept, because a rollback may remove its table.
-    const fence = this.#fence ?? sqliteFence(database, this.#options);
+    const fence = this.#fence ?? this.#fenceInTransaction(database);
     for (const { resource, bearer } of checks) fence.raise(resource, bearer);
+  }
+
+  /** This fence is not kept, because a rollback may remove its table. */
+  #fenceInTransaction(database: SqliteDatabase): SqliteFence {
+    const { table = DEFAULT_TABLE } = this.#options;
+    checkFenceTable(table);
+    try {
+      database.exec(reservation(table));
+    } catch {
+      // The table may be missing. The next statements report all other errors.
+    }
+    return sqliteFence(database, this.#options);
   }
 }
 

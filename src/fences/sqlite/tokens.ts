@@ -6,7 +6,7 @@ import { checkFormat } from '../format.ts';
 import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, outsideTransaction } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
-import { definitionOf, fenceTable } from './client.ts';
+import { definitionOf, fenceTable, reservation } from './client.ts';
 import { guardTables } from './guard-tables.ts';
 
 /** Checks tokens in one table of SQLite, through a library whose transactions are asynchronous. */
@@ -49,8 +49,13 @@ export class SqliteTokens {
 
   /** Checks the tokens in a transaction that is open. A table that this creates is part of the transaction. */
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
-    if (handle.inTransaction !== true) throw outsideTransaction(checks[0].resource);
-    if (!this.#isPrepared) await this.#prepare(handle);
+    if (handle.inTransaction !== true || (handle.mayHaveEnded && (await isIdle(handle))))
+      throw outsideTransaction(checks[0].resource);
+    if (!this.#isPrepared) {
+      // The table may be missing. The next statements report all other errors.
+      await handle.change(reservation(this.#table)).catch(() => {});
+      await this.#prepare(handle);
+    }
     for (const check of checks) await this.#check(handle, check);
   }
 
@@ -74,6 +79,14 @@ export class SqliteTokens {
     const highest = firstToken(resource, await client.rows(text));
     if (highest !== token) throw staleToken(resource, bearer, token, highest ?? 0n);
   }
+}
+
+/** Whether no transaction is open. Inside one, `BEGIN` fails. */
+function isIdle(client: SqlStatements): Promise<boolean> {
+  return client.change('BEGIN').then(
+    () => client.change('ROLLBACK').then(() => true),
+    () => false,
+  );
 }
 
 /** An SQL expression for `text` without characters that a library replaces. Unlike a blob, JSON works in every encoding of a database. */

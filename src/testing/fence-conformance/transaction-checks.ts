@@ -98,6 +98,35 @@ export const transactionChecks: readonly FenceCheck[] = [
     },
   },
   {
+    name: 'S7: while a failed work is rolled back, no statement gets through tx',
+    needs: ['transactions', 'asyncWork'],
+    async run(trial) {
+      const [client, lease] = [await trial.client(), await trial.lease(7n)];
+      const writes: Promise<unknown>[] = [];
+      let hasEnded = false;
+      // Like a branch of `Promise.all` that goes on after another has failed. The rollback begins within some microtasks.
+      const goOn = async (tx: unknown) => {
+        for (let turn = 0; turn < 200 && !hasEnded; turn += 1) {
+          writes.push(outcomeOf(() => client.write(tx, 666)));
+          if (turn >= 20) await wait(0);
+          else for (let microtasks = 0; microtasks < 10; microtasks += 1) await undefined;
+        }
+      };
+      let branch: Promise<void> | undefined;
+      const work = async (tx: unknown) => {
+        await client.read(tx);
+        branch = goOn(tx);
+        throw new Error('The work failed.');
+      };
+      await inTime(outcomeOf(() => transact(lease, client.db, work)));
+      hasEnded = true;
+      ok(branch !== undefined, 'The work did not run.');
+      await branch;
+      await inTime(Promise.all(writes));
+      await trial.expectValue(0, 'A write of the failed work landed');
+    },
+  },
+  {
     name: 'S7: if the work commits by itself, its later statements do not overwrite a newer holder',
     needs: ['transactions', 'asyncWork'],
     async run(trial) {

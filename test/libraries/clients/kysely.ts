@@ -1,15 +1,15 @@
-import { Kysely, MysqlDialect, PostgresDialect, SqliteDialect, sql } from 'kysely';
 import { mysql2, openBetterSqlite, pgPool } from './drivers.ts';
 import { statements } from './sql.ts';
 
 const DIALECTS = {
-  postgres: async (address) => new PostgresDialect({ pool: (await pgPool(address)).db }),
-  mysql: async (address) => new MysqlDialect({ pool: (await mysql2(address)).db.pool }),
-  sqlite: async ({ url }) => new SqliteDialect({ database: await openBetterSqlite(url) }),
+  postgres: async ({ PostgresDialect }, address) => new PostgresDialect({ pool: (await pgPool(address)).db }),
+  mysql: async ({ MysqlDialect }, address) => new MysqlDialect({ pool: (await mysql2(address)).db.pool }),
+  sqlite: async ({ SqliteDialect }, { url }) => new SqliteDialect({ database: await openBetterSqlite(url) }),
 };
 
-export async function kysely(address) {
-  const db = new Kysely({ dialect: await DIALECTS[address.dialect](address) });
+export async function kysely(address, from = 'kysely') {
+  const { Kysely, sql, ...dialects } = await import(from);
+  const db = new Kysely({ dialect: await DIALECTS[address.dialect](dialects, address) });
   return {
     ...statements(db, (tx, text) => sql.raw(text).execute(tx)),
     read: async (tx) => (await tx.selectFrom('invoice').selectAll().where('id', '=', 1).execute())[0].total,

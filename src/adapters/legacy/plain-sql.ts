@@ -1,0 +1,44 @@
+import { has } from '../adapter.ts';
+import { type MysqlClient, type MysqlPool, mysqlConnection, mysqlPool } from '../mysql2.ts';
+import { type PostgresConnection, type PostgresPool, pgConnection, pgPool } from '../pg.ts';
+import { numbered, type SqlHandle } from '../sql.ts';
+
+/*
+ * The releases took any object with a few methods of a driver, such as a user's wrapper. It does not show its dialect, so only a
+ * fence or engine of one dialect can take it.
+ */
+
+/** The handle for an object that only has `getConnection` or `query`. */
+export function plainMysql(client: unknown): SqlHandle | undefined {
+  if (has<MysqlPool>(client, 'getConnection')) return mysqlPool(client);
+  return has<MysqlClient>(client, 'query') ? mysqlConnection(client) : undefined;
+}
+
+/** Whether an object has the methods that the engine for Postgres needs of a pool. */
+export function isPlainPool<Pool>(client: unknown): client is Pool {
+  return has(client, 'connect', 'query');
+}
+
+/** The handle for an object that only has `connect` or `query`. */
+export function plainPostgres(client: unknown): SqlHandle | undefined {
+  const isPool = has(client, 'connect') && ('totalCount' in client || !('query' in client));
+  if (isPool) return pgPool(client as PostgresPool);
+  return has<PostgresConnection>(client, 'query') ? plainHandle(client) : undefined;
+}
+
+/** Any library can be behind `query`, so it gets one statement at a time, and its answers have several forms. */
+function plainHandle(client: PostgresConnection): SqlHandle {
+  const { script: _, ...connection } = pgConnection(client);
+  return {
+    ...connection,
+    rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
+    change: async (text, values) =>
+      (await client.query(numbered(text, values), values && [...values]))?.rowCount ?? 0,
+  };
+}
+
+export function rowsOf<Row>(answer: unknown): Row[] {
+  if (!Array.isArray(answer)) return (answer as { rows: Row[] } | undefined)?.rows as Row[];
+  // Some libraries answer with the rows and their description.
+  return answer.length === 2 && Array.isArray(answer[0]) ? answer[0] : answer;
+}
