@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import type { RunOutside } from '../adapters/sql.ts';
 import { loggable } from '../as-json.ts';
 import { type Clock, pause, systemClock } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
@@ -13,7 +14,6 @@ import { checkTracer } from '../protocol/tracer.ts';
 import type { Token } from '../token.ts';
 import { nullIfHeld } from './acquisition.ts';
 import { type BreakSettings, breakLock } from './break-lock.ts';
-import type { ClientContext } from './context.ts';
 import { type Campaign, type ElectSettings, elect, observe } from './election.ts';
 import { Announcer, type PawlEventName, type PawlEvents } from './events.ts';
 import { type JobInterval, TickWarnings } from './job-schedule.ts';
@@ -72,7 +72,7 @@ export class Pawl implements AsyncDisposable {
     service: LockService,
     options: PawlOptions = {},
     closeStore?: () => Promise<void>,
-    runInPostgres?: ClientContext['runInPostgres'],
+    runInPostgres?: RunOutside,
   ) {
     const { clock = systemClock, tracer, meter } = options;
     checkTracer(tracer);

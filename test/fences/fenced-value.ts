@@ -55,8 +55,9 @@ export function fencedValue(make: () => Promise<FencedValue>): void {
     });
 
     it('S7: the client of a lease hears of its refused write, and of its refused raise', async () => {
-      const [written, raised] = [await make(), await make()];
+      const written = await make();
       await expectReportedRefusal((bearer) => written.write(bearer, 1));
+      const raised = await make();
       await expectReportedRefusal((bearer) => raised.raise(bearer));
     });
 

@@ -14,7 +14,7 @@ import { connect } from '../../src/index.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { CELLS } from './cells.ts';
 import { byHand, READ } from './clients/sql.ts';
-import { mysql as mysqlServer } from './databases/mysql.ts';
+import { newMysql } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { sqlite } from './databases/sqlite.ts';
 
@@ -28,6 +28,7 @@ const leasesOf = async (where, names = ['a', 'b']) => {
   return Promise.all(names.map((name) => pawl.acquire(name)));
 };
 const query = (connection, text) => connection.query(text);
+const mysqlServer = newMysql();
 const outside = AsyncLocalStorage.snapshot();
 const failure = new Error('The work failed.');
 

@@ -1,5 +1,5 @@
-import { mariadb, mysql } from './databases/mysql.ts';
+import { mariadb, newMysql } from './databases/mysql.ts';
 import { runCells } from './run-cells.ts';
 
-runCells('MySQL', mysql);
+runCells('MySQL', newMysql());
 runCells('MariaDB', mariadb);

@@ -52,5 +52,6 @@ const LEAN = [
   '--max-connections=500',
 ];
 
-export const mysql = deployment(haveMysql, new MysqlServer(LEAN));
+/** A server cannot start again, so each test file makes its own. */
+export const newMysql = () => deployment(haveMysql, new MysqlServer(LEAN));
 export const mariadb = deployment(haveMariadb, new MariadbServer());
