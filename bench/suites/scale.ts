@@ -28,6 +28,7 @@ await suite(true, async () => {
   }
   const locks = CLIENTS * LOCKS_PER_CLIENT;
   const kibPerLock = (residentKib(server.pid) - emptyKib) / locks;
+  const [firstScrapeMs, nextScrapeMs] = [await scrapeMs(server.url), await scrapeMs(server.url)];
 
   const queues = {
     [`${WAITERS} waiters`]: await queueOf(WAITERS, clients),
@@ -41,6 +42,8 @@ await suite(true, async () => {
   const grantedMs = await pawl.withLock('after the crash', () => performance.now());
   printTable(`pawl serve: ${locks} held locks`, [
     ['memory of the server, KiB a lock', kibPerLock],
+    ['a scrape that reads the store, ms', firstScrapeMs],
+    ['a scrape that reuses this read, ms', nextScrapeMs],
     ['from a crash to the first grant, ms', grantedMs - killedMs],
   ]);
   await Promise.all(clients.map((client) => client.close()));
@@ -66,6 +69,14 @@ async function queueOf(waiters: number, clients): Promise<Task> {
     holder = await next.promise;
     if (holder instanceof Error) throw holder;
   };
+}
+
+/** The time until `/metrics` shows the locks. A scrape does not wait for a long read of the store, so this may take several. */
+async function scrapeMs(url: string): Promise<number> {
+  const startMs = performance.now();
+  const scrape = async () => (await fetch(`${url}/metrics`)).text();
+  while (!/^pawl_store_locks_held [1-9]/m.test(await scrape())) await sleep(20);
+  return performance.now() - startMs;
 }
 
 function residentKib(pid: number): number {
