@@ -80,7 +80,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
   server.on('checkExpectation', listener);
   server.on('clientError', (error, socket) => {
     if (!socket.writable || answers.get(socket)?.headersSent === true) socket.destroy();
-    else refuseConnection(socket, malformed(error, checked.limits.headerBytes));
+    else refuseConnection(socket, malformed(error, checked.limits));
   });
   // Without a TLS handshake, no error message can be sent, and the connection would stay open.
   server.on('tlsClientError', (_, socket: Duplex) => socket.destroy());

@@ -12,6 +12,7 @@ import { runCaged } from './chaos/cage.ts';
 import { Fleet } from './chaos/fleet.ts';
 import { untilEmpty, untilFree } from './chaos/freedom.ts';
 import { anyOf } from './chaos/locks.ts';
+import { EXPECTED } from './chaos/messages.ts';
 import { Orphans } from './chaos/orphans.ts';
 import { type ChaosStore, STORES } from './chaos/stores.ts';
 import { suffer } from './chaos/troubles.ts';
@@ -20,20 +21,6 @@ import { suffer } from './chaos/troubles.ts';
 const ROUND_MS = 50_000;
 /** The longest time for everything that `--seconds` does not include, such as the start and the clean-up, in ms. */
 const REST_MS = 300_000;
-
-/** Errors that are normal while something fails. */
-const EXPECTED = [
-  'HELD',
-  'NOT_HELD',
-  'ACQUIRE_TIMEOUT',
-  'ACQUIRE_ABORTED',
-  'ENGINE_UNAVAILABLE',
-  'OUTCOME_UNKNOWN',
-  'SESSION_ENDED',
-  'LEASE_LOST',
-  'REQUEST_FINISHED',
-  'CLOSED',
-].map((name) => `PAWL_${name}`);
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

@@ -31,7 +31,7 @@ it('limits.requestMs ends a request that stalls, also if it is below headersMs',
   const { server } = await running({ limits: { requestMs: 50 } });
   const socket = connect(server.port, '127.0.0.1');
   socket.write('GET /livez HTTP/1.1\r\n');
-  expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 408/);
+  expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 408 PAWL_LIMIT.*"retryable":true/s);
   socket.destroy();
 });
 

@@ -52,7 +52,8 @@ class Servers:
             if response.status < 300:
                 return answer, sent
             error = error_of(answer)
-            if response.status < 500:
+            # After 408, the request itself was right. It arrived too slowly.
+            if response.status < 500 and response.status != 408:
                 raise error
         except (OSError, HTTPException, ValueError) as cause:
             error = cause

@@ -70,6 +70,8 @@ class Proxy(ThreadingHTTPServer):
         #: The next request whose first line has this in it is carried out, and its answer is lost.
         self.lose = ""
         self.down = False
+        #: Whether the next request is answered as if it had arrived too slowly.
+        self.late = False
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self) -> None:
@@ -82,6 +84,12 @@ class _Passing(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.close_connection = True
         if self.server.down:
+            return
+        if self.server.late:
+            self.server.late = False
+            self.send_response(408)
+            self.end_headers()
+            self.wfile.write(b'{"code": "PAWL_LIMIT", "message": "Too slow."}')
             return
         connection = HTTPConnection("127.0.0.1", self.server.server.port, timeout=30)
         # As proxies do: decode slashes, fold them, and resolve dots.

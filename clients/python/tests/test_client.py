@@ -163,6 +163,12 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
                 self.assertEqual("", proxy.lose)
                 self.assertEqual([], self.server.holders(self.lock))
 
+    def test_s5_a_request_that_arrived_too_slowly_is_repeated(self) -> None:
+        proxy = self.proxy()
+        proxy.late = True
+        with pawl.Client(proxy.url).acquire(self.lock, wait=0):
+            self.assertFalse(proxy.late)
+
     def test_c4_a_lease_that_could_not_be_renewed_is_over_for_good(self) -> None:
         proxy = self.proxy()
         with self.assertRaises(pawl.LeaseLostError) as lost:

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { InvalidArgumentError, LimitError } from '../../errors.ts';
 import { type ErrorMessage, writeError } from '../../protocol/errors.ts';
+import type { CheckedLimits } from '../limits.ts';
 
 const STATUS: Readonly<Record<string, number>> = {
   PAWL_INVALID_ARGUMENT: 400,
@@ -82,10 +83,14 @@ export function refuseConnection(socket: Duplex, error: unknown): void {
  * Makes the error for a request that Node could not read. The HTTP was invalid, the headers were too long, or the request arrived
  * too slowly.
  */
-export function malformed(error: Error, headerBytes: number): HttpError {
+export function malformed(error: Error, { headerBytes, headersMs, requestMs }: CheckedLimits): HttpError {
   const code = 'code' in error ? String(error.code) : '';
   if (code === 'HPE_HEADER_OVERFLOW')
     return new HttpError(431, new LimitError('headerBytes', headerBytes, 'send shorter headers'));
-  const expected = new InvalidArgumentError('request', 'a complete HTTP/1.1 request', code);
-  return new HttpError(code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400, expected);
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
+    // Node does not say which of the two limits it was.
+    const advice = `send the request again, with its headers within ${Math.min(headersMs, requestMs)} ms`;
+    return new HttpError(408, new LimitError('requestMs', requestMs, advice));
+  }
+  return new HttpError(400, new InvalidArgumentError('request', 'a complete HTTP/1.1 request', code));
 }

@@ -6,6 +6,7 @@
 import { randomInt } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
 import { connect } from '../../../src/client/connect.ts';
 import { open } from '../../../src/client/open.ts';
 import type { Pawl } from '../../../src/client/pawl.ts';
@@ -13,7 +14,7 @@ import { openStore } from '../../../src/engines/store-address.ts';
 import type { Ask, Caller, Held } from './caller.ts';
 import { HttpCaller } from './http-caller.ts';
 import { ALL_LOCKS, anyOf, OWN, oneIn, somethingLike } from './locks.ts';
-import type { ClientSettings, Command, Report } from './messages.ts';
+import { type ClientSettings, type Command, EXPECTED, type Report } from './messages.ts';
 import { PawlCaller } from './pawl-caller.ts';
 
 /** How many locks the client wants at the same time. */
@@ -38,9 +39,8 @@ function say(said: Report): void {
 }
 
 function sayError(error: unknown): void {
-  const { code } = error as { code?: unknown };
-  const known = typeof code === 'string' && code.startsWith('PAWL_');
-  say({ kind: 'error', code: known ? code : `unexpected: ${error instanceof Error ? error.stack : error}` });
+  const { code = '' } = error as { code?: string };
+  say({ kind: 'error', code: EXPECTED.includes(code) ? code : inspect(error) });
 }
 
 /** Calls `reach` again until it succeeds. At first, the store or the servers may not answer. */

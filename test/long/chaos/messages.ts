@@ -48,3 +48,17 @@ export type Report =
 export type Command =
   | { readonly do: 'work' | 'rest' | 'close' }
   | { readonly do: 'resume'; readonly text: string };
+
+/** Errors that are normal while something fails. */
+export const EXPECTED = [
+  'HELD',
+  'NOT_HELD',
+  'ACQUIRE_TIMEOUT',
+  'ACQUIRE_ABORTED',
+  'ENGINE_UNAVAILABLE',
+  'OUTCOME_UNKNOWN',
+  'SESSION_ENDED',
+  'LEASE_LOST',
+  'REQUEST_FINISHED',
+  'CLOSED',
+].map((name) => `PAWL_${name}`);
