@@ -6,6 +6,12 @@ import { CondaPackage } from '../engines/installed-once.ts';
 import { freePort } from '../engines/server-tools.ts';
 
 const MONGODB = new CondaPackage('mongodb', '8.3');
+const LOCAL = [
+  '--bind_ip=127.0.0.1',
+  '--nounixsocket',
+  '--quiet',
+  '--setParameter=diagnosticDataCollectionEnabled=false',
+];
 
 /** Whether this machine has MongoDB, or can install it from conda-forge. */
 export function haveMongodb(): boolean {
@@ -34,15 +40,45 @@ export class MongodbServer extends LocalServer {
     const args = [
       `--dbpath=${this.data}`,
       `--port=${this.port}`,
-      '--bind_ip=127.0.0.1',
-      '--nounixsocket',
-      '--quiet',
+      ...LOCAL,
       '--wiredTigerCacheSizeGB=0.25',
-      '--setParameter=diagnosticDataCollectionEnabled=false',
       ...this.#more,
     ];
-    await this.run(MONGODB.program('mongod'), args, /Waiting for connections/);
+    await this.run(...inOwnSession(MONGODB.program('mongod'), args), /Waiting for connections/);
   }
+}
+
+/** A `mongos`, which is how clients reach a sharded cluster. */
+export class MongodbRouter extends LocalServer {
+  readonly #config = new MongodbReplicaSet(1, ['--configsvr']);
+
+  constructor() {
+    super('MongoDB');
+  }
+
+  async start(): Promise<void> {
+    await this.#config.start();
+    this.port = await freePort();
+    const args = [
+      `--configdb=pawl/127.0.0.1:${this.#config.members[0].port}`,
+      `--port=${this.port}`,
+      ...LOCAL,
+    ];
+    await this.run(...inOwnSession(MONGODB.program('mongos'), args), /Waiting for connections/);
+  }
+
+  override async stop(): Promise<void> {
+    await Promise.all([super.stop(), this.#config.stop()]);
+  }
+}
+
+/**
+ * MongoDB yields the CPU dozens of times for each flush. Among busy processes, it loses its turn each time, and a write takes 100
+ * times as long. Linux gives each session a share of the CPU of its own. Ctrl-C does not reach it, so it ends with this process.
+ */
+function inOwnSession(program: string, args: readonly string[]): [string, readonly string[]] {
+  if (process.platform !== 'linux') return [program, args];
+  return ['setpriv', ['--pdeathsig=KILL', 'setsid', program, ...args]];
 }
 
 /** A replica set. Its first member begins as the primary. */
