@@ -7,9 +7,11 @@ import type { CommitResult } from './engine.ts';
 
 /** Longest time to wait for an answer or a connection of a store, in ms. */
 export const ANSWER_LIMIT_MS = 5000;
+/** Longest time to wait while a store creates a table or an index, in ms. A busy server needs far longer for that than for a call. */
+export const CREATION_LIMIT_MS = 60_000;
 
 /**
- * Waits for an answer of a store, for at most {@link ANSWER_LIMIT_MS}. While this function waits, the process does not exit.
+ * Waits for an answer of a store, for at most `limitMs`. While this function waits, the process does not exit.
  *
  * @param errorFor makes the error for a timeout.
  * @throws the error of `answer`, or the error for a timeout.
@@ -18,9 +20,10 @@ export async function inTime<T>(
   clock: Clock,
   answer: Promise<T>,
   errorFor = (why: string) => new Error(why),
+  limitMs = ANSWER_LIMIT_MS,
 ): Promise<T> {
-  const answered = await within(clock, ANSWER_LIMIT_MS, answer);
-  if (answered === undefined) throw errorFor(`no answer within ${ANSWER_LIMIT_MS} ms`);
+  const answered = await within(clock, limitMs, answer);
+  if (answered === undefined) throw errorFor(`no answer within ${limitMs} ms`);
   return answered.value;
 }
 

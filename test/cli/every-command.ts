@@ -31,4 +31,9 @@ export async function everyCommandWorks(
   expect(engines, engines.stderr).toMatchObject({ code: 0, stdout: expect.stringMatching(finding) });
   const data = JSON.parse((await bench.run('engines', '--json', '--db', address)).stdout);
   expect(data).toMatchObject({ guarantees: { engine: name }, findings: expect.any(Array) });
+  const { server, url } = await bench.serve('--db', address);
+  const served = await bench.run('run', 'deploy', '--server', url, '--', 'sh', '-c', 'echo "$PAWL_TOKEN"');
+  expect(BigInt(served.stdout.trim()), served.stderr).toBeGreaterThan(BigInt(next.stdout.trim()));
+  server.child.kill('SIGTERM');
+  expect(await server.ended).toMatchObject({ code: 0 });
 }

@@ -1,9 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, systemClock } from '../../src/index.ts';
 import { memoryEngine } from '../../src/testing/index.ts';
+import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
+import { haveMysql, MysqlServer } from '../fences/mysql-server.ts';
 import { haveStore, KINDS, startStore } from '../releases/test-stores.ts';
 import { running, until } from '../server/setup.ts';
 
@@ -69,6 +72,21 @@ describe('`close()` leaves no timer, listener or async context', () => {
     const redis = new Redis(store.address);
     await redis.ping();
     await expectNothingLeft(redis, { emitters: [redis] }).finally(() => redis.disconnect());
+  });
+
+  it.for([
+    ['MySQL', haveMysql, MysqlServer],
+    ['MongoDB', haveMongodb, MongodbReplicaSet],
+  ])('with the address of %s, and no socket', { timeout: 600_000 }, async ([, have, Server], { skip }) => {
+    skip(!have());
+    const server = new Server();
+    onTestFinished(() => server.stop());
+    await server.start();
+    const sockets = vi.spyOn(Socket.prototype, 'connect');
+    onTestFinished(() => sockets.mockRestore());
+    await expectNothingLeft(server.address);
+    expect(sockets).toHaveBeenCalled();
+    await expect.poll(() => sockets.mock.contexts.filter(({ destroyed }) => !destroyed).length).toBe(0);
   });
 
   it.each(['runs', 'has stopped'])('with a server that %s', async (how) => {

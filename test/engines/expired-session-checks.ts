@@ -32,7 +32,7 @@ export const CALLS_AFTER_JUMP: [string, CallAfterJump][] = [
 ];
 
 /** This machine's clock, but with other functions where `changes` has them. */
-function clockBut(changes: Partial<Clock>): Clock {
+export function clockBut(changes: Partial<Clock>): Clock {
   return {
     monotonicMs: () => systemClock.monotonicMs(),
     wallMs: () => systemClock.wallMs(),

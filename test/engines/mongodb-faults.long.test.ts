@@ -2,10 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
+import { systemClock } from '../../src/clock.ts';
+import { STALLED_MS } from '../../src/engines/mongodb/eviction.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { haveMongodb } from '../fences/mongodb-server.ts';
 import {
   CALLS_AFTER_JUMP,
+  clockBut,
   endsAfterJumpBack,
   HOUR_MS,
   hearsOfShortSessions,
@@ -111,12 +114,14 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     expect(await goOn()).toBe('evicted');
   });
 
-  // On a busy machine, the renewal may take so long that it evicts the first transaction too.
-  it('S3, C2: a stalled commit delays neither other locks nor renewals, and does not outlive its session', {
-    retry: 2,
-  }, async () => {
+  it('S3, C2: a stalled commit delays neither other locks nor renewals, and does not outlive its session', async () => {
     const store = mongo.newStore();
-    const engine = await store.open();
+    // Otherwise a renewal that is only slow would evict the first transaction too.
+    const clock = clockBut({
+      setTimer: (delayMs, ...rest) =>
+        systemClock.setTimer(delayMs === STALLED_MS ? HOUR_MS : delayMs, ...rest),
+    });
+    const engine = await store.open({ clock });
     await engine.openSession('s', LONG_MS);
     const first = await mongo.stall(store.database, 'guard/s');
     await Promise.all([engine.keepAlive(['s']), mustCommit(engine, put('other', '1'))]);
@@ -124,6 +129,32 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     const second = await mongo.stall(store.database, 'guard/s');
     await engine.endSession('s');
     expect(await second()).toBe('evicted');
+  });
+
+  it('S3: a release needs no update, and still conflicts with the end of its session', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    await engine.openSession('s', LONG_MS);
+    const puts = ['x', 'y'].map((key) => ({ key, value: '' }));
+    await mustCommit(engine, write({ alive: ['s'], puts }));
+    const release = (key: string) => mustCommit(engine, write({ alive: ['s'], deletes: [key] }));
+    const first = await mongo.stall(store.database, 'guard/s');
+    await mongo.failCommands('alwaysOn', { failCommands: ['update'], errorCode: 8 });
+    await release('x');
+    await mongo.failCommands('off');
+    expect(await first()).toBe('evicted');
+    // The first release has deleted the guard.
+    const second = await mongo.stall(store.database, 'guard/s');
+    await release('y');
+    expect(await second()).toBe('evicted');
+  });
+
+  it('a server that takes long to create the collection is waited for', async () => {
+    await mongo.failCommands(
+      { times: 1 },
+      { failCommands: ['createIndexes'], blockConnection: true, blockTimeMS: 6000 },
+    );
+    await mustCommit(await mongo.newStore().open(), put('x', '1'));
   });
 
   it('L5: the transactions of the program are never evicted, and a commit that they block fails clearly', async () => {
@@ -210,6 +241,22 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     await expect.poll(send, PATIENT).toContain('hello');
   });
 
+  it('close leaves no change stream in the server', async () => {
+    const store = mongo.newStore();
+    const engine = await store.open();
+    engine.subscribe('inbox', () => {});
+    await engine.list('x', 1);
+    const $match = { ns: `${store.database}.pawl_locks`, 'cursor.tailable': true };
+    const streams = () =>
+      mongo.admin
+        .db('admin')
+        .aggregate([{ $currentOp: { idleCursors: true } }, { $match }])
+        .toArray();
+    expect(await streams()).not.toEqual([]);
+    await engine.close();
+    await expect.poll(streams, PATIENT).toEqual([]);
+  });
+
   it('L5: with a silent server, calls fail and close ends, and a commit that was given up is not made later', async () => {
     const store = mongo.newStore();
     const proxy = new TcpProxy(mongo.set.members[0].port);
@@ -251,8 +298,6 @@ describe.skipIf(!haveMongodb())('three members', { timeout: 120_000 }, () => {
 
   it.each(['read', 'commit', 'keepAlive'])(
     'an engine with directConnection leaves a former primary when its address moves: %s first',
-    // On a busy machine, a set that has just started may build the indexes too slowly for Pawl's time limit.
-    { retry: 2 },
     async (first) => {
       const store = mongo.newStore();
       const proxy = new TcpProxy(trio.port);

@@ -10,7 +10,7 @@ import { mongodbEngine } from '../../src/engines/mongodb/index.ts';
 import { connect } from '../../src/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { everyCommandWorks } from '../cli/every-command.ts';
-import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
+import { haveMongodb, MongodbReplicaSet, MongodbRouter, MongodbServer } from '../fences/mongodb-server.ts';
 import { MongodbFixture } from './mongodb-fixture.ts';
 import { documentedPrograms, runProgram, saveProgram } from './server-tools.ts';
 import { seeEachOther } from './two-clients.ts';
@@ -126,6 +126,16 @@ describe.skipIf(!haveMongodb())('with only MongoDB', { timeout: 120_000 }, () =>
       { client, collection: '$' },
     ])
       await expect(mongodbEngine(options)).rejects.toMatchObject({ code: 'PAWL_INVALID_ARGUMENT' });
+  });
+
+  it('refuses a sharded cluster', async () => {
+    const router = new MongodbRouter();
+    onTestFinished(() => router.stop());
+    await router.start();
+    await expect(connect(`mongodb://127.0.0.1:${router.port}/test`)).rejects.toMatchObject({
+      code: 'PAWL_STORE_UNUSABLE',
+      message: expect.stringContaining('sharded cluster'),
+    });
   });
 
   it('refuses a server without a replica set', async () => {

@@ -303,6 +303,16 @@ describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Serv
       expect(new Set(versions).size).toBe(4);
     });
 
+    it('the creation of the tables waits for a backup that blocks it for longer than a call may take', async () => {
+      const backup = await mysql.connect();
+      await backup.query('FLUSH TABLES WITH READ LOCK');
+      const [engine] = await Promise.all([
+        mysql.newStore().open(),
+        sleep(6000).then(() => backup.query('UNLOCK TABLES')),
+      ]);
+      await mustCommit(engine, put('a', ''));
+    });
+
     it('several fences and stores of once can create their table at once', async () => {
       const pool = createPool(server.address).on('connection', (each) => each.query('SET autocommit = 1'));
       onTestFinished(() => pool.end());

@@ -61,13 +61,19 @@ export class Collection {
     return { $add: [WALL_MS, this.#correction] };
   }
 
-  /** Checks the server, and creates the collection if necessary. Several engines may do this at the same time. */
-  async prepare(): Promise<void> {
+  /**
+   * Checks the server, and creates the collection if necessary. Several engines may do this at the same time.
+   *
+   * @param connect opens a connection with enough time for the creation.
+   */
+  async prepare(connect: () => Connection): Promise<void> {
     const { command } = this.connection;
     checkServer(await command({ hello: 1 }));
     try {
       const { cursor } = await command({ find: this.name, filter: { _id: META } });
-      if (cursor.firstBatch.length === 0) await this.#create();
+      if (cursor.firstBatch.length > 0) return;
+      const patient = connect();
+      await this.#create(patient.command).finally(() => patient.close());
     } catch (error) {
       if (codeOf((error as Error).cause) !== UNAUTHORIZED) throw error;
       const detail = `it is empty, or this account has no rights in it. Run "pawl migrate" once with an account that may create indexes, and grant the rights that docs/engines.md lists`;
@@ -106,12 +112,11 @@ export class Collection {
   }
 
   /** Runs one update statement outside any transaction. */
-  update(statement: Document): Promise<Document> {
-    return this.connection.command({ update: this.name, updates: [statement], writeConcern: DURABLY });
+  update(statement: Document, command = this.connection.command): Promise<Document> {
+    return command({ update: this.name, updates: [statement], writeConcern: DURABLY });
   }
 
-  async #create(): Promise<void> {
-    const { command } = this.connection;
+  async #create(command: Run): Promise<void> {
     const indexes = INDEXED.map((name) => ({ name, key: { [name]: 1 }, sparse: true }));
     await command({ createIndexes: this.name, indexes, writeConcern: DURABLY });
     const { cursor } = await command({ listIndexes: this.name });
@@ -121,7 +126,7 @@ export class Collection {
       throw new StoreUnusableError(this.#where, detail);
     }
     const meta = { format: FORMAT, revision: REVISION, correctionMs: 0 };
-    await this.update({ q: { _id: META }, u: { $setOnInsert: meta }, upsert: true });
+    await this.update({ q: { _id: META }, u: { $setOnInsert: meta }, upsert: true }, command);
   }
 }
 

@@ -10,7 +10,7 @@ import {
   whyRefused,
 } from '../engine.ts';
 import { FIRST_MS, VERSIONS_PER_MS, wholeNumber } from '../versions.ts';
-import { COMMIT, type Collection, ENTRY, firstBy, SESSION, withIds } from './collection.ts';
+import { COMMIT, type Collection, ENTRY, firstBy, GUARD, SESSION } from './collection.ts';
 import type { Transaction } from './connection.ts';
 import { tooLarge } from './failures.ts';
 import { storedMessage } from './inboxes.ts';
@@ -69,9 +69,8 @@ export class Commits {
     batch: readonly ConditionalWrite[],
   ): Promise<{ results: CommitResult[] } | { doubtful: string[] }> {
     const sessions = [...new Set(batch.flatMap(({ alive }) => alive))];
-    const _id = {
-      $in: [...withIds(ENTRY, batch.flatMap(keysOf))._id.$in, ...withIds(SESSION, sessions)._id.$in],
-    };
+    const keys = batch.flatMap(keysOf).map((key) => ENTRY + key);
+    const _id = { $in: [...keys, ...sessions.flatMap((id) => [SESSION + id, GUARD + id])] };
     const needed = [{ $match: { _id } }, { $project: { version: 1, ended: 1, dueMs: 1, renewedMs: 1 } }];
     const { storeMs, found } = await this.#collection.snapshot(run, [needed, LAST_VERSION]);
     const stored = new Map(found[0]?.map((document) => [document._id, document]));
@@ -81,10 +80,7 @@ export class Commits {
       abandon();
       return { doubtful };
     }
-    const changes = new Changes(
-      (key) => storedVersion(stored.get(ENTRY + key)?.version),
-      lastVersionOf(found[1]),
-    );
+    const changes = new Changes(stored, lastVersionOf(found[1]));
     const results = batch.map(
       (write) =>
         whyRefused(
@@ -110,7 +106,7 @@ export class Commits {
 
 /** What the accepted writes of a batch do to a snapshot. */
 class Changes {
-  readonly #storedVersionOf: (key: string) => Version | null;
+  readonly #stored: ReadonlyMap<string, Document>;
   /** The new state of each changed key. `null` if it is deleted. */
   readonly #entries = new Map<string, { value: string; version: Version } | null>();
   readonly #checked = new Set<string>();
@@ -119,13 +115,15 @@ class Changes {
   #version: Version;
   #hasNewVersion = false;
 
-  constructor(storedVersionOf: (key: string) => Version | null, lastVersion: Version) {
-    this.#storedVersionOf = storedVersionOf;
+  /** @param stored the documents of the snapshot, by `_id`. */
+  constructor(stored: ReadonlyMap<string, Document>, lastVersion: Version) {
+    this.#stored = stored;
     this.#version = lastVersion;
   }
 
   versionOf(key: string): Version | null {
-    return this.#entries.has(key) ? (this.#entries.get(key)?.version ?? null) : this.#storedVersionOf(key);
+    if (this.#entries.has(key)) return this.#entries.get(key)?.version ?? null;
+    return storedVersion(this.#stored.get(ENTRY + key)?.version);
   }
 
   add(write: ConditionalWrite, versionAfter: (last: Version) => Version): CommitResult {
@@ -145,24 +143,28 @@ class Changes {
   }
 
   *commands(collection: string): Iterable<Document> {
-    const updates = Array.from(this.#sessions, guard);
+    const updates: Document[] = [];
     const created: Document[] = [];
     const deleted: string[] = [];
     for (const key of this.#checked) {
       const q = { _id: ENTRY + key };
-      const [entry, isStored] = [this.#entries.get(key), this.#storedVersionOf(key) !== null];
+      const [entry, isStored] = [this.#entries.get(key), this.#stored.has(q._id)];
       if (entry && !isStored) created.push({ ...q, ...entry });
       else if (entry) updates.push({ q, u: entry });
       // MongoDB sees no conflict with what a transaction has only read. So write it, and create a missing document for a moment.
       else if (entry === undefined || !isStored)
         updates.push({ q, u: { $inc: { checks: 1 } }, upsert: true });
-      if (this.versionOf(key) === null) deleted.push(key);
+      if (this.versionOf(key) === null) deleted.push(q._id);
     }
     if (created.length > MOST_UPSERTS) yield { insert: collection, documents: created };
     else updates.push(...created.map((u) => ({ q: { _id: u._id }, u, upsert: true })));
     if (this.#hasNewVersion) updates.push(noted(this.#version, this.#messages));
-    if (updates.length > 0) yield { update: collection, updates };
-    if (deleted.length > 0) yield { delete: collection, deletes: [{ q: withIds(ENTRY, deleted), limit: 0 }] };
+    // To delete a guard is a write too. That saves a release its update, and so a round trip.
+    const guards = Array.from(this.#sessions, (id) => GUARD + id);
+    if (updates.length === 0 && guards.every((_id) => this.#stored.has(_id))) deleted.push(...guards);
+    else yield { update: collection, updates: [...Array.from(this.#sessions, guard), ...updates] };
+    if (deleted.length > 0)
+      yield { delete: collection, deletes: [{ q: { _id: { $in: deleted } }, limit: 0 }] };
   }
 }
 

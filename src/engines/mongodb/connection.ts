@@ -13,8 +13,9 @@ import { Turns } from './turns.ts';
 const TRANSACTIONS_AT_ONCE = 4;
 /** So there is a connection for commits, one for the change stream and two for renewals, however many transactions wait. */
 const POOL_SIZE = TRANSACTIONS_AT_ONCE + 4;
-/** The server and the driver give up after this time, in ms: a little before Pawl does. */
-export const WORK_LIMIT_MS = ANSWER_LIMIT_MS - 500;
+/** The server and the driver give up this much earlier than Pawl does, in ms. */
+const EARLIER_MS = 500;
+const WORK_LIMIT_MS = ANSWER_LIMIT_MS - EARLIER_MS;
 /** The maximum number of retries after a broken connection, a new primary or an eviction. */
 const RETRIES = 2;
 /** However long they take, a transaction has this many retries after conflicts. Which of several wins is a matter of chance. */
@@ -31,7 +32,7 @@ export type Run = (command: Document) => Promise<Document>;
 
 export interface Transaction {
   readonly run: Run;
-  /** Rolls back instead of committing. The result then comes sooner, but may be from a primary that was just replaced. */
+  /** Call this instead of writing. Nothing waits for the transaction's end, so the result comes sooner, but may be from a primary that was just replaced. */
   abandon(): void;
 }
 
@@ -45,22 +46,33 @@ interface Call {
   failure?: unknown;
 }
 
-/** The engine's own connections to one database. A call fails after {@link ANSWER_LIMIT_MS} without an answer, and throws only errors of Pawl. */
+/** The engine's own connections to one database. A call fails if it has no answer in time, and throws only errors of Pawl. */
 export class Connection {
   readonly database: string;
   readonly eviction: Eviction;
   readonly #clock: Clock;
+  readonly #limitMs: number;
   readonly #clients: Reconnection<MongoClient>;
   readonly #turns = new Turns(TRANSACTIONS_AT_ONCE);
   readonly #commitTurn = new Turns(1);
   #client: MongoClient | undefined;
   #isClosed = false;
 
-  /** @param model the client whose servers and account to use. */
-  constructor(model: MongoClient, database: string, collection: string, clock: Clock) {
+  /**
+   * @param model the client whose servers and account to use.
+   * @param limitMs how long a {@link command} may take.
+   */
+  constructor(
+    model: MongoClient,
+    database: string,
+    collection: string,
+    clock: Clock,
+    limitMs = ANSWER_LIMIT_MS,
+  ) {
     const appName = `pawl ${createHash('sha256').update(`${database}.${collection}`).digest('hex').slice(0, 12)}`;
     this.database = database;
     this.#clock = clock;
+    this.#limitMs = limitMs;
     this.eviction = new Eviction(appName, clock, async (command) =>
       send(await this.client(), 'admin', command),
     );
@@ -72,7 +84,7 @@ export class Connection {
           appName,
           maxPoolSize: POOL_SIZE,
           connectTimeoutMS: ANSWER_LIMIT_MS,
-          socketTimeoutMS: ANSWER_LIMIT_MS,
+          socketTimeoutMS: limitMs,
           serverSelectionTimeoutMS: WORK_LIMIT_MS,
           waitQueueTimeoutMS: WORK_LIMIT_MS,
           minHeartbeatFrequencyMS: 100,
@@ -101,7 +113,7 @@ export class Connection {
       // Outside a transaction, a write waits for the transaction that has its document.
       const timer = writes ? this.#clock.setTimer(STALLED_MS, () => void this.eviction.ask()) : undefined;
       try {
-        return await send(client, this.database, command);
+        return await send(client, this.database, { ...command, maxTimeMS: this.#limitMs - EARLIER_MS });
       } catch (error) {
         if (isRefusal(error)) call.mayHaveWritten = before;
         throw error;
@@ -124,8 +136,10 @@ export class Connection {
     return this.#untilNoConflict(this.#commitTurn, work);
   }
 
-  async close(): Promise<void> {
+  /** @param last a command that should reach the server first. */
+  async close(last: Promise<void> = Promise.resolve()): Promise<void> {
     this.#isClosed = true;
+    await within(this.#clock, CLOSE_MS, last);
     await within(this.#clock, CLOSE_MS, Promise.allSettled([this.#client?.close()]));
   }
 
@@ -178,7 +192,8 @@ export class Connection {
       else if (call.mayHaveWritten) call.isOver = true;
       throw error;
     } finally {
-      await endQuickly(session);
+      const ending = endQuickly(session);
+      if (commits) await ending;
     }
   }
 
@@ -186,7 +201,7 @@ export class Connection {
     const call: Call = { mayHaveWritten: false, isOver: false };
     try {
       const lastFailure = (why: string) => (isError(call.failure) ? call.failure : new Error(why));
-      return await inTime(this.#clock, this.#repeat(attempt, call), lastFailure);
+      return await inTime(this.#clock, this.#repeat(attempt, call), lastFailure, this.#limitMs);
     } catch (error) {
       call.isOver = true;
       throw toPawlError(error, call.mayHaveWritten ? 'indefinite' : 'definite');
@@ -223,7 +238,7 @@ function endQuickly(session: ClientSession): Promise<void> {
   return session.endSession().catch(() => {});
 }
 
-/** Sends a command, which the server ends after {@link WORK_LIMIT_MS}. @throws errors of the driver, also for a refused write */
+/** Sends a command, which the server ends after {@link WORK_LIMIT_MS} by default. @throws errors of the driver, also for a refused write */
 export async function send(
   client: MongoClient,
   database: string,
@@ -232,7 +247,9 @@ export async function send(
 ): Promise<Document> {
   // Not `useBigInt64`: the driver's monitor takes a counter from error replies, and a bigint there ends the process.
   const options = { promoteLongs: false, ...(session && { session }) };
-  const answer = await client.db(database).command({ ...command, maxTimeMS: WORK_LIMIT_MS }, options);
+  const answer = await client
+    .db(database)
+    .command({ ...command, maxTimeMS: command.maxTimeMS ?? WORK_LIMIT_MS }, options);
   const refusal = answer.writeErrors?.[0] ?? answer.writeConcernError;
   if (refusal !== undefined) throw Object.assign(new Error(refusal.errmsg), { code: refusal.code });
   return answer;

@@ -2,7 +2,7 @@ import type { Document } from 'mongodb';
 import type { Clock } from '../../clock.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
 
-/** A transaction that is older than this, in ms, and waits for its client, counts as stalled. */
+/** A transaction that has waited this long for its client, in ms, counts as stalled. The work of a slow server does not count. */
 export const STALLED_MS = 500;
 /** Shortest pause between two searches for stalled transactions, in ms. */
 const PAUSE_MS = 100;
@@ -42,7 +42,7 @@ export class Eviction {
     const stalled = {
       type: 'idleSession',
       appName: this.#appName,
-      'transaction.timeOpenMicros': { $gte: STALLED_MS * 1000 },
+      'transaction.timeInactiveMicros': { $gte: STALLED_MS * 1000 },
     };
     const pipeline = [
       { $currentOp: { allUsers: this.#allUsers, idleSessions: true } },

@@ -41,7 +41,7 @@ export async function openStream(
       },
       // The session is busy while `next` waits, so the cursor is killed from outside.
       close: () =>
-        void send(client, connection.database, { killCursors: name, cursors: [id] })
+        send(client, connection.database, { killCursors: name, cursors: [id] })
           .finally(() => session.endSession())
           .catch(leaveToThePoll),
     };
@@ -55,7 +55,8 @@ interface Stream {
   readonly inboxes: readonly string[];
   /** Waits some seconds for messages. */
   next(): Promise<Document[]>;
-  close(): void;
+  /** Never rejects. */
+  close(): Promise<unknown>;
 }
 
 /** Delivers messages between engines through one change stream. The server sends an engine only the commits that concern it. */
@@ -76,10 +77,10 @@ export class Inboxes extends ChannelInboxes {
     this.#streams = new Reconnection({ clock, open, isNeeded: () => this.#inboxes.size > 0 });
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.forgetListeners();
     this.#inboxes.clear();
-    this.#replace(undefined);
+    await this.#replace(undefined);
   }
 
   protected override channelOf(inbox: string): string {
@@ -101,7 +102,7 @@ export class Inboxes extends ChannelInboxes {
     const inboxes = [...this.#inboxes];
     if (inboxes.every((inbox) => this.#stream?.inboxes.includes(inbox))) return;
     const stream = await openStream(this.#collection, inboxes);
-    this.#replace(stream);
+    void this.#replace(stream);
     void this.#follow(stream);
   }
 
@@ -111,13 +112,14 @@ export class Inboxes extends ChannelInboxes {
         for (const { inbox, payload } of await stream.next()) this.hear(inbox, String(payload));
     } catch {
       if (this.#stream !== stream) return;
-      this.#replace(undefined);
+      void this.#replace(undefined);
       this.#streams.lost();
     }
   }
 
-  #replace(stream: Stream | undefined): void {
-    this.#stream?.close();
+  async #replace(stream: Stream | undefined): Promise<void> {
+    const old = this.#stream;
     this.#stream = stream;
+    await old?.close();
   }
 }

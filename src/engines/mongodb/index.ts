@@ -15,6 +15,7 @@ import type {
   Version,
 } from '../engine.ts';
 import { ExpiryFeed, PROMPT_MS } from '../expiry-feed.ts';
+import { CREATION_LIMIT_MS } from '../failures.ts';
 import { mongodbGuarantees } from '../guarantees.ts';
 import { type InboxListener, OwnInboxes } from '../inboxes.ts';
 import { trialFindings } from '../trial.ts';
@@ -73,9 +74,12 @@ export async function mongodbEngine(options: MongodbEngineOptions): Promise<Engi
     throw new InvalidArgumentError('database', 'the name of a MongoDB database', database);
   if (!isCollectionName(collection))
     throw new InvalidArgumentError('collection', 'the name of a MongoDB collection', collection);
-  const connection = new Connection(found.client as MongoClient, database, collection, clock);
-  const engine = new MongodbEngine(new Collection(connection, collection), clock);
+  const connect = (limitMs?: number) =>
+    new Connection(found.client as MongoClient, database, collection, clock, limitMs);
+  const store = new Collection(connect(), collection);
+  const engine = new MongodbEngine(store, clock);
   try {
+    await store.prepare(() => connect(CREATION_LIMIT_MS));
     await engine.start();
   } catch (error) {
     await engine.close();
@@ -108,9 +112,8 @@ class MongodbEngine implements Engine {
     });
   }
 
-  /** Prepares the collection. Also reads the server's clock, so that the engine notices later jumps of that clock. */
+  /** Reads the server's clock, so that the engine notices later jumps of that clock. */
   async start(): Promise<void> {
-    await this.#collection.prepare();
     await this.#sessions.timed([]);
   }
 
@@ -189,8 +192,7 @@ class MongodbEngine implements Engine {
   async #end(): Promise<void> {
     this.#expiryFeed.close();
     this.#ownInboxes.close();
-    this.#inboxes.close();
-    await this.#collection.connection.close();
+    await this.#collection.connection.close(this.#inboxes.close());
   }
 
   /** When a call returns, all earlier subscriptions must be active. So each call waits for them first. */

@@ -36,7 +36,7 @@ const AS_TEXT = {
 };
 
 interface DriverWithSocket extends Driver {
-  readonly stream?: { unref?(): void; end(): void; destroy(): void };
+  readonly stream?: { unref?(): void; end(then: () => void): void; destroy(): void };
 }
 
 /** One connection of the engine. It does not keep the process running, but a wait for its answer does. */
@@ -93,7 +93,7 @@ export class Connection {
    * @returns the rows of those statements that return rows.
    * @throws NoAnswerError; InvalidArgumentError if the statements are too long; the error of `mysql2`
    */
-  async run(statements: readonly string[]): Promise<Rows[]> {
+  async run(statements: readonly string[], limitMs?: number): Promise<Rows[]> {
     const sql = statements.join(';\n');
     // The server would close the connection. The packet also has a few bytes of its own.
     if (sql.length + 16 > this.#mostBytes)
@@ -110,7 +110,7 @@ export class Connection {
         else reject(Object.assign(error, { sql: undefined }));
       });
     });
-    return inTime(this.#clock, answer, (why) => new NoAnswerError(why));
+    return inTime(this.#clock, answer, (why) => new NoAnswerError(why), limitMs);
   }
 
   /** Logs out. The server counts a connection that just ends as aborted. */
@@ -118,7 +118,8 @@ export class Connection {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#driver.end();
-    this.#driver.stream?.end();
+    // A silent server would never close its side.
+    this.#driver.stream?.end(() => this.destroy());
   }
 
   destroy(): void {

@@ -1,7 +1,7 @@
 import { withResolvers } from '../../builtins.ts';
 import { type Clock, within } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
-import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { ANSWER_LIMIT_MS, CREATION_LIMIT_MS } from '../failures.ts';
 import { Connection, NoAnswerError, type Rows, USUAL_IDLE_LIMIT } from './connection.ts';
 import { isOutdated, isRefusal, notConnected } from './failures.ts';
 import type { Settings } from './settings.ts';
@@ -75,6 +75,18 @@ export class Connections {
     } catch (error) {
       void this.#recover(connection, error).then(giveBack);
       throw error;
+    }
+  }
+
+  /** Runs statements that create tables, on a connection with longer time limits. */
+  async create(statements: readonly string[]): Promise<void> {
+    const connection = await Connection.open(this.#settings, this.#clock);
+    const limitS = CREATION_LIMIT_MS / 1000 - 1;
+    const patience = `SET lock_wait_timeout = ${limitS}, innodb_lock_wait_timeout = ${limitS}`;
+    try {
+      await connection.run([patience, ...statements], CREATION_LIMIT_MS);
+    } finally {
+      connection.close();
     }
   }
 

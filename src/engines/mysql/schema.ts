@@ -45,8 +45,7 @@ function creation({ entry, session, message, meta }: Tables): string[] {
  */
 export async function prepareTables(connections: Connections, tables: Tables): Promise<void> {
   try {
-    if (await inspect(connections, tables)) return;
-    for (const statement of creation(tables)) await create(connections, statement);
+    if (!(await inspect(connections, tables))) await create(connections, tables);
   } catch (error) {
     if (!NOT_ALLOWED.includes(errnoOf(error))) throw toPawlError(error);
     const detail = `it has no tables of Pawl, or this account has no rights on them (${messageOf(error)}). Run "pawl migrate" once with an account that may create tables, and grant the rights that docs/engines.md lists`;
@@ -55,10 +54,10 @@ export async function prepareTables(connections: Connections, tables: Tables): P
 }
 
 /** In MySQL 8.0, engines that create one table at the same time can deadlock. One of them always goes on. */
-async function create(connections: Connections, statement: string): Promise<void> {
-  await connections.run([statement]).catch((error) => {
+async function create(connections: Connections, tables: Tables): Promise<void> {
+  await connections.create(creation(tables)).catch((error) => {
     if (errnoOf(error) !== DEADLOCK) throw error;
-    return create(connections, statement);
+    return create(connections, tables);
   });
 }
 
