@@ -62,6 +62,6 @@ it('a file that exists is a store, even if its name looks like HOST:PORT', async
 });
 
 it.each(['0', '3s'])('a nested run of the same lock with --wait %s exits with 75', async (wait) => {
-  const { code } = await bench.shell(`$PAWL run x -- $PAWL run x --wait ${wait} -- true`).ended;
+  const { code } = await bench.shell(`$PAWL run x --ttl 1m -- $PAWL run x --wait ${wait} -- true`).ended;
   expect(code).toBe(75);
 });

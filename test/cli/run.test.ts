@@ -84,7 +84,7 @@ describe('pawl run', () => {
   });
 
   it('exits with 75 where the lock is held, at once or after the wait', async () => {
-    const holder = bench.start(['run', 'x', '--', 'sh', '-c', 'echo ready; sleep 30']);
+    const holder = bench.start(['run', 'x', '--ttl', '1m', '--', 'sh', '-c', 'echo ready; sleep 60']);
     await holder.prints('ready');
     const { holders } = JSON.parse((await bench.run('inspect', 'x', '--json')).stdout);
     const since = `token ${holders[0].token}, since ${new Date(holders[0].sinceMs).toISOString().slice(0, -5)}Z`;

@@ -54,5 +54,5 @@ it('L5: a timeout is reported as such, also if the store then does not end the s
 });
 
 it('--wait does not limit the command', async () => {
-  expect((await bench.run('run', 'x', '--wait', '4s', '--', 'sleep', '5')).code).toBe(0);
+  expect((await bench.run('run', 'x', '--ttl', '1m', '--wait', '4s', '--', 'sleep', '5')).code).toBe(0);
 });

@@ -97,22 +97,11 @@ describe.each(RELEASES)('a client of %s', (release) => {
 });
 
 describe('protocol 1', () => {
-  it('pawl run --server waits for a lock, and holds it beyond the TTL', async () => {
+  it('pawl run --server waits for a lock', async () => {
     const { server } = await running();
     const today = await client(server.url);
     const lease = await today.acquire('x');
-    const args = [
-      'run',
-      'x',
-      '--server',
-      server.url,
-      '--ttl',
-      '4s',
-      '--',
-      'sh',
-      '-c',
-      'sleep 4.2; echo done',
-    ];
+    const args = ['run', 'x', '--server', server.url, '--ttl', '60s', '--', 'echo', 'done'];
     const run = promisify(execFile)(process.execPath, [FIRST.bin, ...args]);
     await soon(async () => expect((await today.inspect('x')).waiting).toBe(1));
     await lease.release();

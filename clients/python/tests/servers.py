@@ -28,8 +28,10 @@ class Server:
         sha256 = {token: hashlib.sha256(token.encode()).hexdigest() for token in RIGHTS}
         entries = [{"name": each, "sha256": sha256[each], "permissions": [RIGHTS[each]]} for each in RIGHTS]
         auth.write_text(json.dumps(entries))
+        config = Path(self.folder.name, "config.json")
+        config.write_text(json.dumps({"limits": {"reconnectMs": 30_000}}))
         command = [os.environ.get("NODE", "node"), str(ROOT / "bin/pawl.js"), "serve", "--port", "0"]
-        command += ["--db", f"{self.folder.name}/locks.db", "--log", "none", "--auth", str(auth)]
+        command += ["--db", f"{self.folder.name}/locks.db", "--log", "none", "--auth", str(auth), "--config", str(config)]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         self.url = re.search(r"http://\S+", self.process.stdout.readline())[0]
         self.port = int(self.url.rsplit(":", 1)[1])

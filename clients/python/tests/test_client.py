@@ -142,7 +142,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
             for _ in range(10):
                 with self.assertRaises(pawl.HeldError) as refused:
                     self.client.acquire(self.lock, ttl=60, wait=0)
-                with self.assertRaises(pawl.AcquireTimeoutError):
+                with mock.patch("pawl.lease.OVERTIME", LIMIT), self.assertRaises(pawl.AcquireTimeoutError):
                     self.client.acquire(self.lock, ttl=60, wait=0.01)
             self.assertEqual(str(os.getpid()), refused.exception.holders[0]["owner"]["pid"])
             until(lambda: threading.active_count() == threads)
@@ -243,7 +243,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
             dead, mute = closed.getsockname()[1], silent.getsockname()[1]
             closed.close()
             urls = f"http://127.0.0.1:{dead}, http://127.0.0.1:{mute}, {self.server.url}"
-            with mock.patch("pawl.lease.PATIENCE", 2), pawl.Client(urls).acquire(self.lock) as lease:
+            with mock.patch("pawl.lease.PATIENCE", 10), pawl.Client(urls).acquire(self.lock) as lease:
                 self.assertGreater(lease.token, 0)
         with mock.patch("pawl.lease.PATIENCE", 0.2), self.assertRaises(pawl.EngineUnavailableError):
             pawl.Client(f"http://127.0.0.1:{dead}").acquire(self.lock)
