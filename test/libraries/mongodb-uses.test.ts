@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { MongoClient as OldestClient } from 'mongodb-oldest';
 import { Mongoose } from 'mongoose';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mongodbOnceStore, once } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
 
-describe.skipIf(!haveMongodb())('locks and once through Mongoose', () => {
+describe.skipIf(!haveMongodb())('locks and once through Mongoose and the oldest driver', () => {
   const set = new MongodbReplicaSet();
   const mongoose = new Mongoose();
   beforeAll(async () => {
@@ -13,6 +14,22 @@ describe.skipIf(!haveMongodb())('locks and once through Mongoose', () => {
     await mongoose.connect(set.address, { dbName: 'shop' });
   });
   afterAll(() => mongoose.disconnect().finally(() => set.stop()));
+
+  it('S2, L3: the oldest driver shares locks with the newest, and serves the fence and once', async () => {
+    const client = new OldestClient(set.address);
+    onTestFinished(() => client.close());
+    await using pawl = await connect(client);
+    await using other = await connect(set.address);
+    const first = await other.acquire('x');
+    const waiting = pawl.acquire('x');
+    await expect.poll(async () => (await other.inspect('x')).waiting).toBe(1);
+    await first.release();
+    await using lease = await waiting;
+    expect(lease.token).toBeGreaterThan(first.token);
+    expect(await lease.transaction(client, () => 'written')).toBe('written');
+    const run = (value) => once(mongodbOnceStore(client), 'key', () => value, { onCrash: 'refuse' });
+    expect([await run(1), await run(2)]).toEqual([1, 1]);
+  });
 
   it('S2: the locks are in the database of dbName, and the connection stays open', async () => {
     await using other = await connect(set.address.replace('/test', '/shop'));
