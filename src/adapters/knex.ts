@@ -16,7 +16,7 @@ export interface Knex {
 
 export type KnexTransaction<D> = D extends { transactionProvider(): () => Promise<infer Tx> } ? Tx : never;
 
-type Body = (trx: Database) => unknown;
+type Body = (trx: KnexDatabase) => unknown;
 
 interface Client {
   readonly dialect: string;
@@ -28,18 +28,18 @@ interface Client {
   query(connection: unknown, text: string): Promise<unknown>;
 }
 
-interface Database {
+export interface KnexDatabase {
   readonly client: Client;
   readonly isTransaction?: boolean;
   raw(text: string, values?: readonly unknown[]): PromiseLike<unknown>;
-  transaction<T>(body: (trx: Database) => Promise<T>, options: object): Promise<T>;
+  transaction<T>(body: (trx: KnexDatabase) => Promise<T>, options: object): Promise<T>;
 }
 
 export const knex: Adapter<SqlHandle> = {
   name: 'Knex',
   ended: /Transaction query already complete/,
   open(db) {
-    if (!has<Database>(db, 'transactionProvider', 'raw')) return undefined;
+    if (!has<KnexDatabase>(db, 'transactionProvider', 'raw')) return undefined;
     const { client } = db;
     const dialect = dialectNamed(client.dialect);
     if (dialect === undefined) return otherDialect('Knex', client.dialect);
@@ -50,11 +50,7 @@ export const knex: Adapter<SqlHandle> = {
       ...statements(db, dialect),
       transaction: (body, guard) =>
         db.transaction(
-          (trx) => {
-            guard.watch(trx, 'commit', () => 'COMMIT');
-            guard.watch(trx, 'rollback', () => 'ROLLBACK');
-            return body(guarded(trx, guard), statements(trx, dialect));
-          },
+          (trx) => body(guardKnex(trx, guard), statements(trx, dialect)),
           dialect === 'postgres' ? { isolationLevel: 'read committed' } : {},
         ),
       async outside(text) {
@@ -75,8 +71,14 @@ export const knex: Adapter<SqlHandle> = {
   },
 };
 
+export function guardKnex(trx: KnexDatabase, guard: StatementGuard): KnexDatabase {
+  guard.watch(trx, 'commit', () => 'COMMIT');
+  guard.watch(trx, 'rollback', () => 'ROLLBACK');
+  return guarded(trx, guard);
+}
+
 /** Each transaction, also a nested one, has a client of its own, which refuses statements after the end. */
-function guarded(trx: Database, guard: StatementGuard): Database {
+function guarded(trx: KnexDatabase, guard: StatementGuard): KnexDatabase {
   const { client } = trx;
   const { query, transaction } = client;
   client.query = (connection, statement: string | { sql: string }) => {
@@ -91,7 +93,7 @@ function guarded(trx: Database, guard: StatementGuard): Database {
   return trx;
 }
 
-function statements(db: Database, dialect: SqlDialect): SqlStatements {
+function statements(db: KnexDatabase, dialect: SqlDialect): SqlStatements {
   // `raw` gives the driver's own answer.
   type Answer = Row[] & { rows: Row[]; rowCount?: number; affectedRows?: number; changes?: number };
   const query = async (text: string, values?: readonly unknown[]) => {

@@ -1,4 +1,5 @@
 import { type Adapter, has } from './adapter.ts';
+import { guardKnex, type KnexDatabase } from './knex.ts';
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
 import { dialectNamed, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
 
@@ -19,7 +20,7 @@ interface Manager {
     execute(text: string, values: unknown[], method: string, tx: unknown): Promise<unknown>;
   };
   getContext(validate: false): Manager;
-  getTransactionContext(): KyselyDatabase | undefined;
+  getTransactionContext(): KyselyDatabase | KnexDatabase | undefined;
   transactional<T>(body: (em: Manager) => Promise<T>, options: object): Promise<T>;
   flush(): Promise<void>;
 }
@@ -45,9 +46,10 @@ export const mikroOrm: Adapter<SqlHandle> = {
           const tx = fork.getTransactionContext();
           if (tx === undefined)
             throw new Error('MikroORM began no transaction. Remove "disableTransactions".');
-          // MikroORM 7 runs on Kysely. Earlier versions run on Knex, which refuses statements after the end.
-          if (has(tx, 'getExecutor'))
+          // MikroORM 7 runs on Kysely. Earlier versions run on Knex.
+          if ('getExecutor' in tx)
             guard.watch(await connectionOf(tx), 'executeQuery', ({ sql }: { sql: string }) => sql, true);
+          else guardKnex(tx, guard);
           return body(fork, { ...statements(fork, tx), flush: () => fork.flush() });
         }, options),
       outside: (text) => statements(em, undefined).change(text),

@@ -1,8 +1,14 @@
-import { EntitySchema } from '@mikro-orm/core';
+import { createRequire } from 'node:module';
 import { BUSY_TIMEOUT_MS, statements } from './sql.ts';
 
-export async function mikroOrm({ dialect, url }) {
-  const { MikroORM } = await import(`@mikro-orm/${dialect === 'postgres' ? 'postgresql' : dialect}`);
+export function mikroOrm6(address) {
+  return mikroOrm(address, createRequire(import.meta.resolve('mikro-orm-6/package.json')));
+}
+
+export async function mikroOrm({ dialect, url }, load = (name) => import(name)) {
+  const { EntitySchema, MikroORM } = await load(
+    `@mikro-orm/${dialect === 'postgres' ? 'postgresql' : dialect}`,
+  );
   const Invoice = new EntitySchema({
     name: 'Invoice',
     properties: { id: { type: 'number', primary: true }, total: { type: 'number' } },
