@@ -92,6 +92,12 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     );
   });
 
+  it('a commit that was interrupted, as by the next holder, is asked for its outcome', async () => {
+    await failCommits(2, { errorCode: 11601 });
+    await fence.transaction(client, 'a', 1n, add(1));
+    expect(await total()).toBe(1);
+  });
+
   it('the program of the document does what it says', () => {
     const program = documentedPrograms('fences').find((text) => text.includes('documentFence(orders)'));
     const driver = `'${import.meta.resolve('mongodb')}'`;

@@ -34,7 +34,7 @@ export async function runTransaction<T>(
       lent.revoke();
     }
     isCommitting = true;
-    await session.commitTransaction();
+    await commit(session);
     return result;
   } catch (error) {
     const failure = failureOf(error);
@@ -46,6 +46,14 @@ export async function runTransaction<T>(
     // This aborts the transaction if it is still open.
     await session.endSession();
   }
+}
+
+/** The next holder may kill the session during the commit. A repeated commit writes nothing twice, and tells the outcome. */
+async function commit(session: MongoSession, retries = 5): Promise<unknown> {
+  return session.commitTransaction().catch((error) => {
+    if (retries === 0 || failureOf(error) !== 'killed') throw error;
+    return commit(session, retries - 1);
+  });
 }
 
 /** Opens a transaction that has passed the fence. A conflict means that another one came first, which the next attempt waits for. */
