@@ -3,7 +3,7 @@ import * as drivers from './clients/drivers.ts';
 import { drizzle, drizzleOnBetterSqlite, drizzleOnPostgresJs } from './clients/drizzle.ts';
 import { knex } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
-import { mikroOrm, mikroOrm6 } from './clients/mikro-orm.ts';
+import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { mongodb, mongoose } from './clients/mongodb.ts';
 import { ownAdapter } from './clients/own-adapter.ts';
 import { prisma } from './clients/prisma.ts';
@@ -70,7 +70,7 @@ export const CELLS: readonly Cell[] = [
   row('TypeORM', ['SQLite'], typeorm, { support: 'all transactions share one connection' }),
   row('Sequelize', SQL, sequelize),
   row('MikroORM', SQL, mikroOrm),
-  row('MikroORM, oldest', ['Postgres', 'MySQL'], mikroOrm6),
+  row('MikroORM, oldest', ['Postgres', 'MySQL'], oldestMikroOrm),
   row('pg', ['Postgres'], drivers.pgPool, NO_NESTING),
   row('pg, oldest', ['Postgres'], oldest(drivers.pgPool, 'pg'), NO_NESTING),
   row('pg, one Client', ['Postgres'], drivers.pgClient, {
@@ -86,6 +86,7 @@ export const CELLS: readonly Cell[] = [
   row('node:sqlite', ['SQLite'], drivers.nodeSqlite, SYNCHRONOUS),
   row('better-sqlite3', ['SQLite'], drivers.betterSqlite, SYNCHRONOUS),
   row('mongodb', ['MongoDB'], mongodb),
+  row('mongodb, oldest', ['MongoDB'], oldest(mongodb, 'mongodb')),
   row('Mongoose', ['MongoDB'], mongoose),
   row('mongodb', ['MongoDB, single server'], mongodb, { support: 'a single server has no transactions' }),
   row('Mongoose', ['MongoDB, single server'], mongoose, { support: 'a single server has no transactions' }),

@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import { BUSY_TIMEOUT_MS, statements } from './sql.ts';
 
-export function mikroOrm6(address) {
-  return mikroOrm(address, createRequire(import.meta.resolve('mikro-orm-6/package.json')));
+export function oldestMikroOrm(address) {
+  return mikroOrm(address, createRequire(import.meta.resolve('mikro-orm-oldest/package.json')));
 }
 
 export async function mikroOrm({ dialect, url }, load = (name) => import(name)) {

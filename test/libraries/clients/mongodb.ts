@@ -1,8 +1,8 @@
 /** Opens a transaction as the driver's manual shows it, with the retries that it brings. */
 const withTransaction = (client, work) => client.withSession((session) => session.withTransaction(work));
 
-export async function mongodb({ url }) {
-  const { MongoClient } = await import('mongodb');
+export async function mongodb({ url }, from = 'mongodb') {
+  const { MongoClient } = await import(from);
   const client = await new MongoClient(url).connect();
   const invoices = client.db().collection('invoice');
   const write = (session, total) => invoices.updateOne({ _id: 1 }, { $set: { total } }, { session });
