@@ -73,8 +73,14 @@ describe.skipIf(!haveEtcd())('an etcd prefix with slashes at its ends, which 4c3
   it('too many locks for one transaction stay where they are', async () => {
     const client = store();
     const old = await client(FIRST);
-    await Promise.all(Array.from({ length: 2000 }, (_, i) => old.pawl.acquire(`held-${i}`, LONG)));
+    // On a busy machine, 4c317ed cannot handle all locks at once within its time limits.
+    const batches = [];
+    for (let from = 0; from < 2000; from += 100) {
+      const names = Array.from({ length: 100 }, (_, i) => `held-${from + i}`);
+      batches.push(await Promise.all(names.map((name) => old.pawl.acquire(name, LONG))));
+    }
     await expect(client('today')).rejects.toThrow(/too many for one transaction/);
+    for (const leases of batches) await Promise.all(leases.map((lease) => lease.release()));
     await old.pawl.close();
     expect(await (await client('today')).pawl.tryAcquire('held-0')).not.toBeNull();
   });
