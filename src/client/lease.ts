@@ -73,7 +73,7 @@ abstract class Held implements AsyncDisposable {
   }
 
   /**
-   * Throws an error if the lease has ended or the lock was taken away. Call this before a step that needs the lock.
+   * Throws an error if the lease has ended or the lock was broken. Call this before a step that needs the lock.
    *
    * This check is not enough to protect your data. The process may pause after the check, until the lease has ended, and then
    * write. Only the resource can refuse such a late write, by its token.

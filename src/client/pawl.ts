@@ -274,7 +274,7 @@ export class Pawl implements AsyncDisposable {
     return observe(this.watch(name, settings));
   }
 
-  /** The state of a lock: who holds it, who waits for it, and when it was last taken away by force. */
+  /** The state of a lock: who holds it, who waits for it, and who last broke it. */
   async inspect(name: string): Promise<LockState> {
     checkName(name);
     return this.#inspect(name);
@@ -306,7 +306,7 @@ export class Pawl implements AsyncDisposable {
   }
 
   /**
-   * Takes a lock away from its holder by force. The signal of the holder's lease aborts, but the holder may continue to write.
+   * Forces the release of a lock. The signal of the holder's lease aborts, but the holder may continue to write.
    * The resource can refuse these writes only after it has seen the token of the next holder.
    *
    * @throws NotHeldError if nobody holds the lock with the token in `settings`

@@ -142,7 +142,7 @@ export const CALLS = {
   /**
    * Renews a session. The answer lists the session's acquires that hold locks or wait. The client compares this list with its
    * own. If the answer lacks an acquire of the client, the client has lost its locks. If the answer has an acquire that the
-   * client does not know, the client gives its locks back.
+   * client does not know, the client cancels it.
    */
   keepAlive: call({ session: k.session }, k.object({ alive: k.flag, requests: k.list(storedRequest) })),
   /** Ends the session, and releases all its locks at once, without lock-delay. */
@@ -168,17 +168,17 @@ export const CALLS = {
     }),
   ),
   /**
-   * `forget: true` means that the client will never repeat the acquire with this request id. So the store can delete its record
-   * of the acquire.
+   * Releases the locks of a request. `forget: true` means that the client will never repeat the acquire with this request id. So
+   * the store can delete its record of the acquire.
    */
   release: call(
     { ...id, grants, forget, doneTickMs, result },
     k.variants('kind', { released: {}, alreadyReleased: {}, notHeld: {} }),
   ),
   /**
-   * `orphaned: true` means that the client did not know this request, and found it in the answer to a renewal. The server counts
-   * these cases. `unused: true` means that the client gave up before it saw a grant. If the request has just been granted the
-   * tick of a job, that tick is open again.
+   * Takes a request out of the queue, or releases its locks if it was granted meanwhile. `orphaned: true` means that the client
+   * did not know this request, and found it in the answer to a renewal. The server counts these cases. `unused: true` means that
+   * the client gave up before it saw a grant. If the request has just been granted the tick of a job, that tick is open again.
    */
   cancel: call(
     {
@@ -189,12 +189,15 @@ export const CALLS = {
     },
     k.variants('kind', { cancelled: { was: k.oneOf('held', 'waiting', 'nothing', 'elsewhere') } }),
   ),
-  /** `keepToken: true` is only for the export of a lease by a client of protocol 1. Resuming the lease still raises the token. */
+  /**
+   * Moves the locks of a request to the session and request in `to`, for an export or a resume. `keepToken: true` is only for the
+   * export of a lease by a client of protocol 1. Resuming the lease still raises the token.
+   */
   transfer: call(
     { ...id, grants, to: k.object(id), owner: acquireOptions.owner, forget, keepToken: k.optional(k.flag) },
     k.variants('kind', { transferred: { grants: k.list(grant, 1) }, notHeld: {} }),
   ),
-  /** Takes a lock away from its holder. `slot` is required if several holders have the same token. */
+  /** Forces the release of a lock. `slot` is required if several holders have the same token. */
   breakHold: call(
     { name: k.name, token: k.token, slot: k.optional(whole), reason: k.name, by: k.name },
     k.variants('kind', { broken: { owner: k.labels }, notHeld: {} }),
@@ -210,11 +213,12 @@ export const CALLS = {
    * `after`. If `more` is true, there may be further names.
    */
   list: call(page, k.object({ locks: k.list(lockState), more: k.flag })),
-  /** Lists the jobs that remember a run, like `list`. `next` is the `after` of the next page, or `null` on the last page. */
+  /** Lists the jobs that have a recorded run, like `list`. `next` is the `after` of the next page, or `null` on the last page. */
   jobs: call(page, k.object({ jobs: k.list(jobState), next: k.nullable(k.text) })),
   /** How many requests are before this request in the queue; `null` if this request does not wait. */
   position: call({ ...id, name: k.name }, k.nullable(whole)),
   // The calls from here on are about the connection, not about locks.
+  /** Sends the access token, if the handshake had none. */
   authenticate: call({ token: k.text }, k.nothing),
   /** Checks that the server answers. */
   ping: call({}, k.nothing),

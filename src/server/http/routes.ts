@@ -136,12 +136,12 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
     }),
     route('POST /v1/sessions/{session}/keepalive', 'Renew a session; 410 if it has ended', {
       description:
-        'Send the ids of all your requests that hold or wait. Other requests of the session are given back, if they were already missing in your last call to this server.',
+        'Send the ids of all your requests that hold or wait. Other requests of the session are cancelled, if they were already missing in your last call to this server.',
       fields: { session: k.session, requests: k.optional(k.list(k.name)) },
       answer: k.object({
         alive: k.flag,
         requests: k.described('All requests of the session that hold or wait.', k.list(storedRequest)),
-        returned: k.described('Requests that were given back.', k.list(k.text)),
+        returned: k.described('Requests that were cancelled as orphans.', k.list(k.text)),
       }),
       serve: async ({ fields: { session, requests: listed }, ask }) => {
         const { alive, requests } = await ask({ method: 'keepAlive', session });
