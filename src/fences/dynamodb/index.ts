@@ -1,5 +1,3 @@
-/** @deprecated Import it from `pawl/fences`. */
-
 export type {
   DynamodbDocumentLike,
   DynamodbLike,
@@ -7,5 +5,6 @@ export type {
   DynamodbUpdate,
   DynamodbWritten,
 } from '../../adapters/dynamodb.ts';
+/** @deprecated Import it from `pawl/fences`. */
 export { WriteUnknownError } from '../errors.ts';
 export { type DynamodbFence, type DynamodbFenceOptions, dynamodbFence } from './fence.ts';
