@@ -30,10 +30,11 @@ export async function withinWait<T>(
   const { promise: givenUp, resolve, reject } = withResolvers<T>();
   const tooLate = new AbortController();
   const timers: Timer[] = [];
-  let finished: Promise<T> | undefined;
+  /** The work, once it has ended or the store has queued its acquire. Such an acquire keeps its time limit by itself. */
+  let answered: Promise<T> | undefined;
   const giveUp = () => {
-    // If only the closing hangs, the result of the work says more than a timeout.
-    if (finished !== undefined) return resolve(finished);
+    // The store was not silent, so the result of the work says more.
+    if (answered !== undefined) return resolve(answered);
     const message = `${storeName(place)} has not answered in time, so the lock was not acquired. Check that it runs and can be reached.`;
     reject(new EngineUnavailableError(message, 'indefinite'));
     tooLate.abort();
@@ -69,8 +70,11 @@ export async function withinWait<T>(
         throw new AcquireTimeoutError(error.lock, waitMs, error.holders);
       })
       .finally(() => {
-        finished = working;
+        answered = working;
       });
+    pawl.on('queued', () => {
+      answered = working;
+    });
     return working;
   });
   return Promise.race([whole, givenUp]).finally(lift);

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { client, running } from '../server/setup.ts';
@@ -51,6 +52,19 @@ it('L5: a timeout is reported as such, also if the store then does not end the s
   });
   expect(await run.ended).toMatchObject({ code: 75, stderr: expect.stringContaining('within 4000 ms') });
   ending.mockRestore();
+});
+
+it('L5: a timeout is reported as such, also if the process is paused while its wait ends', async () => {
+  const { url } = (await running()).server;
+  await (await client(url)).acquire('x', { ttlMs: 60_000 });
+  const run = bench.start(['run', 'x', '--ttl', '1m', '--wait', '4s', '--server', url, '--', 'true'], {
+    PAWL_DB: undefined,
+  });
+  await expect.poll(() => run.stderr).toContain('Waiting for lock');
+  run.child.kill('SIGSTOP');
+  await sleep(5000);
+  run.child.kill('SIGCONT');
+  expect((await run.ended).code).toBe(75);
 });
 
 it('--wait does not limit the command', async () => {
