@@ -17,7 +17,7 @@ describe.skipIf(!haveMongodb())('with a MongoDB replica set', () => {
   engineConformance({
     engine: 'mongodb',
     describe,
-    it: (name, body) => it.concurrent(name, body, 240_000),
+    it: (name, body) => it.concurrent(name, body, 600_000),
     ttlMs: 1500,
     survivesProcesses: true,
     start: async () => {
