@@ -32,6 +32,14 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     (await collection.findOneAndUpdate({ _id: 'meta' }, { $inc: { correctionMs: byMs } })).correctionMs +
     byMs;
 
+  /** Options of an engine that evicts only after a conflict, and not because one of its calls is slow. */
+  const patient = {
+    clock: clockBut({
+      setTimer: (delayMs, ...rest) =>
+        systemClock.setTimer(delayMs === STALLED_MS ? HOUR_MS : delayMs, ...rest),
+    }),
+  };
+
   it.each(CALLS_AFTER_JUMP)(
     'S2: after a jump of an hour forward, %s ends no healthy session',
     async (_, call) => {
@@ -116,12 +124,7 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
 
   it('S3, C2: a stalled commit delays neither other locks nor renewals, and does not outlive its session', async () => {
     const store = mongo.newStore();
-    // Otherwise a renewal that is only slow would evict the first transaction too.
-    const clock = clockBut({
-      setTimer: (delayMs, ...rest) =>
-        systemClock.setTimer(delayMs === STALLED_MS ? HOUR_MS : delayMs, ...rest),
-    });
-    const engine = await store.open({ clock });
+    const engine = await store.open(patient);
     await engine.openSession('s', LONG_MS);
     const first = await mongo.stall(store.database, 'guard/s');
     await Promise.all([engine.keepAlive(['s']), mustCommit(engine, put('other', '1'))]);
@@ -129,6 +132,27 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     const second = await mongo.stall(store.database, 'guard/s');
     await engine.endSession('s');
     expect(await second()).toBe('evicted');
+  });
+
+  it('S3: the commits of a holder do not conflict with those of its waiters, but the end of its session does', async () => {
+    const store = mongo.newStore();
+    const [holder, waiter] = [await store.open(patient), await store.open(patient)];
+    await holder.openSession('s', LONG_MS);
+    const needing = (key: string) => ({ ...put(key, '1'), alive: ['s'] });
+    for (const [guard, engine, other] of [
+      ['guard/s', holder, waiter],
+      ['foreign-guard/s', waiter, holder],
+    ]) {
+      const unrelated = await mongo.stall(store.database, guard);
+      await mustCommit(other, needing('x'));
+      expect(await unrelated()).toBe('committed');
+      const related = await mongo.stall(store.database, guard);
+      await mustCommit(engine, needing('x'));
+      expect(await related()).toBe('evicted');
+    }
+    const last = await mongo.stall(store.database, 'foreign-guard/s');
+    await holder.endSession('s');
+    expect(await last()).toBe('evicted');
   });
 
   it('S3: a release needs no update, and still conflicts with the end of its session', async () => {

@@ -15,7 +15,9 @@ const REVISION = 1;
 const META = 'meta';
 export const ENTRY = 'entry/';
 export const SESSION = 'session/';
-export const GUARD = 'guard/';
+/** A session has two guards: one for the commits of the engine that opened it, and one for those of all other engines. */
+export const OWN_GUARD = 'guard/';
+export const FOREIGN_GUARD = 'foreign-guard/';
 export const COMMIT = 'commit/';
 
 const INDEXED = ['lastVersion', 'dueMs', 'renewedMs'] as const;

@@ -10,11 +10,11 @@ import {
   whyRefused,
 } from '../engine.ts';
 import { FIRST_MS, VERSIONS_PER_MS, wholeNumber } from '../versions.ts';
-import { COMMIT, type Collection, ENTRY, firstBy, GUARD, SESSION } from './collection.ts';
+import { COMMIT, type Collection, ENTRY, firstBy, SESSION } from './collection.ts';
 import type { Transaction } from './connection.ts';
 import { tooLarge } from './failures.ts';
 import { storedMessage } from './inboxes.ts';
-import { guard, type Sessions, stateOf } from './sessions.ts';
+import { guardsOf, type Sessions, stateOf, touch } from './sessions.ts';
 
 /** A commit notes its version in one of this many documents, chosen at random. So unrelated commits rarely meet. */
 const COMMIT_DOCUMENTS = 1024;
@@ -70,8 +70,9 @@ export class Commits {
   ): Promise<{ results: CommitResult[] } | { doubtful: string[] }> {
     const sessions = [...new Set(batch.flatMap(({ alive }) => alive))];
     const keys = batch.flatMap(keysOf).map((key) => ENTRY + key);
-    const _id = { $in: [...keys, ...sessions.flatMap((id) => [SESSION + id, GUARD + id])] };
-    const needed = [{ $match: { _id } }, { $project: { version: 1, ended: 1, dueMs: 1, renewedMs: 1 } }];
+    const _id = { $in: [...keys, ...sessions.flatMap((id) => [SESSION + id, ...guardsOf(id)])] };
+    const fields = { version: 1, ended: 1, dueMs: 1, renewedMs: 1, openedBy: 1 };
+    const needed = [{ $match: { _id } }, { $project: fields }];
     const { storeMs, found } = await this.#collection.snapshot(run, [needed, LAST_VERSION]);
     const stored = new Map(found[0]?.map((document) => [document._id, document]));
     const state = (id: string) => stateOf(stored.get(SESSION + id), storeMs);
@@ -90,7 +91,8 @@ export class Commits {
         ) ?? changes.add(write, (last) => this.#versionAfter(last, storeMs)),
     );
     if (results.every(({ kind }) => kind === 'conflict')) abandon();
-    for (const command of changes.commands(this.#collection.name)) await run(command);
+    const guardOf = (id: string) => this.#sessions.guardOf(id, stored.get(SESSION + id));
+    for (const command of changes.commands(this.#collection.name, guardOf)) await run(command);
     return { results };
   }
 
@@ -142,7 +144,7 @@ class Changes {
     return { kind: 'committed', version };
   }
 
-  *commands(collection: string): Iterable<Document> {
+  *commands(collection: string, guardOf: (session: string) => string): Iterable<Document> {
     const updates: Document[] = [];
     const created: Document[] = [];
     const deleted: string[] = [];
@@ -160,9 +162,9 @@ class Changes {
     else updates.push(...created.map((u) => ({ q: { _id: u._id }, u, upsert: true })));
     if (this.#hasNewVersion) updates.push(noted(this.#version, this.#messages));
     // To delete a guard is a write too. That saves a release its update, and so a round trip.
-    const guards = Array.from(this.#sessions, (id) => GUARD + id);
+    const guards = Array.from(this.#sessions, guardOf);
     if (updates.length === 0 && guards.every((_id) => this.#stored.has(_id))) deleted.push(...guards);
-    else yield { update: collection, updates: [...Array.from(this.#sessions, guard), ...updates] };
+    else yield { update: collection, updates: [...guards.map(touch), ...updates] };
     if (deleted.length > 0)
       yield { delete: collection, deletes: [{ q: { _id: { $in: deleted } }, limit: 0 }] };
   }

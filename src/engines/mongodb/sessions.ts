@@ -1,8 +1,17 @@
+import { randomUUID } from 'node:crypto';
 import type { Document } from 'mongodb';
 import type { Clock } from '../../clock.ts';
 import { CLEAN_UP_MS, type ExpirySearch, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { StoreClock } from '../store-clock.ts';
-import { type Collection, firstBy, GUARD, SESSION, type Snapshot, withIds } from './collection.ts';
+import {
+  type Collection,
+  FOREIGN_GUARD,
+  firstBy,
+  OWN_GUARD,
+  SESSION,
+  type Snapshot,
+  withIds,
+} from './collection.ts';
 import { DURABLY } from './connection.ts';
 import { storedMessage } from './inboxes.ts';
 
@@ -28,17 +37,23 @@ function isEarly(session: Document | undefined, storeMs: number): boolean {
 }
 
 /**
- * An update that changes the guard of a session. A commit that needs the session writes its guard, and so does the end of the
- * session. So one of the two comes first. Renewals do not write the guard, and so never wait for a commit.
+ * An update that changes a guard. A commit that needs a session writes one of its guards, and the end of the session writes both.
+ * So one of the two comes first. Renewals write no guard, and so never wait for a commit.
  */
-export function guard(id: string): Document {
-  return { q: { _id: GUARD + id }, u: { $inc: { writes: 1 } }, upsert: true };
+export function touch(guard: string): Document {
+  return { q: { _id: guard }, u: { $inc: { writes: 1 } }, upsert: true };
+}
+
+/** The `_id`s of a session's guards. */
+export function guardsOf(id: string): string[] {
+  return [OWN_GUARD + id, FOREIGN_GUARD + id];
 }
 
 /** The sessions of a store. `dueMs` is the time at which a live session expires, or at which an ended one is reported. */
 export class Sessions {
   readonly #collection: Collection;
   readonly #storeClock: StoreClock;
+  readonly #engineId = randomUUID();
 
   constructor(collection: Collection, clock: Clock) {
     this.#collection = collection;
@@ -49,7 +64,8 @@ export class Sessions {
     const { storeMs } = this.#collection;
     const messages =
       ttlMs < PROMPT_MS ? [storedMessage({ inbox: SHORT_SESSIONS, text: `${ttlMs}` }, 0n)] : [];
-    const session = { ended: false, ttlMs, renewedMs: storeMs, dueMs: { $add: [storeMs, ttlMs] }, messages };
+    const dueMs = { $add: [storeMs, ttlMs] };
+    const session = { ended: false, ttlMs, renewedMs: storeMs, dueMs, messages, openedBy: this.#engineId };
     const unlessItExists = [{ $replaceWith: { $mergeObjects: [session, '$$ROOT'] } }];
     const { upserted } = await this.#collection.update({
       q: { _id: SESSION + id },
@@ -57,6 +73,11 @@ export class Sessions {
       upsert: true,
     });
     return upserted !== undefined || (await this.renew([id], ttlMs)).size > 0;
+  }
+
+  /** The guard that this engine's commits write. With only one, a holder and a waiter of different locks would conflict. */
+  guardOf(id: string, session: Document | undefined): string {
+    return (session?.openedBy === this.#engineId ? OWN_GUARD : FOREIGN_GUARD) + id;
   }
 
   /** @param ttlMs a new TTL. @returns the sessions that were alive. */
@@ -117,10 +138,8 @@ export class Sessions {
 
   async forget(ids: readonly string[]): Promise<void> {
     const { connection, name } = this.#collection;
-    const deletes = [withIds(GUARD, ids), { ...withIds(SESSION, ids), ended: true }].map((q) => ({
-      q,
-      limit: 0,
-    }));
+    const guards = { _id: { $in: ids.flatMap(guardsOf) } };
+    const deletes = [guards, { ...withIds(SESSION, ids), ended: true }].map((q) => ({ q, limit: 0 }));
     await connection.command({ delete: name, deletes, writeConcern: DURABLY });
   }
 
@@ -157,7 +176,9 @@ export class Sessions {
       const ended = { ended: true, ttlMs: reportInMs, renewedMs: storeMs, dueMs: storeMs + reportInMs };
       const updates = [
         ...chosen.map(({ _id }) => ({ q: { _id }, u: ended })),
-        ...chosen.filter((session) => !session.ended).map((session) => guard(idOf(session))),
+        ...chosen
+          .filter((session) => !session.ended)
+          .flatMap((session) => guardsOf(idOf(session)).map(touch)),
         ...others.filter((each) => isEarly(each, storeMs)).map(({ _id }) => ({ q: { _id }, u: fromNow })),
       ];
       if (updates.length > 0) await run({ update: collection.name, updates });
