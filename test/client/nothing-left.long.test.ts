@@ -3,6 +3,7 @@ import { Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { openStore } from '../../src/engines/store-address.ts';
 import { connect, systemClock } from '../../src/index.ts';
 import { memoryEngine } from '../../src/testing/index.ts';
 import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
@@ -88,6 +89,25 @@ describe('`close()` leaves no timer, listener or async context', () => {
     expect(sockets).toHaveBeenCalled();
     await expect.poll(() => sockets.mock.contexts.filter(({ destroyed }) => !destroyed).length).toBe(0);
   });
+
+  it.skipIf(!haveMysql())(
+    'with calls that a silent MySQL has not answered',
+    { timeout: 600_000 },
+    async () => {
+      const server = new MysqlServer();
+      onTestFinished(() => server.stop());
+      await server.start();
+      const timers = pendingTimers(systemClock);
+      const { engine, close } = await openStore(server.address);
+      server.signal('SIGSTOP');
+      // More calls than connections: some are sent, some wait for a login, and some for a place in the pool.
+      const calls = Promise.allSettled(Array.from({ length: 8 }, () => engine.list('x', 1)));
+      await close();
+      expect(timers()).toEqual([]);
+      expect(await calls).toMatchObject(Array(8).fill({ reason: { code: 'PAWL_ENGINE_UNAVAILABLE' } }));
+      expect((await calls).filter(({ reason }) => reason.message.includes('5000 ms'))).toEqual([]);
+    },
+  );
 
   it.each(['runs', 'has stopped'])('with a server that %s', async (how) => {
     const { server } = await running();

@@ -45,23 +45,30 @@ export class Connection {
   readonly name = `pawl ${randomUUID()}`;
   readonly #driver: DriverWithSocket;
   readonly #clock: Clock;
+  readonly #signal: AbortSignal;
   #mostBytes = Number.POSITIVE_INFINITY;
   #isOpen = true;
 
-  private constructor(driver: DriverWithSocket, clock: Clock) {
+  private constructor(driver: DriverWithSocket, clock: Clock, signal: AbortSignal) {
     this.#driver = driver;
     this.#clock = clock;
     driver.stream?.unref?.();
-    driver.on('error', () => this.destroy()).on('end', () => this.destroy());
+    this.#signal = signal;
+    driver.on('error', this.destroy).on('end', this.destroy);
+    signal.addEventListener('abort', this.destroy);
+    if (signal.aborted) this.destroy();
   }
 
-  /** @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed */
-  static async open(settings: Settings, clock: Clock): Promise<Connection> {
+  /**
+   * @param signal destroys the connection, also while it opens.
+   * @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed
+   */
+  static async open(settings: Settings, clock: Clock, signal: AbortSignal): Promise<Connection> {
     const { createConnection } = (await import('mysql2').catch(notInstalled('mysql2'))).default;
     let connection: Connection;
     try {
       const own = { multipleStatements: true, connectTimeout: 0, trace: false };
-      connection = new Connection(createConnection({ ...settings, ...own }), clock);
+      connection = new Connection(createConnection({ ...settings, ...own }), clock, signal);
     } catch (error) {
       throw new InvalidArgumentError(
         'address',
@@ -119,11 +126,12 @@ export class Connection {
     this.#isOpen = false;
     this.#driver.end();
     // A silent server would never close its side.
-    this.#driver.stream?.end(() => this.destroy());
+    this.#driver.stream?.end(this.destroy);
   }
 
-  destroy(): void {
+  readonly destroy = (): void => {
     this.#isOpen = false;
+    this.#signal.removeEventListener('abort', this.destroy);
     this.#driver.stream?.destroy();
-  }
+  };
 }

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { withResolvers } from '../../builtins.ts';
 import { type Clock, within } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
@@ -8,6 +9,9 @@ import type { Settings } from './settings.ts';
 
 /** Longest time that a connection without an answer keeps its place in the pool, in ms. */
 const KILL_LIMIT_MS = 1000;
+
+/** Longest time that `close` waits for running statements, in ms. */
+const CLOSE_LIMIT_MS = 250;
 
 /** Renewals have a connection of their own, so that they never wait for a free one. */
 export type Lane = 'usual' | 'renewals';
@@ -48,16 +52,25 @@ export class Connections {
   readonly #pools: Readonly<Record<Lane, Pool>> = { usual: new Pool(4), renewals: new Pool(1) };
   /** The names of the connections whose statements must be ended in the server. */
   readonly #unanswered: string[] = [];
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #ending = new AbortController();
   #killing: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(settings: Settings, clock: Clock) {
     this.#settings = settings;
     this.#clock = clock;
+    setMaxListeners(0, this.#ending.signal);
   }
 
   /** Runs statements on a free connection. See {@link Connection.run}. */
-  async run(statements: readonly string[], lane: Lane = 'usual'): Promise<Rows[]> {
+  run(statements: readonly string[], lane: Lane = 'usual'): Promise<Rows[]> {
+    const running = this.#run(statements, lane).finally(() => this.#running.delete(running));
+    this.#running.add(running);
+    return running;
+  }
+
+  async #run(statements: readonly string[], lane: Lane): Promise<Rows[]> {
     const pool = this.#pools[lane];
     await pool.enter(this.#clock);
     let connection = pool.idle.pop();
@@ -68,7 +81,7 @@ export class Connections {
     };
     try {
       while (connection?.isOpen === false) connection = pool.idle.pop();
-      connection ??= await Connection.open(this.#settings, this.#clock);
+      connection ??= await this.#open();
       const results = await connection.run(statements);
       giveBack();
       return results;
@@ -80,7 +93,7 @@ export class Connections {
 
   /** Runs statements that create tables, on a connection with longer time limits. */
   async create(statements: readonly string[]): Promise<void> {
-    const connection = await Connection.open(this.#settings, this.#clock);
+    const connection = await this.#open();
     const limitS = CREATION_LIMIT_MS / 1000 - 1;
     const patience = `SET lock_wait_timeout = ${limitS}, innodb_lock_wait_timeout = ${limitS}`;
     try {
@@ -95,10 +108,17 @@ export class Connections {
     for (const { idle } of Object.values(this.#pools)) for (const each of idle.splice(0)) each.close();
   }
 
-  /** Running statements finish first. */
-  close(): void {
+  /** Running statements, such as a poll, get a short time to finish. Then they fail, so that their timers do not outlive the engine. */
+  async close(): Promise<void> {
     this.#isClosed = true;
     this.replace();
+    if (await within(this.#clock, CLOSE_LIMIT_MS, Promise.allSettled(this.#running))) return;
+    this.#ending.abort();
+    await Promise.allSettled(this.#running);
+  }
+
+  #open(): Promise<Connection> {
+    return Connection.open(this.#settings, this.#clock, this.#ending.signal);
   }
 
   /** Ends what failed statements have left in the server. Until then, their connection keeps its place in the pool. */
@@ -118,7 +138,7 @@ export class Connections {
 
   /** A statement that waits in the server does not notice that its connection is closed. */
   async #killAll(): Promise<void> {
-    const killer = await Connection.open(this.#settings, this.#clock).catch(() => undefined);
+    const killer = await this.#open().catch(() => undefined);
     // `KILL` fails if the statement has ended by itself, or if this is another server.
     for (let name = this.#unanswered.pop(); name !== undefined; name = this.#unanswered.pop())
       await killer?.run([`KILL IS_USED_LOCK('${name}')`]).catch(() => {});

@@ -65,9 +65,9 @@ export class Database {
     if (this.#isClosed) throw new ClosedError('The MySQL engine');
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.#isClosed = true;
-    this.#connections.close();
+    return this.#connections.close();
   }
 
   async #checkAgain(): Promise<void> {

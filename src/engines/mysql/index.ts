@@ -73,7 +73,7 @@ export async function mysqlEngine(options: MysqlEngineOptions): Promise<Engine> 
     // Reads the server's clock, so that the engine notices later jumps.
     await sessions.finish([]);
   } catch (error) {
-    database.close();
+    await database.close();
     throw error;
   }
   return new MysqlEngine(database, sessions, clock);
@@ -184,6 +184,6 @@ class MysqlEngine implements Engine {
     this.#expiryFeed.close();
     this.#ownInboxes.close();
     this.#inboxes.close();
-    this.#database.close();
+    await this.#database.close();
   }
 }
