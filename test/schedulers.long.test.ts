@@ -132,8 +132,13 @@ describe('docs/schedulers.md', { timeout: 600_000 }, () => {
       const program = example('bullmq')
         .replace("host: 'localhost', port: 6379", `host: '127.0.0.1', port: ${redis.port}`)
         .replace("* *' }", "* *' }, { opts: { attempts: 2 } }")
-        .replace('{ takeOver: true });', "$& if (job.attemptsMade === 0) throw new Error('once more');");
-      expect(program).toMatch(/127\.0\.0\.1.*attempts: 2.*once more/s);
+        .replace('{ takeOver: true });', "$& if (job.attemptsMade === 0) throw new Error('once more');")
+        // BullMQ reports it if another worker has taken a job meanwhile. That is one more second delivery.
+        .replace(
+          /^\);$/m,
+          ").on('error', (error) => /Lock mismatch|Missing lock/.test(error.message) || console.error(error));",
+        );
+      expect(program).toMatch(/127\.0\.0\.1.*attempts: 2.*once more.*Lock mismatch/s);
       compile(cwd, program);
       await expectEachTickOnce(cwd, 4);
     },
