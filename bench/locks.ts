@@ -6,7 +6,7 @@ import { connected, resources } from './resources.ts';
 import { scaled } from './settings.ts';
 import { median, quantile } from './statistics.ts';
 import { printTable } from './table.ts';
-import { compareTasks } from './turns.ts';
+import { compareTasks, RUNS } from './turns.ts';
 
 /** The TTL of the peers' locks. It is Pawl's default. */
 export const TTL_MS = 10_000;
@@ -64,15 +64,21 @@ export async function compareHandOvers(store: string, locks: Record<string, Lock
   const rows = [];
   for (const [name, open] of Object.entries(locks)) {
     const [holder, waiter] = [await open(), await open()];
-    const timesMs: number[] = [];
-    let begun = 0;
-    const loop = async () => {
-      while (begun < scaled(HAND_OVERS)) timesMs.push(await handOverMs(`queue:${++begun}`, holder, waiter));
-    };
-    await Promise.all(Array.from({ length: HAND_OVERS_AT_ONCE }, loop));
-    rows.push([name, median(timesMs), quantile(timesMs, 0.99)]);
+    const runs: number[][] = [];
+    while (runs.length < RUNS) runs.push(await handOversMs(holder, waiter));
+    rows.push([name, ...[0.5, 0.99].map((share) => median(runs.map((timesMs) => quantile(timesMs, share))))]);
   }
   printTable(`${store}: from a release to the waiter's grant`, [['', 'p50 ms', 'p99 ms'], ...rows]);
+}
+
+async function handOversMs(holder: WithLock, waiter: WithLock): Promise<number[]> {
+  const timesMs: number[] = [];
+  let begun = 0;
+  const loop = async () => {
+    while (begun < scaled(HAND_OVERS)) timesMs.push(await handOverMs(`queue:${++begun}`, holder, waiter));
+  };
+  await Promise.all(Array.from({ length: HAND_OVERS_AT_ONCE }, loop));
+  return timesMs;
 }
 
 async function handOverMs(name: string, holder: WithLock, waiter: WithLock): Promise<number> {

@@ -3,7 +3,7 @@ import { quick, scaled } from './settings.ts';
 import { median, quantile, sum } from './statistics.ts';
 import { printTable } from './table.ts';
 
-const RUNS = 3;
+export const RUNS = 3;
 const TURNS_PER_RUN = quick ? 1 : 3;
 const TURN_MS = 250;
 
