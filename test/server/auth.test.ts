@@ -200,7 +200,7 @@ describe('what they may do', () => {
     await root.acquire('app/x', { owner: { job: 'secret' } });
     for (const [waitMs, why] of [
       [0, 'PAWL_HELD'],
-      [50, 'PAWL_ACQUIRE_TIMEOUT'],
+      [2000, 'PAWL_ACQUIRE_TIMEOUT'],
     ] as const) {
       const refused = await app.acquire('app/x', { waitMs }).catch((error) => error);
       expect(refused).toMatchObject({ code: why, holders: [] });
