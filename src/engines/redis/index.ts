@@ -42,8 +42,6 @@ export type { NodeRedisClient, RedisConnection } from './connection.ts';
 const SHORT_SESSIONS = 'short-sessions';
 /** The inbox with which `check` tries the rights to publish and to subscribe. */
 const CHECK = 'check';
-/** With two commits under way, Redis runs one while this process prepares the other. */
-const COMMITS_AT_ONCE = 2;
 
 /** Options of `redisEngine`. */
 export interface RedisEngineOptions {
@@ -80,7 +78,9 @@ export function redisEngine(options: RedisEngineOptions): Engine {
 
 class RedisEngine implements Engine {
   readonly guarantees = redisGuarantees;
-  readonly commitsAtOnce = COMMITS_AT_ONCE;
+  /** With two commits under way, Redis runs one while this process prepares the other. */
+  readonly #lanes = [new Lane(), new Lane()] as const;
+  readonly commitsAtOnce: number = this.#lanes.length;
   readonly #scripts: ScriptRunner;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
@@ -90,7 +90,6 @@ class RedisEngine implements Engine {
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(() => this.#checkFormat());
   readonly #isCluster: boolean;
-  readonly #lanes = [new Lane(), new Lane()] as const;
   /** The subscriptions that were active when a call last found the store prepared. */
   #readyWith: Promise<unknown> | undefined;
   #closed = false;
