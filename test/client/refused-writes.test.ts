@@ -13,7 +13,7 @@ import { connect } from '../../src/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import { MOST_LOST } from '../../src/node/lost-grants.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { client, greeted, running, until } from '../server/setup.ts';
 
 const LATER = 2n ** 62n;
@@ -153,8 +153,8 @@ describe('the notes of late writes', () => {
 
   it('U3: do not disturb a server of the previous release, as a call or in its store', async () => {
     const [{ serve }, old] = await Promise.all([
-      PREVIOUS.load('pawl/server'),
-      PREVIOUS.load('pawl/engines/sqlite'),
+      SECOND.load('pawl/server'),
+      SECOND.load('pawl/engines/sqlite'),
     ]);
     const path = `${await overtakenFile()}.db`;
     const engine = await old.sqliteEngine({ path });

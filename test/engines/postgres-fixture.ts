@@ -3,7 +3,7 @@ import { Pool, type PoolConfig } from 'pg';
 import type { Clock } from '../../src/clock.ts';
 import type { ConditionalWrite, Engine } from '../../src/engines/engine.ts';
 import { postgresEngine } from '../../src/engines/postgres/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 
 /** A `PostgresDatabase`, or a `PostgresServer` with its default database. */
 interface Database {
@@ -53,7 +53,7 @@ export class PostgresFixture {
 
 /** Lets the previous release prepare a store. @returns the name of an account that may use the store, but not change it. */
 export async function prepareAsPreviousRelease({ admin, schema }: Store): Promise<string> {
-  const old = await PREVIOUS.load('pawl/engines/postgres');
+  const old = await SECOND.load('pawl/engines/postgres');
   await (await old.postgresEngine({ pool: admin, schema })).close();
   const user = `app_${randomBytes(6).toString('hex')}`;
   await admin.query(`CREATE ROLE ${user} LOGIN; GRANT USAGE ON SCHEMA ${schema} TO ${user};

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mustCommit } from '../../src/testing/conformance/subject.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { PostgresFixture, prepareAsPreviousRelease, put } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';
@@ -42,7 +42,7 @@ describe.skipIf(!havePostgres())('an upgrade in Postgres', () => {
     await backup.query('COMMIT');
     backup.release();
     const [engine] = await opening;
-    const old = await PREVIOUS.load('pawl/engines/postgres');
+    const old = await SECOND.load('pawl/engines/postgres');
     await seeEachOther(await old.postgresEngine({ pool: admin, schema }), engine);
   });
 

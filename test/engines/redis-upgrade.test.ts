@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 import { PATIENT } from './expired-session-checks.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
@@ -57,7 +57,7 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     await open(prefix).list('', 1);
     expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('1');
     await admin.hset(`{${prefix}}:state`, 'revision', 99);
-    const old = (await PREVIOUS.load('pawl/engines/redis')).redisEngine({ client: redis.connect(), prefix });
+    const old = (await SECOND.load('pawl/engines/redis')).redisEngine({ client: redis.connect(), prefix });
     await seeEachOther(old, open(prefix));
     expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('99');
   });

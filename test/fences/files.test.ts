@@ -18,7 +18,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Bearer } from '../../src/fences/bearer.ts';
 import { fileFence } from '../../src/fences/files/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { fencedValue } from './fenced-value.ts';
 
 let folder: string;
@@ -244,7 +244,7 @@ describe('the stored state of the fence around a file', () => {
   };
 
   it('U3: is shared with the previous release, also with a higher revision', async () => {
-    const old = (await PREVIOUS.load('pawl/fences/files')).fileFence(path);
+    const old = (await SECOND.load('pawl/fences/files')).fileFence(path);
     await fileFence(path).write(5n, 'new');
     change('PRAGMA user_version = 1007');
     await expect(old.write(4n, 'late')).rejects.toThrow(stale);

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MAX_TOKEN } from '../../src/fences/index.ts';
 import { columnFence, mysqlFence } from '../../src/fences/mysql/index.ts';
 import { runDocumented } from '../engines/server-tools.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { databaseFence } from './database-fences.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { tellPauses } from './pauses.ts';
@@ -198,7 +198,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
   });
 
   it('S7: shares its table with the previous release, and refuses a higher format', async () => {
-    const old = await PREVIOUS.load('pawl/fences/mysql');
+    const old = await SECOND.load('pawl/fences/mysql');
     for (const [table, makers] of Object.entries({
       by_old: [old.mysqlFence, mysqlFence],
       by_new: [mysqlFence, old.mysqlFence],

@@ -2,7 +2,7 @@ import { Redis } from 'ioredis';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { haveRedis } from '../engines/redis-server.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 import { withRedis } from './with-redis.ts';
 
 const failure = (code: string) => expect.objectContaining({ code: `PAWL_${code}` });
@@ -29,7 +29,7 @@ describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
   });
 
   it('U3: is shared with the previous release, which also may forget', async () => {
-    const [old, fence] = [await released(PREVIOUS), redisFence(redis)];
+    const [old, fence] = [await released(SECOND), redisFence(redis)];
     await fence.raise('{a}', 10n);
     await expect(old.raise('{a}', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
     expect(await old.forget(20n)).toBe(1);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type S3Like, s3Fence } from '../../src/fences/s3/index.ts';
 import { runDocumented } from '../engines/server-tools.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { CEPH_KEY, CephServer, haveCeph } from './ceph-server.ts';
 import { fencedValue } from './fenced-value.ts';
 import { tellPauses } from './pauses.ts';
@@ -373,7 +373,7 @@ describe.skipIf(!haveCeph())('the fence in S3, by the gateway of Ceph', () => {
     const key = newKey();
     const [fence, old] = [
       s3Fence(s3, { bucket }),
-      (await PREVIOUS.load('pawl/fences/s3')).s3Fence(s3, { bucket }),
+      (await SECOND.load('pawl/fences/s3')).s3Fence(s3, { bucket }),
     ];
     await fence.write(key, 5n, 'new');
     await expect(old.write(key, 4n, 'late')).rejects.toThrow(stale);

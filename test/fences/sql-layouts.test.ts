@@ -6,7 +6,7 @@ import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 
 const stale = { code: 'PAWL_STALE_TOKEN' };
 const newer = { code: 'PAWL_FENCE_VERSION', found: 2 };
@@ -50,7 +50,7 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   it('S7: the previous release shares a fence that this one made', async () => {
     const fence = postgresFence({ schema: 'shared' });
     await write(fence, 5n);
-    const old = await fenceOf(PREVIOUS, 'shared');
+    const old = await fenceOf(SECOND, 'shared');
     await expect(write(old, 4n)).rejects.toMatchObject(stale);
     await write(old, 6n);
     await expect(write(fence, 5n)).rejects.toMatchObject(stale);

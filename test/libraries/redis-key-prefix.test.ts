@@ -9,7 +9,7 @@ import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveRedis } from '../engines/redis-server.ts';
 import { withRedis } from '../fences/with-redis.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -160,7 +160,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
       const driver = drivers[name];
 
       it('U3: the locks stay where they are, also after a change of the driver', async () => {
-        const old = await open(driver('app:'), (await PREVIOUS.load('pawl')).connect);
+        const old = await open(driver('app:'), (await SECOND.load('pawl')).connect);
         await old.acquire('old');
         const pawl = await open(driver('app:'));
         expect(await pawl.tryAcquire('old')).toBeNull();
@@ -175,7 +175,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
       });
 
       it('U3: two stores under one prefix are refused by name', async () => {
-        const release = await PREVIOUS.load('pawl');
+        const release = await SECOND.load('pawl');
         for (const each of [driver, drivers.ioredis])
           await (await open(each('app:'), release.connect)).acquire('job');
         const attempt = open(driver('app:')).then((pawl) => pawl.acquire('job'));
@@ -183,7 +183,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
       });
 
       it('U3: the fence keeps its tokens, and shares them with the release', async () => {
-        const old = (await PREVIOUS.load('pawl/fences/redis')).redisFence(await driver('app:'));
+        const old = (await SECOND.load('pawl/fences/redis')).redisFence(await driver('app:'));
         const fence = redisFence(await driver('app:'));
         await old.raise('a', 10n);
         for (const each of [fence, redisFence(await drivers.ioredis('app:'))]) {
@@ -201,7 +201,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
 
   it('U3: Redlock shares locks and tokens with the previous release on the oldest ioredis', async () => {
     const driver = drivers['the oldest ioredis'];
-    const old = await locks(driver('app:'), (await PREVIOUS.load('pawl/engines/redlock')).redlock);
+    const old = await locks(driver('app:'), (await SECOND.load('pawl/engines/redlock')).redlock);
     const today = await locks(driver('app:'));
     const tokens = [];
     for (const [one, other] of [

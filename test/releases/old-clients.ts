@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { PREVIOUS, Release } from './release.ts';
+import { Release, SECOND } from './release.ts';
 
 export const FIRST = new Release('4c317ed');
 export const LONG = { ttlMs: 600_000 };
@@ -18,4 +18,4 @@ export async function clientOf(release: Release | 'today', kind: string, options
   return { engine, pawl };
 }
 
-export { PREVIOUS };
+export { SECOND };

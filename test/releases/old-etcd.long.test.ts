@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { EtcdServer, haveEtcd, newPrefix } from '../engines/etcd-server.ts';
-import { clientOf, FIRST, LONG, PREVIOUS } from './old-clients.ts';
+import { clientOf, FIRST, LONG, SECOND } from './old-clients.ts';
 
 describe.skipIf(!haveEtcd())('an etcd prefix with slashes at its ends, which 4c317ed kept', () => {
   const server = new EtcdServer();
@@ -26,7 +26,7 @@ describe.skipIf(!haveEtcd())('an etcd prefix with slashes at its ends, which 4c3
       const last = await old.pawl.acquire('released');
       await last.release();
 
-      const clients = [...(await Promise.all([client('today'), client('today')])), await client(PREVIOUS)];
+      const clients = [...(await Promise.all([client('today'), client('today')])), await client(SECOND)];
       for (const [i, { pawl }] of clients.entries()) {
         expect(await pawl.inspect('held-0')).toMatchObject({
           holders: [{ token: leases[0].token }],
@@ -43,7 +43,7 @@ describe.skipIf(!haveEtcd())('an etcd prefix with slashes at its ends, which 4c3
 
   it('S1, S2: the locks of both releases stay, and tokens go on above the higher ones', async () => {
     const client = store();
-    const [old, previous] = [await client(FIRST), await client(PREVIOUS)];
+    const [old, previous] = [await client(FIRST), await client(SECOND)];
     await old.engine.raiseVersion(1_000_000n);
     await previous.engine.raiseVersion(2_000_000n);
     await old.pawl.acquire('of 4c317ed', LONG);
@@ -58,7 +58,7 @@ describe.skipIf(!haveEtcd())('an etcd prefix with slashes at its ends, which 4c3
 
   it('S2: while both releases hold one lock, today’s code does not start, and changes nothing', async () => {
     const client = store();
-    const [old, previous] = [await client(FIRST), await client(PREVIOUS)];
+    const [old, previous] = [await client(FIRST), await client(SECOND)];
     await old.pawl.acquire('a', LONG);
     const { token } = await previous.pawl.acquire('a', LONG);
     await expect(client('today')).rejects.toThrow(/"lock\/a" is in use in both places/);

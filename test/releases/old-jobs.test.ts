@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { haveProgram } from '../engines/server-tools.ts';
 import { client, running, until } from '../server/setup.ts';
-import { clientOf, PREVIOUS } from './old-clients.ts';
+import { clientOf, SECOND } from './old-clients.ts';
 import { ROOT } from './release.ts';
 import { openWith, TODAY } from './stores.ts';
 import { haveStore, KINDS, startStore } from './test-stores.ts';
@@ -19,7 +19,7 @@ async function bothReleases() {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-jobs-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const options = { path: join(folder, 'locks.db') };
-  const { pawl: old, engine: oldEngine } = await clientOf(PREVIOUS, 'sqlite', options);
+  const { pawl: old, engine: oldEngine } = await clientOf(SECOND, 'sqlite', options);
   const { pawl } = await clientOf('today', 'sqlite', options);
   const waiting = () => until(async () => (await pawl.inspect('job')).waiting === 1);
   return { old, oldEngine, pawl, waiting };
@@ -82,7 +82,7 @@ for (const kind of KINDS) {
     `U3: in ${kind}, a failed run outlives the writes of the previous release`,
     async () => {
       await using store = await startStore(kind);
-      const [old, today] = [await openWith(PREVIOUS.name, store), await openWith(TODAY, store)];
+      const [old, today] = [await openWith(SECOND.name, store), await openWith(TODAY, store)];
       try {
         await expect(today.pawl.oncePer('a/ü', EVERY, () => Promise.reject('no \0 disk'))).rejects.toBe(
           'no \0 disk',
@@ -104,7 +104,7 @@ for (const kind of KINDS) {
 
 async function oldServer() {
   const { oldEngine } = await bothReleases();
-  const server = await (await PREVIOUS.load('pawl/server')).serve({ engine: oldEngine, port: 0 });
+  const server = await (await SECOND.load('pawl/server')).serve({ engine: oldEngine, port: 0 });
   onTestFinished(() => server.close());
   return server;
 }
@@ -135,7 +135,7 @@ it('U3: a server of the previous release runs ticks, and the client says what it
 
 it('U1: a client of the previous release reports no failure, which shows only with takeOver', async () => {
   const { server } = await running();
-  const [old, pawl] = [await (await PREVIOUS.load('pawl')).connect(server.url), await client(server.url)];
+  const [old, pawl] = [await (await SECOND.load('pawl')).connect(server.url), await client(server.url)];
   onTestFinished(() => old.close());
   await expect(old.oncePer('a', 1, never)).rejects.toThrow();
   await old.oncePer('b', 1, () => {}, { takeOver: true });

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { decodeLock, encodeLock } from '../../src/core/records.ts';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { FIRST, LONG, PREVIOUS } from './old-clients.ts';
+import { FIRST, LONG, SECOND } from './old-clients.ts';
 
 /**
  * Runs `use` with a client of 4c317ed, and copies its records into a store of today. The records are the same in every engine.
@@ -139,7 +139,7 @@ describe('format numbers', () => {
 
   it('the previous release reads today’s records and exported leases', async () => {
     const engine = memoryEngine();
-    const [pawl, previous] = [open(engine), await (await PREVIOUS.load('pawl')).connect(engine)];
+    const [pawl, previous] = [open(engine), await (await SECOND.load('pawl')).connect(engine)];
     const lease = await pawl.semaphore('pool', 1).acquire();
     expect((await previous.resume(await lease.export())).resource).toBe('permit 0 of pool');
     await pawl.close();

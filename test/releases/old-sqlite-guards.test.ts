@@ -1,10 +1,10 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as today from '../../src/fences/sqlite/index.ts';
-import { FIRST, PREVIOUS } from './old-clients.ts';
+import { FIRST, SECOND } from './old-clients.ts';
 
 const [first, previous] = await Promise.all(
-  [FIRST, PREVIOUS].map((release) => release.load('pawl/fences/sqlite')),
+  [FIRST, SECOND].map((release) => release.load('pawl/fences/sqlite')),
 );
 
 function guardedBy4c317ed() {

@@ -1,7 +1,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { newPath } from '../engines/sqlite-fixture.ts';
-import { clientOf, FIRST, LONG, PREVIOUS } from './old-clients.ts';
+import { clientOf, FIRST, LONG, SECOND } from './old-clients.ts';
 
 const HIGH = 2n ** 60n;
 
@@ -35,10 +35,10 @@ describe('an SQLite store of 4c317ed', () => {
     async (how) => {
       const { path, token } = await fileOf4c317ed();
       if (how !== 'as it was') {
-        await expect(clientOf(PREVIOUS, 'sqlite', { path })).rejects.toThrow(/no such column: ended/);
+        await expect(clientOf(SECOND, 'sqlite', { path })).rejects.toThrow(/no such column: ended/);
         expect(run(path, 'PRAGMA user_version')).toEqual([{ user_version: 2 }]);
       }
-      for (const release of ['today', PREVIOUS]) {
+      for (const release of ['today', SECOND]) {
         const { pawl, engine } = await clientOf(release, 'sqlite', { path });
         expect(await engine.keepAlive(['ended'])).toEqual(new Set());
         expect(await pawl.inspect('held')).toMatchObject({ holders: [{ token }], waiters: [{}] });
@@ -75,7 +75,7 @@ describe('an SQLite store of 4c317ed', () => {
 describe('the revision of an SQLite store', () => {
   it('is added while the previous release holds a lock', async () => {
     const path = newPath();
-    const previous = await clientOf(PREVIOUS, 'sqlite', { path });
+    const previous = await clientOf(SECOND, 'sqlite', { path });
     const lease = await previous.pawl.acquire('a');
     const next = (await clientOf('today', 'sqlite', { path })).pawl.acquire('a');
     expect(run(path, 'SELECT revision FROM meta')).toEqual([{ revision: 1 }]);

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { childrenOperation, dataOperation } from '../../src/engines/zookeeper/protocol.ts';
 import { haveZooKeeper, MIN_TTL_MS, pathOf, ZooKeeperStores } from '../engines/zookeeper-server.ts';
-import { clientOf, FIRST, LONG, PREVIOUS } from './old-clients.ts';
+import { clientOf, FIRST, LONG, SECOND } from './old-clients.ts';
 
 describe.skipIf(!haveZooKeeper())('a ZooKeeper store of an earlier release', () => {
   const stores = new ZooKeeperStores();
@@ -18,7 +18,7 @@ describe.skipIf(!haveZooKeeper())('a ZooKeeper store of an earlier release', () 
     expect(await Promise.all([one, other].map(({ pawl }) => pawl.tryAcquire('held')))).toEqual([null, null]);
     const lease = await one.pawl.acquire('free');
     expect(lease.token).toBeGreaterThan(token);
-    const next = (await client(PREVIOUS, connect)).pawl.acquire('free');
+    const next = (await client(SECOND, connect)).pawl.acquire('free');
     await lease.release();
     expect((await next).token).toBeGreaterThan(lease.token);
     const write = { guards: [], alive: [], puts: [{ key: 'lock/x', value: '' }], deletes: [], wakes: [] };
@@ -40,7 +40,7 @@ describe.skipIf(!haveZooKeeper())('a ZooKeeper store of an earlier release', () 
 
   it('gets its revision while the previous release holds a lock', async () => {
     const connect = stores.newStore();
-    const lease = await (await client(PREVIOUS, connect)).pawl.acquire('a');
+    const lease = await (await client(SECOND, connect)).pawl.acquire('a');
     expect(await (await client('today', connect)).pawl.tryAcquire('a')).toBeNull();
     await lease.release();
     const [found] = (

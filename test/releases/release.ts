@@ -55,6 +55,9 @@ export const RELEASES: readonly Release[] = readFileSync(join(here, 'releases.tx
   .split('\n')
   .map((name) => new Release(name));
 
+/** The release `e9f8702`, whose layouts have no revision. */
+export const SECOND = RELEASES[1] as Release;
+
 /** The release that must keep running beside today's code. */
 export const PREVIOUS = RELEASES.at(-1) as Release;
 

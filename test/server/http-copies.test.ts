@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { ask, running, until } from './setup.ts';
 
 function routes(url: string) {
@@ -128,7 +128,7 @@ describe('S5: all copies of a two-call acquire are one request', () => {
 
   it('U3: also if a server of e9f8702 has granted the first, or gets the repeat', async () => {
     const { clock, one } = await setup();
-    const server = await (await PREVIOUS.load('pawl/server')).serve({
+    const server = await (await SECOND.load('pawl/server')).serve({
       engine: one.engine,
       port: 0,
       graceMs: 0,

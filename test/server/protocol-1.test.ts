@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 import { acquireMessage, client, greeted, running } from './setup.ts';
 
 const [FIRST] = RELEASES;
@@ -166,7 +166,7 @@ describe('a client of today', () => {
   });
 
   it('skips a server of protocol 1, and works with one of the previous release', async () => {
-    const pawl = await client([(await serverOf(FIRST)).url, (await serverOf(PREVIOUS)).url]);
+    const pawl = await client([(await serverOf(FIRST)).url, (await serverOf(SECOND)).url]);
     const lease = await pawl.acquire('x');
     const next = pawl.acquire('x');
     await (await pawl.resume(await lease.export())).release();

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { PREVIOUS, RELEASES } from '../releases/release.ts';
+import { RELEASES, SECOND } from '../releases/release.ts';
 import { ask, client, greeted, running, until } from './setup.ts';
 
 const known = (name: string, rights: string[], token = name) => ({
@@ -90,7 +90,7 @@ describe('a session belongs to who opened it', () => {
 
   it('U3: the sessions of a server of e9f8702 belong to nobody, and it serves the sessions of this release', async () => {
     const { engine, one } = await servers();
-    const old = await (await PREVIOUS.load('pawl/server')).serve({ engine, auth, port: 0, graceMs: 0 });
+    const old = await (await SECOND.load('pawl/server')).serve({ engine, auth, port: 0, graceMs: 0 });
     onTestFinished(() => old.close());
     for (const [opener, releaser, token] of [
       [old.url, one, 'b'],

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashToken } from '../../src/server/index.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { SECOND } from '../releases/release.ts';
 import { ask, client, running, until } from './setup.ts';
 
 const DAY_MS = 86_400_000;
@@ -18,7 +18,7 @@ function file() {
 }
 
 async function released(where: string) {
-  const pawl = await (await PREVIOUS.load('pawl')).connect(where);
+  const pawl = await (await SECOND.load('pawl')).connect(where);
   onTestFinished(() => pawl.close());
   return pawl;
 }

@@ -1,0 +1,15 @@
+import { connect } from 'pawl';
+import { memoryEngine } from 'pawl/engines/memory';
+
+const pawl = await connect(memoryEngine());
+pawl.on('lost', ({ name, error }) => console.log(name, error.message));
+await pawl.acquire('stuck');
+for await (const { name } of pawl.list('')) console.log(name);
+
+const [holder] = (await pawl.inspect('stuck')).holders;
+if (holder) await pawl.breakLock('stuck', { token: holder.token, reason: 'the job hangs' });
+for await (const state of pawl.watch('stuck')) {
+  console.log(state.holders.length, state.lastBreak?.reason);
+  break; // or continue, to get each change
+}
+await pawl.close();
