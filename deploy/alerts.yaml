@@ -48,7 +48,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The Pawl server {{ $labels.instance }} refuses clients with the error {{ $labels.code }}.
-          description: The page docs/errors.md explains each error code.
+          description: The page docs/reference/errors.md explains each error code.
 
   # All servers of a store report the same pawl_store_ gauges, so max() gives one alert. With several stores, give the
   # targets of each a label "store".

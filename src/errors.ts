@@ -1,5 +1,5 @@
 /**
- * The errors that Pawl throws. There is one class for each case that a caller can react to. `docs/errors.md` lists them.
+ * The errors that Pawl throws. There is one class for each case that a caller can react to. `docs/reference/errors.md` lists them.
  * To recognise an error, compare its `code`, not its class. If a program has two copies of Pawl, their classes differ, but the
  * codes are the same.
  */

@@ -87,7 +87,8 @@ describe('the files in deploy/', () => {
     for (const name of names) expect(metrics).toContain(`# TYPE ${name} `);
     for (const [, reason] of rules.matchAll(/reason="(\w+)"/g))
       expect(metrics).toContain(`reason="${reason}"`);
-    for (const [code] of rules.matchAll(/PAWL_\w+/g)) expect(read('docs/errors.md')).toContain(`\`${code}\``);
+    for (const [code] of rules.matchAll(/PAWL_\w+/g))
+      expect(read('docs/reference/errors.md')).toContain(`\`${code}\``);
   });
 });
 

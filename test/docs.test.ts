@@ -67,19 +67,21 @@ describe('the documents tell the truth', () => {
     60_000,
   );
 
-  it('docs/errors.md lists every code that the sources have, and no other', () => {
+  it('docs/reference/errors.md lists every code that the sources have, and no other', () => {
     const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
       .filter((path) => path.endsWith('.ts'))
       .map((path) => readFileSync(join(root, 'src', path), 'utf8'));
     const codes = sources.flatMap((text) =>
       [...text.matchAll(/\bcode = '(PAWL_\w+)'/g)].map((match) => match[1]),
     );
-    const listed = [...readFileSync(join(root, 'docs/errors.md'), 'utf8').matchAll(/^\| `(PAWL_\w+)`/gm)];
+    const listed = [
+      ...readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').matchAll(/^\| `(PAWL_\w+)`/gm),
+    ];
     expect(listed.map((match) => match[1]).sort()).toEqual([...new Set(codes)].sort());
   });
 
-  it('docs/errors.md says from where each class is imported', async () => {
-    const sections = readFileSync(join(root, 'docs/errors.md'), 'utf8').split(/^## /m);
+  it('docs/reference/errors.md says from where each class is imported', async () => {
+    const sections = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').split(/^## /m);
     let classes = 0;
     for (const section of sections) {
       const [, from] = /^From `(.*)`/.exec(section) ?? [];

@@ -76,7 +76,7 @@ describe('the docs name every', () => {
     const { help: _, ...commands } = COMMANDS;
     const flags = Object.values(commands).flatMap(({ options }) => Object.keys(options));
     expectIn(
-      'docs/cli.md',
+      'docs/reference/cli.md',
       flags.map((flag) => `--${flag}`),
     );
   });

@@ -14,7 +14,7 @@ export const API_FOLDER = 'docs/reference/api';
 
 /** @returns the text that each page should have, by its path, and the public names that have no docstring. */
 export async function generate(): Promise<{ pages: Map<string, string>; undocumented: string[] }> {
-  const pages = new Map([['docs/cli.md', helpText(undefined, true)]]);
+  const pages = new Map([['docs/reference/cli.md', helpText(undefined, true)]]);
   const { index, undocumented } = withEntryPoints((entryPoints) => {
     // `pawl/lab` only passes on the package `pawl-lab`.
     const api = new Api(new Map([...entryPoints].filter(([entry]) => entry !== 'pawl/lab')));

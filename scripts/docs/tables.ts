@@ -133,7 +133,7 @@ export function flagVariables(): string {
   for (const [command, { options }] of commands) {
     for (const [flag, { env }] of Object.entries(options)) {
       const key = `${env} --${flag}`;
-      if (env !== undefined) uses.set(key, [...(uses.get(key) ?? []), `[${command}](../cli.md#${command})`]);
+      if (env !== undefined) uses.set(key, [...(uses.get(key) ?? []), `[${command}](cli.md#${command})`]);
     }
   }
   const rows = [...uses].sort().map(([key, links]) => [...key.split(' ').map(code), links.join(', ')]);

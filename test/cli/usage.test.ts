@@ -141,7 +141,7 @@ describe('the help', () => {
   });
 
   it('is also the reference page', () => {
-    const page = readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8');
     expect(page).toBe(helpText(undefined, true));
   });
 });

@@ -1,4 +1,4 @@
-"""One class for each thing that a caller can react to. The codes are those of docs/errors.md."""
+"""One class for each thing that a caller can react to. The codes are those of docs/reference/errors.md."""
 
 from __future__ import annotations
 

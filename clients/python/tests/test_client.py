@@ -255,7 +255,7 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
         self.assertRaises(pawl.InvalidArgumentError, pawl.Client, "localhost:7295")
         with self.client.acquire(self.lock, permits=2), self.client.acquire(self.lock, permits=2):
             self.assertRaises(pawl.LockShapeError, self.client.acquire, self.lock)
-        listed = re.findall(r"^\| `(PAWL_\w+)` *\| `(\w+)`", (ROOT / "docs/errors.md").read_text(), re.MULTILINE)
+        listed = re.findall(r"^\| `(PAWL_\w+)` *\| `(\w+)`", (ROOT / "docs/reference/errors.md").read_text(), re.MULTILINE)
         classes = [each for each in vars(errors).values() if isinstance(each, type) and "code" in vars(each)]
         own = {(each.code, each.__name__) for each in classes if each is not pawl.PawlError}
         self.assertGreater(len(own), 10)
