@@ -31,9 +31,6 @@ export function wholeNumber(text: unknown): bigint {
  * a version must not be used twice. So the store then jumps to a version that is higher than any server can have reached.
  */
 
-/** Start of 2025, in ms since the epoch. No Pawl store is older. */
-export const FIRST_MS = 1_735_689_600_000;
-/** One server never writes more versions than this in one ms. */
-export const VERSIONS_PER_MS = 100;
+export { FIRST_MS, TOKENS_PER_MS as VERSIONS_PER_MS } from '../clock-token.ts';
 /** The smallest jump of the version. It is large enough if the clocks of two servers differ by some seconds. */
 export const LEAST_JUMP = 2 ** 20;
