@@ -1,4 +1,4 @@
-/* Functions of newer JavaScript that Node 20 lacks. A library must not add them to the globals of its user. */
+/* Functions that Node 20 or another runtime lacks. A library must not add them to the globals of its user. */
 
 /** A promise, and the functions that settle it. */
 export interface Resolvers<T> {
@@ -34,4 +34,13 @@ export function groupBy<K, T>(items: Iterable<T>, keyOf: (item: T, index: number
 /** `Error.isError`. Unlike `instanceof`, it also knows an error of another realm: in jest, all errors of Node are such. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+}
+
+/** Disables an `AsyncLocalStorage`. Before Node 24, each one that is enabled slows every `await` of the process. */
+export function disableStorage(storage: { disable(): void }): void {
+  try {
+    storage.disable();
+  } catch {
+    // workerd does not implement this, and does not need it.
+  }
 }

@@ -15,6 +15,7 @@ export * from './errors/server.ts';
 
 /** A parameter has the wrong type or is out of range. */
 export class InvalidArgumentError extends PawlError {
+  static override readonly name: string = 'InvalidArgumentError';
   readonly code = 'PAWL_INVALID_ARGUMENT';
   /** The parameter, such as `ttlMs`. */
   readonly parameter: string;
@@ -31,6 +32,7 @@ export class InvalidArgumentError extends PawlError {
  * was lost.
  */
 export class TtlTooShortError extends PawlError {
+  static override readonly name: string = 'TtlTooShortError';
   readonly code = 'PAWL_TTL_TOO_SHORT';
   readonly minTtlMs: number;
 
@@ -43,6 +45,7 @@ export class TtlTooShortError extends PawlError {
 }
 
 abstract class NotGrantedError extends PawlError {
+  static override readonly name: string = 'NotGrantedError';
   override readonly retryable = true;
   readonly lock: string;
   readonly #holders: readonly LockHolder[];
@@ -65,6 +68,7 @@ abstract class NotGrantedError extends PawlError {
 
 /** The lock is not free, and the caller did not want to wait. */
 export class HeldError extends NotGrantedError {
+  static override readonly name: string = 'HeldError';
   readonly code = 'PAWL_HELD';
 
   constructor(lock: string, holders?: readonly LockHolder[]);
@@ -85,6 +89,7 @@ export class HeldError extends NotGrantedError {
 
 /** The lock was not granted within the time limit. The request has left the queue. */
 export class AcquireTimeoutError extends NotGrantedError {
+  static override readonly name: string = 'AcquireTimeoutError';
   readonly code = 'PAWL_ACQUIRE_TIMEOUT';
   readonly waitedMs: number;
 
@@ -97,6 +102,7 @@ export class AcquireTimeoutError extends NotGrantedError {
 
 /** The caller's `AbortSignal` ended the acquire. `cause` is the reason of the signal. */
 export class AcquireAbortedError extends PawlError {
+  static override readonly name: string = 'AcquireAbortedError';
   readonly code = 'PAWL_ACQUIRE_ABORTED';
   readonly lock: string;
 
@@ -108,6 +114,7 @@ export class AcquireAbortedError extends PawlError {
 
 /** Too many clients already wait for the lock. The limit is `maxWaiters`, or `limits.waitersPerLock` of a server. */
 export class QueueFullError extends PawlError {
+  static override readonly name: string = 'QueueFullError';
   readonly code = 'PAWL_QUEUE_FULL';
   override readonly retryable = true;
   readonly lock: string;
@@ -127,6 +134,7 @@ export class QueueFullError extends PawlError {
  * of permits.
  */
 export class LockShapeError extends PawlError {
+  static override readonly name: string = 'LockShapeError';
   readonly code = 'PAWL_LOCK_SHAPE';
   readonly lock: string;
 
@@ -140,6 +148,7 @@ export class LockShapeError extends PawlError {
 
 /** The caller has used this request id before, for other locks or for another mode (exclusive or shared). */
 export class RequestMismatchError extends PawlError {
+  static override readonly name: string = 'RequestMismatchError';
   readonly code = 'PAWL_REQUEST_MISMATCH';
 
   constructor(requestId: string) {
@@ -152,6 +161,7 @@ export class RequestMismatchError extends PawlError {
  * The request id cannot be used again.
  */
 export class RequestFinishedError extends PawlError {
+  static override readonly name: string = 'RequestFinishedError';
   readonly code = 'PAWL_REQUEST_FINISHED';
 
   constructor(requestId: string, how: string) {
@@ -161,6 +171,7 @@ export class RequestFinishedError extends PawlError {
 
 /** A scheduled job has already run for this time (a tick), or for a later one. So the job's lock is not granted. */
 export class TickDoneError extends PawlError {
+  static override readonly name: string = 'TickDoneError';
   readonly code = 'PAWL_TICK_DONE';
   readonly lock: string;
   /** Set if the tick is skipped because a later one is done: that later tick. This tick may never have run. */
@@ -179,6 +190,7 @@ export class TickDoneError extends PawlError {
 
 /** The store did not answer, or answered with an error. This does not mean that the lock is held. */
 export class EngineUnavailableError extends PawlError {
+  static override readonly name: string = 'EngineUnavailableError';
   readonly code = 'PAWL_ENGINE_UNAVAILABLE';
   override readonly retryable = true;
   override readonly outcome: ErrorOutcome;
@@ -194,6 +206,7 @@ export class EngineUnavailableError extends PawlError {
  * ends.
  */
 export class OutcomeUnknownError extends PawlError {
+  static override readonly name: string = 'OutcomeUnknownError';
   readonly code = 'PAWL_OUTCOME_UNKNOWN';
   override readonly outcome: ErrorOutcome = 'indefinite';
   override readonly retryable = true;
@@ -210,6 +223,7 @@ export class OutcomeUnknownError extends PawlError {
  * The lease ended although its holder did not release it. It expired, it was broken, or the client's session ended.
  */
 export class LeaseLostError extends PawlError {
+  static override readonly name: string = 'LeaseLostError';
   readonly code = 'PAWL_LEASE_LOST';
   /** `indefinite` if the work under the lock finished: then its writes may be stored. */
   override readonly outcome: ErrorOutcome;
@@ -248,6 +262,7 @@ export class LeaseLostError extends PawlError {
  * lease.
  */
 export class LeaseAtRiskError extends PawlError {
+  static override readonly name: string = 'LeaseAtRiskError';
   readonly code = 'PAWL_LEASE_AT_RISK';
   readonly lock: string;
   readonly token: bigint;
@@ -264,6 +279,7 @@ export class LeaseAtRiskError extends PawlError {
 
 /** The client's session ended before the client got the lock. */
 export class SessionEndedError extends PawlError {
+  static override readonly name: string = 'SessionEndedError';
   readonly code = 'PAWL_SESSION_ENDED';
   override readonly retryable = true;
 
@@ -274,6 +290,7 @@ export class SessionEndedError extends PawlError {
 
 /** Nobody holds the lock with this token now. So the lock cannot be released, broken or handed over. */
 export class NotHeldError extends PawlError {
+  static override readonly name: string = 'NotHeldError';
   readonly code = 'PAWL_NOT_HELD';
   readonly lock: string;
 
@@ -285,6 +302,7 @@ export class NotHeldError extends PawlError {
 
 /** Code that already holds a lock tried to acquire it again, which would deadlock. */
 export class ReentrantAcquireError extends PawlError {
+  static override readonly name: string = 'ReentrantAcquireError';
   readonly code = 'PAWL_REENTRANT_ACQUIRE';
   readonly lock: string;
 
@@ -296,6 +314,7 @@ export class ReentrantAcquireError extends PawlError {
 
 /** The program used an object of Pawl after it was closed, such as a client or an engine. */
 export class ClosedError extends PawlError {
+  static override readonly name: string = 'ClosedError';
   readonly code = 'PAWL_CLOSED';
 
   constructor(what: string) {
@@ -305,6 +324,7 @@ export class ClosedError extends PawlError {
 
 /** A newer version of Pawl has written the data in the store. This version cannot read the data. */
 export class StoreVersionError extends PawlError {
+  static override readonly name: string = 'StoreVersionError';
   readonly code = 'PAWL_STORE_VERSION';
 
   constructor(where: string, found: number, supported: number) {
@@ -314,6 +334,7 @@ export class StoreVersionError extends PawlError {
 
 /** The store contains data that Pawl did not write. */
 export class StoreCorruptError extends PawlError {
+  static override readonly name: string = 'StoreCorruptError';
   readonly code = 'PAWL_STORE_CORRUPT';
 
   constructor(where: string, detail: string, options?: ErrorOptions) {
@@ -323,6 +344,7 @@ export class StoreCorruptError extends PawlError {
 
 /** The store cannot be used. For example, it is a directory, it is read-only, or it is not a database. */
 export class StoreUnusableError extends PawlError {
+  static override readonly name: string = 'StoreUnusableError';
   readonly code = 'PAWL_STORE_UNUSABLE';
 
   constructor(where: string, detail: string, options?: ErrorOptions) {

@@ -6,7 +6,10 @@
 const COPY = Symbol.for('pawl.copy');
 const THIS_COPY = Symbol('this copy');
 
-/** Makes `instanceof` of `base` and its subclasses accept an object of the class with the same name in another copy. */
+/**
+ * Makes `instanceof` of `base` and its subclasses accept an object of the class with the same name in another copy. The classes
+ * must declare a static `name`, which a minifier keeps.
+ */
 export function shareAcrossCopies(base: abstract new (...args: never[]) => object): void {
   Object.defineProperty(base.prototype, COPY, { value: THIS_COPY });
   Object.defineProperty(base, Symbol.hasInstance, { value: hasInstance });

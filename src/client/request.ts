@@ -26,12 +26,13 @@ import {
 const RELEASE_LIMIT_MS = 5000;
 
 /** The beginning of all request ids that this process makes. A random text, so that users do not choose the same ids. */
-const IDS = randomBytes(6).toString('hex');
+let idStart: string | undefined;
 let lastId = 0;
 
 export function newRequestId(): string {
+  idStart ??= randomBytes(6).toString('hex');
   lastId += 1;
-  return `${IDS}-${lastId}`;
+  return `${idStart}-${lastId}`;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { withResolvers } from '../builtins.ts';
+import { disableStorage, withResolvers } from '../builtins.ts';
 import type { Clock, Timer } from '../clock.ts';
 import type { Lease } from './lease.ts';
 import { NEVER_MS } from './retries.ts';
@@ -106,7 +106,6 @@ export class Scopes {
     if (this.#running > 0) return;
     this.#keepProcess?.cancel();
     this.#keepProcess = undefined;
-    // Before Node 24, each AsyncLocalStorage that is enabled slows every `await` of the process.
-    if (this.#isClosed) this.#current.disable();
+    if (this.#isClosed) disableStorage(this.#current);
   }
 }

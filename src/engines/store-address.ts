@@ -5,7 +5,7 @@ import {
   type UrlAddress,
   wrongAddress,
 } from '../input/address.ts';
-import { notInstalled } from './driver.ts';
+import { loadPg } from './driver.ts';
 import type { Engine } from './engine.ts';
 
 /** An engine that was opened with an address. `close` closes the engine and all connections that were opened for it. */
@@ -54,7 +54,7 @@ function alone(engine: Engine): OpenedStore {
 
 async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
   checkDriverUrl('address', address);
-  const { Pool } = (await import('pg').catch(notInstalled('pg'))).default;
+  const { Pool } = await loadPg();
   const { postgresEngine } = await import('./postgres/index.ts');
   return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
 }

@@ -11,6 +11,8 @@ const brand = Symbol.for('pawl.error');
 
 /** The base class of every error that Pawl throws. */
 export abstract class PawlError extends Error {
+  // Each error class declares its name, because a minifier renames classes.
+  static override readonly name: string = 'PawlError';
   /** Identifies the kind of error for programs, such as `PAWL_HELD`. The code stays the same in later versions. */
   abstract readonly code: string;
   /** Whether the operation may have happened although it failed. */

@@ -4,6 +4,7 @@ import { type ErrorOutcome, PawlError } from './pawl-error.ts';
 
 /** The server cannot identify the caller: the access token is missing, unknown or expired. */
 export class UnauthenticatedError extends PawlError {
+  static override readonly name: string = 'UnauthenticatedError';
   readonly code = 'PAWL_UNAUTHENTICATED';
 
   constructor(detail: string) {
@@ -13,6 +14,7 @@ export class UnauthenticatedError extends PawlError {
 
 /** The access token is valid, but its owner has no right to do this. */
 export class ForbiddenError extends PawlError {
+  static override readonly name: string = 'ForbiddenError';
   readonly code = 'PAWL_FORBIDDEN';
 
   constructor(right: string, what: string) {
@@ -22,6 +24,7 @@ export class ForbiddenError extends PawlError {
 
 /** A limit of the server is reached. The operation did not happen. */
 export class LimitError extends PawlError {
+  static override readonly name: string = 'LimitError';
   readonly code = 'PAWL_LIMIT';
   override readonly retryable = true;
   /** The name of the limit, such as `sessions`. */
@@ -37,6 +40,7 @@ export class LimitError extends PawlError {
 
 /** The server failed because of an internal error. The log of the server has the details. */
 export class ServerFaultError extends PawlError {
+  static override readonly name: string = 'ServerFaultError';
   readonly code = 'PAWL_SERVER_FAULT';
   override readonly outcome: ErrorOutcome = 'indefinite';
 
@@ -47,6 +51,7 @@ export class ServerFaultError extends PawlError {
 
 /** The client and the server speak different versions of the protocol. */
 export class ProtocolVersionError extends PawlError {
+  static override readonly name: string = 'ProtocolVersionError';
   readonly code = 'PAWL_PROTOCOL_VERSION';
 
   constructor(server: number, client: number) {

@@ -3,6 +3,7 @@ import { unknownOption } from '../option-names.ts';
 
 /** There is no option with this name. The message lists the valid names. */
 export class UnknownOptionError extends PawlError {
+  static override readonly name: string = 'UnknownOptionError';
   readonly code = 'PAWL_UNKNOWN_OPTION';
   /** The unknown name. */
   readonly parameter: string;

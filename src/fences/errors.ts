@@ -9,6 +9,7 @@ const brand = Symbol.for('pawl.error');
 
 /** The base class of all errors of fences. Nothing was written, unless `outcome` is `indefinite`. */
 export abstract class FenceError extends Error {
+  static override readonly name: string = 'FenceError';
   /** Tells programs which error this is. The code starts with `PAWL_` and does not change in later versions. */
   abstract readonly code: string;
   readonly outcome: 'definite' | 'indefinite' = 'definite';
@@ -34,6 +35,7 @@ shareAcrossCopies(FenceError);
 
 /** The fence has accepted a higher token, so a later holder exists. */
 export class StaleTokenError extends FenceError {
+  static override readonly name: string = 'StaleTokenError';
   readonly code = 'PAWL_STALE_TOKEN';
   override readonly retryable = true;
   readonly token: Token;
@@ -51,6 +53,7 @@ export class StaleTokenError extends FenceError {
 
 /** The fence got no token, so it refused the write. */
 export class MissingTokenError extends FenceError {
+  static override readonly name: string = 'MissingTokenError';
   readonly code = 'PAWL_MISSING_TOKEN';
 
   constructor(resource: string) {
@@ -60,6 +63,7 @@ export class MissingTokenError extends FenceError {
 
 /** The fence got a value that is not a token. */
 export class InvalidTokenError extends FenceError {
+  static override readonly name: string = 'InvalidTokenError';
   readonly code = 'PAWL_INVALID_TOKEN';
 
   constructor(resource: string, received: string) {
@@ -72,6 +76,7 @@ export class InvalidTokenError extends FenceError {
 
 /** The program used a fence wrongly, for example outside a transaction. The fence would not protect the data. */
 export class FenceUsageError extends FenceError {
+  static override readonly name: string = 'FenceUsageError';
   readonly code = 'PAWL_FENCE_USAGE';
   override readonly outcome: 'definite' | 'indefinite';
 
@@ -87,6 +92,7 @@ export class FenceUsageError extends FenceError {
 
 /** An unsigned token exceeds the highest accepted token by more than `maxJump`. The token may be forged. */
 export class TokenJumpError extends FenceError {
+  static override readonly name: string = 'TokenJumpError';
   readonly code = 'PAWL_TOKEN_JUMP';
   readonly token: Token;
   /** `undefined` if the fence has not accepted a token yet. */
@@ -105,6 +111,7 @@ export class TokenJumpError extends FenceError {
 
 /** A signed token (sequencer) has no valid signature, has expired, or belongs to another lock. */
 export class InvalidSequencerError extends FenceError {
+  static override readonly name: string = 'InvalidSequencerError';
   readonly code = 'PAWL_INVALID_SEQUENCER';
 
   constructor(resource: string, reason: string) {
@@ -114,6 +121,7 @@ export class InvalidSequencerError extends FenceError {
 
 /** Other writers kept the fence locked for too long. Nothing was written. */
 export class FenceBusyError extends FenceError {
+  static override readonly name: string = 'FenceBusyError';
   readonly code = 'PAWL_FENCE_BUSY';
   override readonly retryable = true;
 }
@@ -123,6 +131,7 @@ export class FenceBusyError extends FenceError {
  * ended the transaction of a paused process.
  */
 export class TransactionEndedError extends FenceError {
+  static override readonly name: string = 'TransactionEndedError';
   readonly code = 'PAWL_TRANSACTION_ENDED';
   override readonly retryable = true;
 
@@ -137,6 +146,7 @@ export class TransactionEndedError extends FenceError {
 
 /** A newer version of Pawl has created the tables of the fence. This version cannot use them. */
 export class FenceVersionError extends FenceError {
+  static override readonly name: string = 'FenceVersionError';
   readonly code = 'PAWL_FENCE_VERSION';
   readonly found: number;
   readonly known: number;
@@ -153,6 +163,7 @@ export class FenceVersionError extends FenceError {
 
 /** Redis refused one command of a fenced batch. The commands before it took effect. The commands after it did not run. */
 export class FencedCommandError extends FenceError {
+  static override readonly name: string = 'FencedCommandError';
   readonly code = 'PAWL_FENCED_COMMAND';
   override readonly outcome: 'definite' | 'indefinite';
   /** The position of the refused command in the batch. The first command has 0. */
@@ -174,6 +185,7 @@ export class FencedCommandError extends FenceError {
 
 /** Another call of `once` with this key is running, or crashed a short while ago. */
 export class OnceRunningError extends FenceError {
+  static override readonly name: string = 'OnceRunningError';
   readonly code = 'PAWL_ONCE_RUNNING';
   override readonly retryable = true;
 
@@ -184,6 +196,7 @@ export class OnceRunningError extends FenceError {
 
 /** An earlier call of `once` with this key started, but its result was never recorded. Find out whether its effect happened. */
 export class OnceUnfinishedError extends FenceError {
+  static override readonly name: string = 'OnceUnfinishedError';
   readonly code = 'PAWL_ONCE_UNFINISHED';
   /** The id of the earlier call. If its effect did not happen, pass this id to `store.forget(key, run)`. */
   readonly run: string;
@@ -203,6 +216,7 @@ export class OnceUnfinishedError extends FenceError {
  * unfinished.
  */
 export class OnceUnrecordedError extends FenceError {
+  static override readonly name: string = 'OnceUnrecordedError';
   readonly code = 'PAWL_ONCE_UNRECORDED';
   override readonly outcome = 'indefinite';
   /** What the effect returned. */
@@ -216,6 +230,7 @@ export class OnceUnrecordedError extends FenceError {
 
 /** In every attempt, another writer changed the data between the read and the write. Nothing was written. */
 export class ContentionError extends FenceError {
+  static override readonly name: string = 'ContentionError';
   readonly code = 'PAWL_CONTENTION';
   override readonly retryable = true;
   readonly attempts: number;
@@ -231,6 +246,7 @@ export class ContentionError extends FenceError {
 
 /** A server answered a read or a conditional write with an unexpected HTTP status. */
 export class UnexpectedResponseError extends FenceError {
+  static override readonly name: string = 'UnexpectedResponseError';
   readonly code = 'PAWL_UNEXPECTED_RESPONSE';
   override readonly outcome: 'definite' | 'indefinite';
   readonly status: number;
@@ -245,6 +261,7 @@ export class UnexpectedResponseError extends FenceError {
 
 /** The write may have happened or not, because its answer was lost. If it happened, its token was valid. */
 export class WriteUnknownError extends FenceError {
+  static override readonly name: string = 'WriteUnknownError';
   readonly code = 'PAWL_WRITE_UNKNOWN';
   override readonly outcome = 'indefinite';
 

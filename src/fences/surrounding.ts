@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { disableStorage } from '../builtins.ts';
 import type { Bearer, Check } from './bearer.ts';
 import { FenceUsageError } from './errors.ts';
 
@@ -31,8 +32,7 @@ export async function within<T>(
     return await frames.run(own, work);
   } finally {
     own.isOpen = false;
-    // Before Node 24, an enabled storage slows every `await` of the process.
-    if (--openTransactions === 0) frames.disable();
+    if (--openTransactions === 0) disableStorage(frames);
   }
 }
 

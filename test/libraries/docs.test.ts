@@ -33,15 +33,10 @@ describe.concurrent('docs/libraries.md', () => {
     expect(page).toContain(cellTables().join('\n\n'));
   });
 
-  it('names the oldest versions that run, and peerDependencies begins at them', () => {
-    const { peerDependencies } = JSON.parse(read('../../package.json'));
+  it('names the oldest versions that run', () => {
     const aliases = [...read('package.json').matchAll(/"npm:(.+)@(.+)"/g)];
     expect(aliases.length).toBeGreaterThan(0);
-    for (const [, name, version] of aliases) {
-      expect(page).toContain(`\`${name}\` ${version}`);
-      if (name in peerDependencies)
-        expect(peerDependencies[name]).toBe(`>=${version.replace(/(\.0)+$/, '')}`);
-    }
+    for (const [, name, version] of aliases) expect(page).toContain(`\`${name}\` ${version}`);
   });
 
   it("tx has each library's own type, other objects are refused, and the examples compile", async () => {

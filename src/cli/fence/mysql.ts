@@ -1,4 +1,4 @@
-import { notInstalled } from '../../engines/driver.ts';
+import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsOfAddress } from '../../engines/mysql/settings.ts';
 import { mysqlFence } from '../../fences/mysql/index.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
@@ -12,7 +12,7 @@ export async function withMysql<T>(
 ): Promise<T> {
   const settings = settingsOfAddress('db', address);
   const fence = mysqlFence({ table });
-  const { createPool } = (await import('mysql2').catch(notInstalled('mysql2'))).default;
+  const { createPool } = await loadMysql2();
   const pool = createPool({ ...settings }).promise();
   try {
     return await work({

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { isError } from '../../builtins.ts';
-import { notInstalled } from '../../engines/driver.ts';
+import { loadPg } from '../../engines/driver.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { FenceError } from '../../fences/errors.ts';
 import { DEFAULT_SCHEMA } from '../../fences/postgres/schema.ts';
@@ -86,7 +86,7 @@ async function withPostgres<T>(
   schema: string | undefined,
   work: (database: GuardedDatabase) => Promise<T>,
 ): Promise<T> {
-  const { Client } = (await import('pg').catch(notInstalled('pg'))).default;
+  const { Client } = await loadPg();
   const { guardReport, installGuard, postgresFence, removeGuard } = await import(
     '../../fences/postgres/index.ts'
   );

@@ -2,7 +2,7 @@ import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { BaseEngine } from '../base-engine.ts';
-import { notInstalled } from '../driver.ts';
+import { loadGrpc } from '../driver.ts';
 import type { Engine } from '../engine.ts';
 import { etcdGuarantees } from '../guarantees.ts';
 import { commitBatch, MAX_CONDITIONS } from './commit.ts';
@@ -62,7 +62,7 @@ export async function etcdEngine(options: EtcdEngineOptions): Promise<Engine> {
   if (!/^[\w./-]{1,64}$/.test(place)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or "/"', prefix);
   }
-  const grpc = await import('@grpc/grpc-js').catch(notInstalled('@grpc/grpc-js'));
+  const grpc = await loadGrpc();
   const connection = new EtcdConnection(grpc, { endpoints, tls, user, password }, clock);
   try {
     const layout = new Layout(place);

@@ -1,6 +1,6 @@
 import type { MongoClient } from 'mongodb';
 import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
-import { notInstalled } from '../driver.ts';
+import { loadMongodb } from '../driver.ts';
 import { messageOf } from '../failures.ts';
 
 /**
@@ -24,7 +24,7 @@ export async function clientFor(parameter: string, { scheme, url }: UrlAddress):
     const expected = rest.includes('@') ? PERCENT_ENCODED : `a URL such as ${scheme}://HOST/DATABASE`;
     throw wrongAddress(parameter, expected, url);
   }
-  const { MongoClient } = await import('mongodb').catch(notInstalled('mongodb'));
+  const { MongoClient } = await loadMongodb();
   try {
     return new MongoClient(url);
   } catch (error) {

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { Connection as Driver } from 'mysql2';
 import type { Clock } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
-import { notInstalled } from '../driver.ts';
+import { loadMysql2 } from '../driver.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
 import { notConnected } from './failures.ts';
 import type { Settings } from './settings.ts';
@@ -64,7 +64,7 @@ export class Connection {
    * @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed
    */
   static async open(settings: Settings, clock: Clock, signal: AbortSignal): Promise<Connection> {
-    const { createConnection } = (await import('mysql2').catch(notInstalled('mysql2'))).default;
+    const { createConnection } = await loadMysql2();
     let connection: Connection;
     try {
       const own = { multipleStatements: true, connectTimeout: 0, trace: false };

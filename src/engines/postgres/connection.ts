@@ -2,7 +2,7 @@ import { isPlainPool } from '../../adapters/legacy/plain-sql.ts';
 import { handleOf, type OrmClient, sourceOf } from '../../adapters/list.ts';
 import type { ConnectionSource } from '../../adapters/sql.ts';
 import { InvalidArgumentError } from '../../errors.ts';
-import { notInstalled } from '../driver.ts';
+import { loadPg } from '../driver.ts';
 import { ANSWER_LIMIT_MS, messageOf } from '../failures.ts';
 import { borrowedPool, type PostgresClient as LentClient } from './legacy/borrowed-pool.ts';
 
@@ -75,7 +75,7 @@ export async function ownPool(client: unknown): Promise<OwnPool> {
   const source = sourceOf(handle, 'postgres');
   if ('reason' in source)
     throw new InvalidArgumentError('pool', `a Pool of pg (${source.reason})`, 'another client');
-  const Pool: new (settings: object) => object = source.Pool ?? (await driver()).Pool;
+  const Pool: new (settings: object) => object = source.Pool ?? (await loadPg()).Pool;
   const isPlain = source.isTlsOptional === true && (await refusesTls(source.settings));
   const { max = MOST_CONNECTIONS } = source.settings as { readonly max?: number };
   const own = new Pool({
@@ -110,16 +110,12 @@ function setUp(client: DriverClient, source: ConnectionSource): void {
   client.unref ??= () => client.connection?.stream.unref?.();
 }
 
-async function driver(): Promise<Pick<typeof import('pg'), 'Client' | 'Pool'>> {
-  return (await import('pg').catch(notInstalled('pg'))).default;
-}
-
 /**
  * Opens a connection with TLS to see whether the server supports it. A query could not tell: behind a pooler, Postgres only knows
  * whether the pooler uses TLS. Ignores other errors, because the engine gets them too.
  */
 async function refusesTls(settings: object): Promise<boolean> {
-  const client = new (await driver()).Client({ ...settings, connectionTimeoutMillis: ANSWER_LIMIT_MS });
+  const client = new (await loadPg()).Client({ ...settings, connectionTimeoutMillis: ANSWER_LIMIT_MS });
   client.on('error', ignore);
   try {
     await client.connect();

@@ -1,13 +1,13 @@
 import { StoreUnusableError } from '../../errors.ts';
 import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
-import { notInstalled } from '../driver.ts';
+import { loadIoredis } from '../driver.ts';
 import type { OpenedStore } from '../store-address.ts';
 import { redisEngine } from './index.ts';
 
 /** Opens `redis://…` or `rediss://…` with a connection of its own. @throws InvalidArgumentError, StoreUnusableError */
 export async function openRedis(address: UrlAddress): Promise<OpenedStore> {
   checkUrl(address);
-  const { Redis } = await import('ioredis').catch(notInstalled('ioredis'));
+  const { Redis } = await loadIoredis();
   const client = new Redis(address.url, { maxRetriesPerRequest: 1 });
   /** Why there is no connection. The driver's own error for a command only says that it gave up. */
   let trouble: Error | undefined;

@@ -14,8 +14,7 @@ export type FileData =
   | AsyncIterable<string | Uint8Array>;
 
 const ENDING = '.pawl-new';
-/** Identifies this host in the names of temporary files, because two hosts can have processes with the same id. */
-const HOST = createHash('sha256').update(hostname()).digest('hex').slice(0, 8);
+let knownHost: string | undefined;
 
 /** A temporary file with the complete new content. It is already flushed to the disk. */
 export class Replacement {
@@ -59,16 +58,27 @@ export class Replacement {
   }
 }
 
+/** Identifies this host in the names of temporary files, because two hosts can have processes with the same id. */
+function hostId(): string {
+  try {
+    knownHost ??= createHash('sha256').update(hostname()).digest('hex').slice(0, 8);
+  } catch {
+    // Deno may not be allowed to ask. With a random id, this process deletes no file of another.
+    knownHost = randomBytes(4).toString('hex');
+  }
+  return knownHost;
+}
+
 /** A name for a temporary file in the folder of `target`. If this process is killed, {@link removeLeftovers} finds the file. */
 export function unfinishedName(target: string): string {
   const random = randomBytes(6).toString('hex');
-  return join(dirname(target), `.${basename(target)}.${HOST}.${process.pid}.${random}${ENDING}`);
+  return join(dirname(target), `.${basename(target)}.${hostId()}.${process.pid}.${random}${ENDING}`);
 }
 
 /** Deletes the temporary files for `target` that killed processes of this host have left. */
 export async function removeLeftovers(target: string): Promise<void> {
   const folder = dirname(target);
-  const start = `.${basename(target)}.${HOST}.`;
+  const start = `.${basename(target)}.${hostId()}.`;
   for (const name of await readdir(folder)) {
     if (!name.startsWith(start) || !name.endsWith(ENDING)) continue;
     // Check the rest of the name too, because the name of another file can start with the same text.

@@ -36,6 +36,7 @@ export interface Contradiction {
 
 /** The search has reached its limit of states. So it is not known whether the history is linearizable. */
 export class HistoryUndecidedError extends PawlError {
+  static override readonly name: string = 'HistoryUndecidedError';
   readonly code = 'PAWL_HISTORY_UNDECIDED';
   readonly maxStates: number;
 
