@@ -1,6 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { uptime } from 'node:os';
 import timers from 'node:timers';
+import { isNode, kernelBootId, readUptime } from './machine.ts';
 
 /** A timer that was set. If it has fired or was cancelled, `cancel` does nothing. */
 export interface Timer {
@@ -16,7 +15,10 @@ export interface Clock {
   monotonicMs(): number;
   /** Milliseconds since the Unix epoch. This clock can be set forward and back. */
   wallMs(): number;
-  /** Milliseconds since the machine started, including sleep. All processes of the machine see the same value. */
+  /**
+   * Milliseconds since the machine started, including sleep. All processes of the machine see the same value. If the runtime does
+   * not tell the uptime, the system clock counts from the start of the process instead.
+   */
   sinceBootMs(): number;
   /**
    * Identifies the current start of the machine. Two values of `sinceBootMs` can be compared only if they belong to the same
@@ -48,18 +50,22 @@ const UPTIME_ATTEMPTS = 5;
  */
 const BOOT_SLACK_MS = 5000;
 
-/**
- * How long the machine has been running, in seconds. On Linux, the kernel's file is read, since `uptime()` has only whole seconds
- * in Bun.
- */
-function uptimeS(): number {
-  return process.platform === 'linux' ? Number.parseFloat(readFileSync('/proc/uptime', 'utf8')) : uptime();
+/** Some runtimes tell the uptime in steps of this many ms. */
+const COARSE_STEP_MS = 1000;
+/** How often to read such an uptime while looking for the moment of its next step, in ms. */
+const ALIGN_EVERY_MS = 4;
+
+/** On macOS, `uptime()` is coarse. But `hrtime` of Node counts from the start of the machine, including sleep. */
+function hasBootHrtime(): boolean {
+  return globalThis.process?.platform === 'darwin' && isNode();
 }
 
 /** The clock of this machine. */
 export class SystemClock implements Clock {
   #askedAtMs = Number.NEGATIVE_INFINITY;
-  #bootOffsetMs = Number.NEGATIVE_INFINITY;
+  #bootOffsetMs = 0;
+  /** Set once other processes rely on this clock, if the uptime is coarse. */
+  #aligned: Promise<void> | undefined;
 
   monotonicMs(): number {
     return performance.now();
@@ -70,9 +76,7 @@ export class SystemClock implements Clock {
   }
 
   sinceBootMs(): number {
-    // On macOS, `uptime()` has only whole seconds. There, `hrtime` is exact, and counts from the start of the machine, including
-    // sleep.
-    if (process.platform === 'darwin') return Number(process.hrtime.bigint()) / 1e6;
+    if (hasBootHrtime()) return Number(process.hrtime.bigint()) / 1e6;
     const monotonicMs = performance.now();
     if (monotonicMs - this.#askedAtMs >= ASK_EVERY_MS) {
       this.#askedAtMs = monotonicMs;
@@ -90,19 +94,57 @@ export class SystemClock implements Clock {
   #askUptime(): void {
     for (let left = UPTIME_ATTEMPTS; left > 0; left -= 1) {
       const beforeMs = performance.now();
-      const uptimeMs = uptimeS() * 1000;
+      const uptime = readUptime();
       const afterMs = performance.now();
-      this.#bootOffsetMs = Math.max(this.#bootOffsetMs, uptimeMs - afterMs);
+      if (uptime === undefined) return;
+      if (uptime.isCoarse) this.#followCoarse(uptime.ms - afterMs, uptime.ms + COARSE_STEP_MS - beforeMs);
+      else this.#bootOffsetMs = Math.max(this.#bootOffsetMs, uptime.ms - afterMs);
       if (afterMs - beforeMs < 1) return;
     }
   }
 
-  bootId(): string {
-    try {
-      return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-    } catch {
-      return bootIdAt(this.wallMs() - this.sinceBootMs());
+  /** Corrects the difference only by more than a step, as after a sleep. Smaller corrections would look like lost time. */
+  #followCoarse(leastMs: number, mostMs: number): void {
+    if (leastMs > this.#bootOffsetMs + COARSE_STEP_MS) {
+      this.#bootOffsetMs = leastMs;
+      if (this.#aligned !== undefined) this.#aligned = this.#align(false);
+    } else if (this.#aligned !== undefined) {
+      // The two clocks drift apart.
+      this.#bootOffsetMs = Math.min(Math.max(this.#bootOffsetMs, leastMs), mostMs);
     }
+  }
+
+  /** A coarse uptime is exact at the moment of a step. Waits for one that the process sees without a stall. */
+  async #align(keepProcess: boolean): Promise<void> {
+    let last = { atMs: performance.now(), uptimeMs: readUptime()?.ms };
+    for (const untilMs = last.atMs + UPTIME_ATTEMPTS * COARSE_STEP_MS; last.atMs < untilMs; ) {
+      await sleep(this, ALIGN_EVERY_MS, { keepProcess });
+      const next = { atMs: performance.now(), uptimeMs: readUptime()?.ms };
+      const afterMs = performance.now();
+      this.#bootOffsetMs = Math.max(this.#bootOffsetMs, (next.uptimeMs ?? 0) - afterMs);
+      if (next.uptimeMs !== last.uptimeMs && afterMs - last.atMs < ASK_EVERY_MS) return;
+      last = next;
+    }
+  }
+
+  /**
+   * Makes `sinceBootMs` of a clock agree with the other processes of the machine. This takes up to a second if the uptime is coarse.
+   *
+   * @returns false if the runtime does not tell the uptime
+   */
+  static async share(clock: Clock): Promise<boolean> {
+    if (!(#aligned in clock) || hasBootHrtime()) return true;
+    const uptime = readUptime();
+    if (uptime?.isCoarse) {
+      clock.#aligned ??= clock.#align(true);
+      // A later alignment runs in the background, and does not keep the process running by itself.
+      await within(clock, 2 * UPTIME_ATTEMPTS * COARSE_STEP_MS, clock.#aligned);
+    }
+    return uptime !== undefined;
+  }
+
+  bootId(): string {
+    return kernelBootId() ?? bootIdAt(this.wallMs() - this.sinceBootMs());
   }
 
   setTimer(delayMs: number, fire: () => void, options: { keepProcess?: boolean } = {}): Timer {

@@ -21,7 +21,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   input: ['errors'],
   core: ['token', 'errors'],
   'sqlite-driver': ['errors'],
-  clock: [],
+  machine: [],
+  clock: ['machine'],
   caches: [],
   'transient-map': [],
   adapters: [],
@@ -41,6 +42,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   node: ['core', 'clock', 'caches', 'transient-map', 'engines', 'protocol', 'token', 'errors'],
   fences: [
     'adapters',
+    'machine',
     'caches',
     'clock',
     'clock-token',
@@ -52,6 +54,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   client: [
     'adapters',
+    'machine',
     'input',
     'as-json',
     'core',

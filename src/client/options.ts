@@ -1,9 +1,9 @@
-import { hostname } from 'node:os';
 import type { AskedLock } from '../core/commands.ts';
 import type { Mode, Owner } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
+import { hostName } from '../machine.ts';
 import {
   checkDuration,
   checkFlag,
@@ -17,8 +17,13 @@ import { withoutReentrant } from './legacy/reentrant-option.ts';
 /** Default TTL of a lease, in ms. If a holder dies, other clients wait up to this long for the lock. */
 export const DEFAULT_TTL_MS = 10_000;
 
+let own: Owner | undefined;
+
 /** The host name and process id. They are read only once, because this is slow. */
-const OWN: Owner = { host: hostname(), pid: String(process.pid) };
+function thisProcess(): Owner {
+  own ??= { host: hostName() ?? 'unknown', pid: String(process.pid) };
+  return own;
+}
 
 /** Options of an acquire. Durations are whole numbers of ms, at most 30 days. */
 export interface AcquireSettings {
@@ -110,7 +115,7 @@ export function checkSettings(
     mode,
     signal,
     requestId,
-    owner: checkOwner(settings.owner, OWN),
+    owner: checkOwner(settings.owner, thisProcess()),
     lockDelayMs,
     barging,
   };

@@ -7,6 +7,7 @@ import { Pawl } from '../pawl.ts';
 import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
 import { SocketDialer, type TlsSettings } from './socket-dialer.ts';
+import { isWorkerd, WorkerDialer } from './worker-dialer.ts';
 
 /** How long a new client waits for its first connection to a server, in ms. */
 const CONNECT_LIMIT_MS = 5000;
@@ -48,7 +49,8 @@ export async function connectToServer(
       'an access token: up to 4096 visible ASCII characters',
       'another',
     );
-  const service = new RemoteService({ urls: list, dialer: new SocketDialer(token, tls), clock });
+  const dialer = isWorkerd() ? new WorkerDialer(token, tls, clock) : new SocketDialer(token, tls);
+  const service = new RemoteService({ urls: list, dialer, clock });
   try {
     const greeted = await within(clock, CONNECT_LIMIT_MS, service.ready());
     if (greeted !== undefined)

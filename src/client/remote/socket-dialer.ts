@@ -2,17 +2,13 @@ import type { Socket } from 'node:net';
 import type { ClientOptions } from 'ws';
 import { withResolvers } from '../../builtins.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import {
-  EngineUnavailableError,
-  ForbiddenError,
-  InvalidArgumentError,
-  UnauthenticatedError,
-} from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors.ts';
 import { fileOf } from '../../input/file.ts';
 import { readCertificates, readKeyOf } from '../../input/keys.ts';
 import { loadWs } from '../../protocol/load-ws.ts';
 import { SocketTransport } from '../../protocol/socket-transport.ts';
 import { SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
+import { HANDSHAKE_LIMIT_MS, refusal, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 
 /** TLS settings. Each value is text in PEM format, or the path of a PEM or DER file. */
@@ -25,8 +21,6 @@ export interface TlsSettings {
   readonly key?: string;
 }
 
-/** How long the client waits for a new connection, in ms. */
-const HANDSHAKE_LIMIT_MS = 3000;
 /** How long the client waits for the server's answer when the client closes a connection, in ms. */
 const FAREWELL_LIMIT_MS = 1000;
 /** The largest message that the client accepts from a server, in bytes. The state of a lock with 1024 holders must fit. */
@@ -71,21 +65,9 @@ export class SocketDialer implements Dialer {
       request.destroy();
       reject(refusal(response.statusCode ?? 0));
     });
-    socket.on('error', (cause: NodeJS.ErrnoException) => {
-      // If the host has several addresses and none of them answers, the message is empty.
-      const said = cause.message || cause.code;
-      reject(
-        new EngineUnavailableError(`The server at ${url} cannot be reached: ${said}.`, 'definite', { cause }),
-      );
-    });
+    socket.on('error', (cause) => reject(unreachable(url, cause)));
     return promise;
   }
-}
-
-function refusal(status: number): Error {
-  if (status === 401) return new UnauthenticatedError('the server answered with status 401');
-  if (status === 403) return new ForbiddenError('connect', 'to this server');
-  return new EngineUnavailableError(`The server answered the handshake with status ${status}.`, 'definite');
 }
 
 function readTls({ ca, cert, key }: TlsSettings): TlsSettings {

@@ -1,6 +1,6 @@
-import { type Clock, isSameBoot, systemClock } from '../../clock.ts';
+import { type Clock, isSameBoot, SystemClock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { ClosedError, InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -35,6 +35,10 @@ export { sqliteGuarantees } from '../guarantees.ts';
  */
 const LOOK_MS = 100;
 
+const NO_SHARED_CLOCK =
+  "its leases need a clock that all processes share, and this runtime does not tell the machine's uptime. " +
+  'In Deno, pass --allow-sys=osUptime. Otherwise use another store, such as Postgres or pawl serve';
+
 /** Options of `sqliteEngine`. */
 export interface SqliteEngineOptions {
   /**
@@ -55,7 +59,8 @@ export interface SqliteEngineOptions {
  * other engine gets the message.
  *
  * @throws InvalidArgumentError if an option is invalid.
- * @throws StoreUnusableError if the file or its directory cannot be used, or if the file belongs to another application.
+ * @throws StoreUnusableError if the file or its directory cannot be used, if the file belongs to another application, or if
+ *   the runtime does not tell the machine's uptime.
  * @throws StoreVersionError if a newer Pawl created the database.
  * @throws StoreCorruptError if the database is damaged.
  * @throws EngineUnavailableError if other processes keep the database locked, or if the disk fails.
@@ -68,6 +73,7 @@ export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine
     throw new InvalidArgumentError('busyTimeoutMs', 'a number of milliseconds, at least 0', busyTimeoutMs);
   }
   const where = nameOf(path);
+  if (!(await SystemClock.share(clock))) throw new StoreUnusableError(where, NO_SHARED_CLOCK);
   const busyRetry = new BusyRetry(clock, busyTimeoutMs, where);
   const db = await openDatabase(path, busyRetry, clock.bootId());
   try {

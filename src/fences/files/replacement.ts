@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
-import { hostname } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { isError } from '../../builtins.ts';
+import { hostName } from '../../machine.ts';
 import { FenceUsageError } from '../errors.ts';
 
 /** The new content of a file. */
@@ -60,12 +60,11 @@ export class Replacement {
 
 /** Identifies this host in the names of temporary files, because two hosts can have processes with the same id. */
 function hostId(): string {
-  try {
-    knownHost ??= createHash('sha256').update(hostname()).digest('hex').slice(0, 8);
-  } catch {
-    // Deno may not be allowed to ask. With a random id, this process deletes no file of another.
-    knownHost = randomBytes(4).toString('hex');
-  }
+  // With a random id, this process deletes no file of another.
+  knownHost ??= createHash('sha256')
+    .update(hostName() ?? randomBytes(16))
+    .digest('hex')
+    .slice(0, 8);
   return knownHost;
 }
 

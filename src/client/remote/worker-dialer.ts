@@ -1,0 +1,101 @@
+import { beforeNextEvent, type Clock, turn } from '../../clock.ts';
+import { InvalidArgumentError } from '../../errors.ts';
+import { Arrivals, SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
+import { HANDSHAKE_LIMIT_MS, refusal, unreachable } from './handshake.ts';
+import type { Dialer } from './remote-service.ts';
+
+/** The WebSocket that `fetch` of workerd returns. */
+type WorkerSocket = WebSocket & { accept(): void };
+
+/** Whether this is workerd, the runtime of Cloudflare Workers. */
+export function isWorkerd(): boolean {
+  return 'WebSocketPair' in globalThis;
+}
+
+/** Connects from workerd, where the package `ws` does not run. Its `fetch` opens WebSockets, and can send headers. */
+export class WorkerDialer implements Dialer {
+  readonly #headers: Record<string, string>;
+  readonly #clock: Clock;
+
+  /** @throws InvalidArgumentError if there are TLS settings */
+  constructor(token: string | undefined, tls: object | undefined, clock: Clock) {
+    if (Object.values(tls ?? {}).some((value) => value !== undefined))
+      throw new InvalidArgumentError('tls', 'left out in a Worker, whose fetch takes no certificates', 'set');
+    this.#clock = clock;
+    this.#headers = {
+      upgrade: 'websocket',
+      'sec-websocket-protocol': SUBPROTOCOL,
+      ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+    };
+  }
+
+  async dial(url: string): Promise<Transport> {
+    const limit = new AbortController();
+    const timer = this.#clock.setTimer(HANDSHAKE_LIMIT_MS, () => limit.abort());
+    const init = { headers: this.#headers, redirect: 'manual', signal: limit.signal } as const;
+    let response: Response & { readonly webSocket?: WorkerSocket | null };
+    try {
+      response = await fetch(url.replace(/^ws/, 'http') + SESSION_PATH, init);
+    } catch (error) {
+      throw unreachable(url, error as Error);
+    } finally {
+      timer.cancel();
+    }
+    if (response.webSocket) return new WorkerTransport(response.webSocket);
+    await response.body?.cancel();
+    throw refusal(response.status);
+  }
+}
+
+const ABNORMAL_CLOSURE = 1006;
+
+class WorkerTransport extends Arrivals implements Transport {
+  /** workerd does not show its send buffer. */
+  readonly bufferedBytes = 0;
+  readonly #socket: WorkerSocket;
+
+  constructor(socket: WorkerSocket) {
+    super();
+    this.#socket = socket;
+    socket.addEventListener('message', ({ data }) => {
+      if (typeof data !== 'string') this.close(1003, 'frames are text');
+      else if (!this.isClosed) this.arrived(data);
+    });
+    socket.addEventListener('close', ({ code, reason }) => {
+      this.closed({ code, reason });
+      this.close(1000, '');
+    });
+    socket.addEventListener('error', () => this.cut());
+    socket.accept();
+  }
+
+  send(frame: string): void {
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(frame);
+  }
+
+  // Only servers stop reading.
+  pause(): void {}
+  resume(): void {}
+
+  defer(run: () => void): void {
+    beforeNextEvent(run);
+  }
+
+  yieldTo(run: () => void): void {
+    void turn().then(run);
+  }
+
+  close(code: number, reason: string): void {
+    try {
+      this.#socket.close(code, reason);
+    } catch {
+      // It is closed already.
+    }
+  }
+
+  /** workerd has only the closing handshake. Nobody waits for its end, because the server may be gone. */
+  cut(): void {
+    this.close(1000, '');
+    beforeNextEvent(() => this.closed({ code: ABNORMAL_CLOSURE, reason: '' }));
+  }
+}
