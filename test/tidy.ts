@@ -9,7 +9,7 @@ export interface SourceFile {
 const SRC = 'src/';
 const LAB = 'packages/lab/src/';
 
-/** Which other layers each layer may import, besides `builtins`. A layer is a folder or a file directly in `src`. */
+/** Which other layers each layer may import, besides `builtins` and `warnings`. A layer is a folder or a file directly in `src`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   builtins: [],
   'same-class': [],
@@ -24,6 +24,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   machine: [],
   clock: ['machine'],
   caches: [],
+  warnings: ['caches'],
   'transient-map': [],
   adapters: [],
   engines: [
@@ -115,7 +116,7 @@ export function wrongImports({ path, text }: SourceFile): string[] {
   const wrong = [];
   for (const specifier of importsOf(text)) {
     const target = layerOf(fileAt(specifier, path));
-    if (target !== layer && target !== 'builtins' && !allowed.includes(target))
+    if (![layer, 'builtins', 'warnings', ...allowed].includes(target))
       wrong.push(`${path}: ${layer} may not import ${target}`);
   }
   return wrong;
