@@ -22,13 +22,14 @@ const SIGNALS = [
   'SIGTERM',
   'SIGHUP',
   'SIGQUIT',
+  'SIGBREAK',
   'SIGUSR1',
   'SIGUSR2',
   'SIGTSTP',
   'SIGCONT',
   'SIGWINCH',
 ] as const;
-const ENDING = new Set<NodeJS.Signals>(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']);
+const ENDING = new Set<NodeJS.Signals>(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGBREAK']);
 /**
  * The time between SIGTERM and SIGKILL, in ms. Used if the lock is already lost, or if the command has ended and left processes
  * behind.
@@ -51,6 +52,8 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
   const stopWatching = watchNpmShell(() => signals.take('SIGTERM'));
   const runWith = async (lease: Lease): Promise<void> => {
     lease.signal.throwIfAborted();
+    // The signal came together with the lock. A command that starts now would not get it from a Windows console.
+    if (signals.received !== undefined) throw new CommandFailed(exitCodeOfSignal(signals.received));
     const environment = {
       PAWL_LOCK: lock,
       PAWL_TOKEN: lease.token.toString(),
@@ -159,8 +162,6 @@ class SignalRelay {
 
   relayTo(group: ProcessGroup): void {
     this.#group = group;
-    if (this.received !== undefined) group.signal(this.received);
-    this.received = undefined;
   }
 
   close(): void {
@@ -169,7 +170,7 @@ class SignalRelay {
 
   /** Handles a signal. The caller can also pass a signal that this process did not get. */
   take(signal: NodeJS.Signals): void {
-    if (this.#group !== undefined) this.#group.signal(signal);
+    if (this.#group !== undefined) this.#group.relay(signal);
     else if (ENDING.has(signal)) {
       this.received = signal;
       this.#waiting.abort(new Error(`received ${signal}`));

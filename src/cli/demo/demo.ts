@@ -76,14 +76,16 @@ async function tellStory(fenced: boolean): Promise<{ balance: number; refused: b
     const a = new Worker('A', { ...shared, adds: A_ADDS, gate }, tell);
     workers.push(a);
     await a.until('checked');
-    a.signal('SIGSTOP');
-    tell('A', 'is stopped (SIGSTOP)');
+    // Windows has no such signals. There it is enough that A blocks its event loop until the gate opens.
+    const hasSignals = process.platform !== 'win32';
+    if (hasSignals) a.signal('SIGSTOP');
+    tell('A', `is stopped (${hasSignals ? 'SIGSTOP' : 'its event loop is blocked'})`);
     const b = new Worker('B', { ...shared, adds: B_ADDS }, tell);
     workers.push(b);
     await b.ended;
     writeFileSync(gate, '');
-    tell('A', 'goes on (SIGCONT), and does not know that its lease is over');
-    a.signal('SIGCONT');
+    tell('A', `goes on${hasSignals ? ' (SIGCONT)' : ''}, and does not know that its lease is over`);
+    if (hasSignals) a.signal('SIGCONT');
     await a.ended;
     const balance = Number(db.prepare('SELECT balance FROM account').get()?.balance);
     tell(' ', `the account is at ${balance}`);

@@ -1,18 +1,24 @@
 import { lstatSync, readlinkSync, realpathSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { isError } from '../../builtins.ts';
+import { sleep, systemClock } from '../../clock.ts';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkRules, claimOf } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
+import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { staleToken } from '../stale-token.ts';
 import { type FileData, ignoreMissing, Replacement, removeLeftovers } from './replacement.ts';
 import { StateFile } from './state.ts';
+
+/** The pause between two attempts to replace a file that is open on Windows, in ms. */
+const RENAME_AGAIN_MS = 20;
 
 /** Options of `fileFence`. */
 export interface FileFenceOptions extends BearerRules {
   /**
    * How long to wait while other processes write the file, in ms. The wait blocks this thread. It is usually short, because each
-   * process prepares its data before it locks the file. Default: 5,000.
+   * process prepares its data before it locks the file. On Windows, a write also waits this long, without blocking, while
+   * another program has the file open. Default: 5,000.
    */
   readonly busyMs?: number | undefined;
 }
@@ -99,7 +105,7 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
     const content =
       typeof data === 'function' ? await data(await readFile(target).catch(ignoreMissing)) : data;
     const replacement = await Replacement.write(target, content);
-    try {
+    const replace = () =>
       state.locked((locked) => {
         const highest = locked.highest();
         // Somebody may have deleted or replaced the database during the write. Then the token would not be on the disk before the
@@ -108,6 +114,8 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
         if (highest > token) throw staleToken(resource, bearer, token, highest);
         replacement.takePlace();
       });
+    try {
+      await whenClosed(resource, busyMs, replace);
     } catch (error) {
       replacement.discard();
       throw error;
@@ -117,6 +125,32 @@ export function fileFence(path: string, options: FileFenceOptions = {}): FileFen
   const highest = async (): Promise<Token | undefined> => at().state.highest();
 
   return { raise, write, highest };
+}
+
+/**
+ * Windows refuses to replace a file that a reader or a virus scanner has open. So this calls `replace`, which checks the token
+ * each time, until it succeeds.
+ */
+async function whenClosed(resource: string, busyMs: number, replace: () => void): Promise<void> {
+  const untilMs = systemClock.monotonicMs() + busyMs;
+  for (;;) {
+    try {
+      return replace();
+    } catch (cause) {
+      if (!isOpenElsewhere(cause)) throw cause;
+      if (systemClock.monotonicMs() >= untilMs) {
+        const message = `Windows has refused for ${busyMs} ms to replace "${resource}", so nothing was written. Close the program that has the file open, or check that the file is not read-only.`;
+        throw new FenceBusyError(resource, message, { cause });
+      }
+    }
+    await sleep(systemClock, RENAME_AGAIN_MS);
+  }
+}
+
+function isOpenElsewhere(error: unknown): boolean {
+  if (process.platform !== 'win32' || !isError(error)) return false;
+  const { code, syscall } = error as NodeJS.ErrnoException;
+  return syscall === 'rename' && ['EPERM', 'EACCES', 'EBUSY'].includes(code ?? '');
 }
 
 function stateWasLost(resource: string): FenceUsageError {
