@@ -52,7 +52,7 @@ const TIMEOUTS = {
   /** For a whole HTTP request. The answer may take longer. */
   requestMs: 30_000,
   /** For the next request on an idle HTTP connection. Set it above the idle timeout of your load balancer. */
-  keepAliveMs: 30_000,
+  keepAliveMs: 75_000,
   /** For the access token on a WebSocket that had none in its handshake. */
   authenticationMs: 5000,
   /** Between two heartbeats on a WebSocket or a watch. A WebSocket that has not answered the last one is closed. */

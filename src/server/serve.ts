@@ -72,7 +72,11 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
   const answers = new WeakMap<Duplex, ServerResponse>();
   const listener: RequestListener = (request, response) => {
     answers.set(request.socket, response);
-    response.once('finish', () => answers.delete(request.socket));
+    response.once('finish', () => {
+      answers.delete(request.socket);
+      // Otherwise this connection would now be idle, and keep the server from stopping until `graceMs` is over.
+      if (health.isStopping) server.closeIdleConnections();
+    });
     void router.handle(request, response);
   };
   const server = httpServer(checked, listener);

@@ -35,6 +35,11 @@ it('limits.requestMs ends a request that stalls, also if it is below headersMs',
   socket.destroy();
 });
 
+it('an idle HTTP connection stays open for longer than the 60 s of a load balancer', async () => {
+  const { server } = await running();
+  expect((await fetch(`${server.url}/livez`)).headers.get('keep-alive')).toBe('timeout=75');
+});
+
 it('limits.keepAliveMs is told to clients, and a timeout beyond a day is refused', async () => {
   const { server } = await running({ limits: { keepAliveMs: 620_000 } });
   expect((await fetch(`${server.url}/livez`)).headers.get('keep-alive')).toBe('timeout=620');

@@ -60,7 +60,8 @@ interface Listener {
  * Sends calls to a Pawl server, and receives the events of the client's sessions. Uses one connection at a time.
  *
  * If the connection is lost, the client connects to the next server of the list. Calls without an answer fail, and their callers
- * retry. Calls that were not sent wait for the next connection.
+ * retry. Calls that were not sent wait for the next connection. If a connection is silent, the client opens another beside it, and
+ * keeps the one that speaks first.
  */
 export class RemoteService implements LockService {
   readonly #options: RemoteServiceOptions;
@@ -73,6 +74,8 @@ export class RemoteService implements LockService {
   #stopConnecting: (() => void) | undefined;
   #guarantees: EngineGuarantees | undefined;
   #current: Transport | undefined;
+  /** The connection whose server has said that it will stop. */
+  #leaving: Transport | undefined;
   #connecting = false;
   #closed = false;
   #attempts = 0;
@@ -83,7 +86,7 @@ export class RemoteService implements LockService {
   constructor(options: RemoteServiceOptions) {
     this.#options = options;
     this.#guarantees = options.guarantees;
-    this.#requests = new Requests(options.clock);
+    this.#requests = new Requests(options.clock, () => this.#connect());
     this.#greeting.promise.catch(() => {});
     this.#connect();
   }
@@ -164,6 +167,11 @@ export class RemoteService implements LockService {
     this.#subscribing.set(session, retry(this.#options.clock, listen, mayRetry, reply));
   }
 
+  get #needsConnection(): boolean {
+    if (this.#closed) return false;
+    return this.#current === undefined || this.#current === this.#leaving || this.#requests.isSilent;
+  }
+
   #connect(): void {
     if (this.#connecting || this.#closed) return;
     this.#connecting = true;
@@ -175,7 +183,7 @@ export class RemoteService implements LockService {
   async #tryServers(): Promise<void> {
     const { urls, dialer } = this.#options;
     let mismatches = 0;
-    for (let failures = 0; !this.#closed; ) {
+    for (let failures = 0; this.#needsConnection; ) {
       const url = urls[this.#attempts++ % urls.length] ?? '';
       try {
         await this.#greet(await dialer.dial(url));
@@ -241,7 +249,9 @@ export class RemoteService implements LockService {
         resolve();
       } else if (message.event === 'goaway') {
         // The server will stop soon. Keep using this connection until the client is connected to another server.
-        if (isCurrent) this.#connect();
+        if (!isCurrent) return;
+        this.#leaving = transport;
+        this.#connect();
       } else if (message.event === 'error') {
         // The server refuses the connection and sends nothing after this message.
         reject(readError(message.error));
@@ -253,7 +263,7 @@ export class RemoteService implements LockService {
         if (this.#current === transport) this.#requests.flush();
       },
       onFrame: (frame) => {
-        this.#requests.heard();
+        if (this.#current === transport) this.#requests.heard();
         try {
           for (const message of readFrame(frame) ?? []) onMessage(message);
         } catch (error) {
@@ -276,20 +286,22 @@ export class RemoteService implements LockService {
   }
 
   #use(transport: Transport, hello: Hello): void {
-    if (this.#closed) {
+    if (!this.#needsConnection) {
       transport.close(1000, '');
       return;
     }
     const former = this.#current;
-    if (former !== undefined)
-      this.#drop(new EngineUnavailableError('The server is about to stop.', 'definite'));
+    const isSilent = this.#requests.isSilent;
+    const why = isSilent ? 'The server does not answer.' : 'The server is about to stop.';
+    if (former !== undefined) this.#drop(new EngineUnavailableError(why, 'definite'));
     this.#current = transport;
     this.#guarantees = hello.guarantees;
     for (const session of this.#listeners.keys()) this.#subscribe(session);
     this.#requests.connected(transport, hello.limits);
     this.#refusal = undefined;
     this.#greeting.resolve();
-    former?.close(1000, 'moved on');
+    if (isSilent) former?.cut();
+    else former?.close(1000, 'moved on');
   }
 
   /** Stops using the current connection. New calls wait for the next connection. */

@@ -11,8 +11,12 @@ const LOOK_EVERY_MS = 250;
 /** How long the client waits for the answer to a call, in ms. */
 const LIMIT_MS = 5000;
 const LIMIT_LOOKS = LIMIT_MS / LOOK_EVERY_MS;
-/** If the server sends nothing for this many checks, it gets a ping. After `SILENT_LOOKS` checks, the connection is closed. */
-const PING_LOOKS = 8;
+/**
+ * If a call has no answer at a check, and the server has sent nothing for this long, in ms, it gets a ping. The time before the
+ * call counts too: a gateway may have dropped the connection while it was idle, or while this process was frozen.
+ */
+const PING_MS = 2000;
+/** If the server sends nothing for this many checks, the connection is closed. */
 const SILENT_LOOKS = 12;
 /** The server limits the number of unanswered calls. This many are kept free for urgent calls, such as renewals. */
 const RESERVE = 64;
@@ -39,9 +43,20 @@ export class Requests {
   #looks = 0;
   /** How many checks there were since the last message from the server. */
   #silentLooks = 0;
+  /** When the last message came, by the wall clock, which also runs while the machine sleeps. */
+  #heardAtMs = 0;
+  #ping: 'none' | 'sent' | 'unanswered' = 'none';
+  readonly #onSilent: () => void;
 
-  constructor(clock: Clock) {
+  /** @param onSilent called when the server has not answered a ping by the next check. */
+  constructor(clock: Clock, onSilent: () => void) {
     this.#clock = clock;
+    this.#onSilent = onSilent;
+  }
+
+  /** Whether the server has sent nothing since `onSilent` was called. */
+  get isSilent(): boolean {
+    return this.#ping === 'unanswered';
   }
 
   /**
@@ -67,7 +82,7 @@ export class Requests {
   connected(transport: Transport, limits: Hello['limits']): void {
     this.#connection = { transport, outbox: new Outbox(transport, limits) };
     this.#mostInFlight = Math.max(1, limits.requestsInFlight - RESERVE);
-    this.#silentLooks = 0;
+    this.heard();
     this.#pump();
   }
 
@@ -92,6 +107,8 @@ export class Requests {
   /** Called for each message from the server. */
   heard(): void {
     this.#silentLooks = 0;
+    this.#heardAtMs = this.#clock.wallMs();
+    this.#ping = 'none';
   }
 
   /** Passes an answer to the caller. Ignores the answer if the client does not know the call any more. */
@@ -183,7 +200,14 @@ export class Requests {
       this.#late(pending, `${why}, so ${pending.call.method} was not sent.`, 'definite');
     if (this.#connection === undefined || inFlight === 0) return;
     this.#silentLooks += 1;
-    if (this.#silentLooks === PING_LOOKS) this.#connection.outbox.post(writeCall(-1, { method: 'ping' }));
-    else if (this.#silentLooks >= SILENT_LOOKS) this.#connection.transport.cut();
+    const silentMs = Math.max(this.#silentLooks * LOOK_EVERY_MS, this.#clock.wallMs() - this.#heardAtMs);
+    if (this.#silentLooks >= SILENT_LOOKS) this.#connection.transport.cut();
+    else if (this.#ping === 'sent') {
+      this.#ping = 'unanswered';
+      this.#onSilent();
+    } else if (this.#ping === 'none' && silentMs >= PING_MS) {
+      this.#ping = 'sent';
+      this.#connection.outbox.post(writeCall(-1, { method: 'ping' }));
+    }
   }
 }
