@@ -14,26 +14,23 @@ import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
 import { LockRequest, type RequestSession } from './request.ts';
 import { isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from './retries.ts';
-
-/** How long an acquire waits for its first answer, in ms. If there is none, the acquire fails with an error (L5). */
-const ANSWER_LIMIT_MS = 10_000;
+import { ANSWER_LIMIT_MS, type WaitLimit } from './wait-limit.ts';
 
 /** A request that gets its locks by the call `acquire`. */
 export class Acquisition extends LockRequest {
   readonly #locks: readonly AskedLock[];
-  readonly #untilMs: number | undefined;
+  readonly #limit: WaitLimit;
 
-  /** @param untilMs when the caller stops waiting, in ms of the monotonic clock. `undefined` means never. */
   constructor(
     context: ClientContext,
     session: RequestSession,
     locks: readonly AskedLock[],
     settings: CheckedSettings,
-    untilMs: number | undefined,
+    limit: WaitLimit,
   ) {
     super(context, session, settings);
     this.#locks = locks;
-    this.#untilMs = untilMs;
+    this.#limit = limit;
   }
 
   get names(): readonly string[] {
@@ -106,13 +103,13 @@ export class Acquisition extends LockRequest {
   }
 
   protected get overtimeMs(): number {
-    return OVERTIME_MS;
+    return OVERTIME_MS - this.#limit.graceMs;
   }
 
-  protected limitMs(waitsFor: 'answer' | 'grant'): number {
-    const untilMs = this.#untilMs;
-    const leftMs = untilMs === undefined ? NEVER_MS : Math.max(0, untilMs - this.context.clock.monotonicMs());
-    return waitsFor === 'answer' ? Math.min(leftMs, ANSWER_LIMIT_MS) : leftMs;
+  protected limitWait(giveUp: () => void): Timer {
+    // Only a request that was queued knows that another client holds the lock.
+    if (this.wasQueued) return this.context.clock.setTimer(Math.min(this.#limit.leftMs, NEVER_MS), giveUp);
+    return this.#limit.forAnswer(giveUp, this.phase === 'asking' ? ANSWER_LIMIT_MS : NEVER_MS);
   }
 
   protected timeoutError(): PawlError {

@@ -1,16 +1,11 @@
 import { loggable } from '../as-json.ts';
 import type { Owner } from '../core/records.ts';
-import {
-  AcquireAbortedError,
-  isPawlError,
-  LeaseAtRiskError,
-  LeaseLostError,
-  type PawlError,
-} from '../errors.ts';
+import { AcquireAbortedError, isPawlError, type PawlError } from '../errors.ts';
 import type { LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
 import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
+import type { Ending } from './run-work.ts';
 
 /**
  * Options of `elect`. If `signal` aborts while the client waits, the wait ends. If `signal` aborts while the client leads, the
@@ -23,7 +18,7 @@ export interface Term<T> {
   /** Aborts the signal of the lease, so that the leader stops its work. This does not release the lease. */
   readonly stop: (reason: PawlError) => void;
   /** Runs the leader's work, then releases the lease. */
-  readonly lead: () => Promise<Awaited<T>>;
+  readonly lead: () => Promise<Ending<T>>;
 }
 
 export interface Campaign<T> {
@@ -57,19 +52,10 @@ export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): 
         await lease.release().catch(leaveToBackground);
         throw abortOf(lease, signal);
       }
-      const value = await lead();
-      if (!wasDeposed(lease)) return value;
-    } catch (error) {
-      if (wasDeposed(lease)) campaign.failed(error);
-      // Closing the client is a normal way to end a term, so the result of the leader counts.
-      else if (
-        error instanceof LeaseLostError &&
-        error.finished &&
-        error.token === lease.token &&
-        error.lock === lease.name
-      )
-        return error.value as Awaited<T>;
-      else throw error;
+      const ending = await lead();
+      if (ending.gives === 'value') return ending.value;
+      if (ending.gives !== 'again') throw ending.error;
+      if ('error' in ending) campaign.failed(ending.error);
     } finally {
       signal?.removeEventListener('abort', onAbort);
     }
@@ -83,11 +69,6 @@ function isAborted(signal: AbortSignal | undefined): boolean {
 
 function abortOf({ name }: Lease, signal: AbortSignal | undefined): AcquireAbortedError {
   return new AcquireAbortedError(name, signal?.reason);
-}
-
-/** Whether the leader had to stop because its lease was lost or not renewed in time. Then its result does not count. */
-function wasDeposed(lease: Lease): boolean {
-  return lease.state === 'lost' || lease.signal.reason instanceof LeaseAtRiskError;
 }
 
 async function standForElection<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Term<T>> {

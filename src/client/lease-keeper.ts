@@ -1,10 +1,10 @@
+import { withResolvers } from '../builtins.ts';
 import { soon, within } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
   ClosedError,
   EngineUnavailableError,
-  InvalidArgumentError,
   OutcomeUnknownError,
   RequestMismatchError,
   SessionEndedError,
@@ -16,13 +16,12 @@ import { now } from './deadline.ts';
 import { readHandover } from './handover.ts';
 import { isSemaphore } from './legacy/exported-permit.ts';
 import { type CheckedSettings, checkSettings } from './options.ts';
-import type { LockRequest } from './request.ts';
+import { type LockRequest, requestIdInUse } from './request.ts';
 import { Resumption } from './resumption.ts';
-import { answerOf, withinOrAborted } from './retries.ts';
+import { answerOf, NEVER_MS, withinOrAborted } from './retries.ts';
 import { ClientSession } from './session.ts';
+import { ANSWER_LIMIT_MS, WaitLimit } from './wait-limit.ts';
 
-/** How long an acquire waits for a session, or for the end of an earlier request with the same id, in ms. */
-const ENGINE_LIMIT_MS = 10_000;
 /** How many times an acquire can start. The acquire starts again if the client's session had already ended. */
 const MOST_STARTS = 3;
 
@@ -51,13 +50,17 @@ export class LeaseKeeper {
     const name = locks[0]?.name ?? '';
     if (signal?.aborted === true) throw new AcquireAbortedError(name, signal.reason);
     const startedAtMs = clock.monotonicMs();
-    const untilMs = waitMs === undefined || waitMs === 0 ? undefined : startedAtMs + waitMs;
-    for (let starts = 1; ; starts += 1) {
-      const session = this.#present(ttlMs) ?? (await this.#session(settings, name, untilMs));
+    const limit = new WaitLimit(clock, waitMs);
+    for (let starts = 0; ; ) {
+      const session = this.#present(ttlMs) ?? (await this.#session(settings, name, limit));
       const known = requestId === undefined ? undefined : this.#find(requestId, ttlMs);
-      if (known !== undefined && (await this.#isGone(known, locks, settings, untilMs)) === false)
-        return known;
-      const request = new Acquisition(this.#context, session, locks, settings, untilMs);
+      if (known !== undefined) {
+        if (!(await this.#isGone(known, locks, settings, limit))) return known;
+        // Another caller may have taken the id meanwhile. Nothing may be awaited between the search and the start.
+        continue;
+      }
+      starts += 1;
+      const request = new Acquisition(this.#context, session, locks, settings, limit);
       try {
         await request.start();
       } catch (error) {
@@ -78,7 +81,11 @@ export class LeaseKeeper {
     const handover = readHandover(exported);
     const settings = checkSettings({ ttlMs: handover.ttlMs }, this.#context.service.guarantees);
     const permit = handover.permit ?? (await isSemaphore(this.#context, handover.name));
-    const session = await this.#session(settings, handover.name, undefined);
+    const session = await this.#session(
+      settings,
+      handover.name,
+      new WaitLimit(this.#context.clock, undefined),
+    );
     const request = new Resumption(this.#context, session, { ...handover, permit }, settings);
     await request.start();
     this.#context.service.ask({ method: 'closeSession', session: handover.session }).catch(leaveToExpiry);
@@ -126,22 +133,16 @@ export class LeaseKeeper {
     known: LockRequest,
     locks: readonly AskedLock[],
     settings: CheckedSettings,
-    untilMs: number | undefined,
+    limit: WaitLimit,
   ): Promise<boolean> {
-    if (known.isWaiting) {
-      throw new InvalidArgumentError(
-        'requestId',
-        'different from that of every running acquire',
-        settings.requestId,
-      );
-    }
+    if (known.isWaiting) throw requestIdInUse(known.id.request);
     if (known.isHeld) {
       if (known instanceof Acquisition && known.asksFor(locks)) return false;
       throw new RequestMismatchError(known.id.request);
     }
     const name = locks[0]?.name ?? '';
-    await this.#withinWait(known.removal(), settings, name, untilMs);
-    if (known.session.find(known.id.request) === undefined) return true;
+    await this.#withinWait(known.removal(), settings, name, limit);
+    if (known.session.find(known.id.request) !== known) return true;
     throw new OutcomeUnknownError(`an earlier acquire of lock "${name}" with the same request id`);
   }
 
@@ -157,16 +158,12 @@ export class LeaseKeeper {
    *
    * @throws EngineUnavailableError if there is no session before the caller stops waiting
    */
-  async #session(
-    settings: CheckedSettings,
-    name: string,
-    untilMs: number | undefined,
-  ): Promise<ClientSession> {
+  async #session(settings: CheckedSettings, name: string, limit: WaitLimit): Promise<ClientSession> {
     this.#awaiting += 1;
     try {
-      const opened = await this.#withinWait(this.#open(settings.ttlMs), settings, name, untilMs);
+      const opened = await this.#withinWait(this.#open(settings.ttlMs), settings, name, limit);
       if (opened !== undefined) return opened.value;
-      const limitMs = Math.min(settings.waitMs || ENGINE_LIMIT_MS, ENGINE_LIMIT_MS);
+      const limitMs = Math.min(settings.waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
       throw new EngineUnavailableError(
         `The engine has not opened a session within ${limitMs} ms, so lock "${name}" was not requested.`,
         'definite',
@@ -222,15 +219,20 @@ export class LeaseKeeper {
   }
 
   /** Waits for `work`, but not longer than the caller of the acquire wants to wait. `undefined` if `work` takes longer. */
-  #withinWait<T>(
+  async #withinWait<T>(
     work: Promise<T>,
     { signal }: CheckedSettings,
     lock: string,
-    untilMs: number | undefined,
+    limit: WaitLimit,
   ): Promise<{ value: T } | undefined> {
-    const { clock } = this.#context;
-    const leftMs = untilMs === undefined ? ENGINE_LIMIT_MS : Math.max(0, untilMs - clock.monotonicMs());
-    return withinOrAborted(clock, Math.min(leftMs, ENGINE_LIMIT_MS), work, { lock, signal });
+    const overdue = withResolvers<undefined>();
+    const timer = limit.forAnswer(() => overdue.resolve(undefined));
+    const first = Promise.race([work.then((value) => ({ value })), overdue.promise]);
+    try {
+      return (await withinOrAborted(this.#context.clock, NEVER_MS, first, { lock, signal }))?.value;
+    } finally {
+      timer.cancel();
+    }
   }
 }
 

@@ -20,6 +20,12 @@ import type { Token } from '../token.ts';
 import { handOver } from './handover.ts';
 import type { LeaseState, LockRequest } from './request.ts';
 
+/** The request behind a lease. Not for users. */
+export function requestOf(lease: Lease | LeaseSet): LockRequest {
+  // biome-ignore lint/complexity/useLiteralKeys: only this form may read a protected member
+  return lease['request'];
+}
+
 /** Common parts of {@link Lease} and {@link LeaseSet}. */
 abstract class Held implements AsyncDisposable {
   protected readonly request: LockRequest;

@@ -14,8 +14,9 @@ import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from '
 import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { LockRequest } from './request.ts';
+import { type RunSettings, runUnder } from './run-work.ts';
 import type { Scopes } from './scope.ts';
-import { isFenced, type LockSettings, runUnder } from './with-lock.ts';
+import { isFenced, type LockSettings } from './with-lock.ts';
 
 /** How many times a call can ask for the lock. The call asks again if the client's session ended during the wait. */
 const MOST_ASKS = 5;
@@ -24,7 +25,8 @@ const MOST_ASKS = 5;
 export interface JobSettings extends Omit<LockSettings, 'mode' | 'requestId' | 'barging' | 'reentrant'> {
   /**
    * If true, the other replicas wait while one replica runs the job. If that replica dies or fails, another one runs the job
-   * again. So each run is done at least once. If false, each run starts at most once, and is lost if its replica dies.
+   * again. So each run is done at least once. A run whose `lease.signal` aborted is not done. If false,
+   * each run starts at most once, and is lost if its replica dies.
    */
   readonly takeOver?: boolean | undefined;
   /** How long to wait while another replica runs the job, in ms. Default: 0, or no limit with `takeOver`. */
@@ -86,7 +88,7 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
   const nowMs = context.clock.wallMs();
   const { atMs, everyMs } = timeOfTick(job.tick, nowMs);
   if (everyMs === undefined) context.warnings.check(name, atMs, nowMs);
-  const run = { permits: null, fenced: isFenced(settings) };
+  const demand = isFenced(settings) ? 'fenced' : takeOver ? 'whole' : 'alone';
   let request: LockRequest;
   try {
     request = await ask(context, job, { atMs, everyMs, takeOver, overdueAfterMs });
@@ -106,16 +108,13 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
       );
     throw error;
   }
-  const value = await runUnder(context.scopes, request, run, async (lease) => {
-    try {
-      const worked = await work(lease);
-      request.report = { result: { outcome: 'succeeded' }, doneTickMs: takeOver ? atMs : undefined };
-      return worked;
-    } catch (error) {
-      request.report = { result: { outcome: 'failed', error: recordError ? textOf(error) : undefined } };
-      throw error;
-    }
-  });
+  const beforeRelease: RunSettings['beforeRelease'] = (failure) => {
+    request.report =
+      failure === undefined
+        ? { result: { outcome: 'succeeded' }, doneTickMs: takeOver ? atMs : undefined }
+        : { result: { outcome: 'failed', error: recordError ? textOf(failure.error) : undefined } };
+  };
+  const value = await runUnder(context.scopes, request, { permits: null, demand, beforeRelease }, work);
   return { ran: true, value };
 }
 

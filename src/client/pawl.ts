@@ -33,12 +33,13 @@ import { RefusedWrites } from './refused-writes.ts';
 import type { LockRequest } from './request.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { answerOf } from './retries.ts';
+import { runToEnd, runUnder } from './run-work.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { type WatchSettings, watch } from './watching.ts';
 import type { LeaseWork, LockSettings } from './with-lock.ts';
-import { isFenced, LOCK_OPTIONS, optionsAndWork, optionsTooLate, runUnder, runWithin } from './with-lock.ts';
+import { isFenced, LOCK_OPTIONS, optionsAndWork, optionsTooLate, runWithin } from './with-lock.ts';
 
 /** The shortest pause between two attempts to become leader, in ms. The longest pause is twice as long. */
 const CAMPAIGN_PAUSE_MS = 500;
@@ -255,7 +256,7 @@ export class Pawl implements AsyncDisposable {
         return {
           lease: new Lease(request),
           stop: (reason) => request.abortSignal(reason),
-          lead: () => runUnder(this.#scopes, request, { permits: null, fenced: false }, lead),
+          lead: () => runToEnd(this.#scopes, request, { permits: null, demand: 'term' }, lead),
         };
       },
       failed: (error) => this.#announcer.emit('campaignFailed', { name, error }),
@@ -393,14 +394,14 @@ export class Pawl implements AsyncDisposable {
     if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
     checkName(name);
     const checked = checkSettings(settings, this.guarantees, LOCK_OPTIONS);
-    const fenced = isFenced(settings);
+    const demand = isFenced(settings) ? 'fenced' : 'alone';
     const surrounding = settings.reentrant === true ? this.#scopes.find(name) : undefined;
     if (surrounding !== undefined) {
-      const call = { permits, fenced, settings: checked, clock: this.#clock };
+      const call = { permits, demand, settings: checked, clock: this.#clock } as const;
       return runWithin(this.#scopes, surrounding, call, work);
     }
     const request = await this.#requestOne(name, permits, checked);
-    return await runUnder(this.#scopes, request, { permits, fenced }, work);
+    return await runUnder(this.#scopes, request, { permits, demand }, work);
   }
 
   #checkLock(name: unknown): asserts name is string {

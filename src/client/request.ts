@@ -2,7 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { withResolvers } from '../builtins.ts';
 import { type Timer, within } from '../clock.ts';
 import type { RequestId, RunReport } from '../core/commands.ts';
-import { type LeaseLostError, NotHeldError, type PawlError } from '../errors.ts';
+import {
+  InvalidArgumentError,
+  LeaseAtRiskError,
+  type LeaseLostError,
+  NotHeldError,
+  type PawlError,
+} from '../errors.ts';
 import type { CallOf } from '../protocol/calls.ts';
 import type { GrantedLock } from '../protocol/service.ts';
 import { TRACEPARENT } from '../protocol/tracer.ts';
@@ -21,6 +27,7 @@ import {
   unknownRelease,
   wasQueued,
 } from './request-state.ts';
+import type { Standing } from './verdict.ts';
 
 /** How long the caller of a release waits for the store, in ms. After that, the release continues in the background. */
 const RELEASE_LIMIT_MS = 5000;
@@ -33,6 +40,14 @@ export function newRequestId(): string {
   idStart ??= randomBytes(6).toString('hex');
   lastId += 1;
   return `${idStart}-${lastId}`;
+}
+
+export function requestIdInUse(requestId: string): InvalidArgumentError {
+  return new InvalidArgumentError(
+    'requestId',
+    'different from that of every running acquire or work',
+    requestId,
+  );
 }
 
 /**
@@ -48,6 +63,7 @@ export interface RequestSession {
   readonly remainingMs: number;
   readonly isFresh: boolean;
   readonly ended: PawlError | undefined;
+  readonly hasTimedOut: boolean;
   readonly closed: Promise<boolean> | undefined;
   find(requestId: string): LockRequest | undefined;
   list(request: LockRequest): void;
@@ -81,6 +97,8 @@ export abstract class LockRequest {
   /** Only created when somebody reads `signal`, because most leases do not need it. */
   #controller: AbortController | undefined;
   #abortReason: PawlError | undefined;
+  #ended: ReturnType<typeof withResolvers<void>> | undefined;
+  #hasWork = false;
 
   constructor(context: ClientContext, session: RequestSession, settings: CheckedSettings) {
     this.context = context;
@@ -100,8 +118,8 @@ export abstract class LockRequest {
   /** Sends the call that asks for the locks, and dispatches its result. @returns stops the retries */
   protected abstract ask(): Timer;
 
-  /** How long the request may wait from now on, in ms. */
-  protected abstract limitMs(waitsFor: 'answer' | 'grant'): number;
+  /** Calls `giveUp` when the request has waited long enough. */
+  protected abstract limitWait(giveUp: () => void): Timer;
 
   protected abstract timeoutError(): PawlError;
 
@@ -115,6 +133,7 @@ export abstract class LockRequest {
     const step = transition(this.#state, event);
     this.#state = step[0];
     for (let i = 1; i < step.length; i += 1) this.#perform(step[i] as Effect);
+    if (!this.isHeld) this.#ended?.resolve();
   }
 
   /** Asks for the locks. Resolves when the client holds them and more than half of the TTL is left. */
@@ -153,6 +172,31 @@ export abstract class LockRequest {
     const { phase } = this;
     if (phase === 'exporting') return 'releasing';
     return phase === 'closed' ? 'released' : (phase as LeaseState);
+  }
+
+  /** What the lease is now, for the verdict on its work. */
+  get standing(): Standing {
+    const wasAtRisk = this.#abortReason instanceof LeaseAtRiskError;
+    if (this.leaseState === 'lost') return 'lost';
+    if (this.phase === 'closed') return wasAtRisk ? 'lost' : 'closed';
+    return wasAtRisk ? 'atRisk' : 'held';
+  }
+
+  /** Resolves when the client no longer holds the lease, for any reason. */
+  get ended(): Promise<void> {
+    this.#ended ??= withResolvers();
+    if (!this.isHeld) this.#ended.resolve();
+    return this.#ended.promise;
+  }
+
+  /**
+   * A lease serves one work. A second call with the same request id would run beside the first, and go on after its release (S2).
+   *
+   * @throws InvalidArgumentError
+   */
+  takeForWork(): void {
+    if (this.#hasWork) throw requestIdInUse(this.id.request);
+    this.#hasWork = true;
   }
 
   /** Whether the acquire has neither succeeded nor failed yet. */
@@ -231,7 +275,9 @@ export abstract class LockRequest {
         this.#retries = this.ask();
         break;
       case 'sendRelease':
-        this.#setTimer(RELEASE_LIMIT_MS, () => this.dispatch({ kind: 'releaseOverdue' }));
+        this.#timer = context.clock.setTimer(RELEASE_LIMIT_MS, () =>
+          this.dispatch({ kind: 'releaseOverdue' }),
+        );
         this.#retries = sendRelease(this);
         break;
       case 'sendTransfer':
@@ -253,11 +299,10 @@ export abstract class LockRequest {
         session.unlist(this);
         break;
       case 'waitForAnswer':
-      case 'waitForGrant': {
-        const limitMs = this.limitMs(effect.kind === 'waitForAnswer' ? 'answer' : 'grant');
-        this.#setTimer(limitMs, () => this.dispatch({ kind: 'giveUp', error: this.timeoutError() }));
+      case 'waitForGrant':
+        this.#timer?.cancel();
+        this.#timer = this.limitWait(() => this.dispatch({ kind: 'giveUp', error: this.timeoutError() }));
         break;
-      }
       case 'stopWaiting':
         this.#timer?.cancel();
         this.#retries?.cancel();
@@ -297,11 +342,6 @@ export abstract class LockRequest {
             error: effect.error,
           });
     }
-  }
-
-  #setTimer(delayMs: number, fire: () => void): void {
-    this.#timer?.cancel();
-    this.#timer = this.context.clock.setTimer(delayMs, fire);
   }
 
   async #cancelStray(): Promise<void> {

@@ -72,8 +72,9 @@ export class Resumption extends LockRequest {
     return 0;
   }
 
-  protected limitMs(): number {
-    return Math.max(0, this.#untilMs - this.context.clock.monotonicMs());
+  protected limitWait(giveUp: () => void): Timer {
+    const { clock } = this.context;
+    return clock.setTimer(Math.max(0, this.#untilMs - clock.monotonicMs()), giveUp);
   }
 
   protected timeoutError(): PawlError {

@@ -75,7 +75,7 @@ export class Scopes {
   async run<T>(lease: Lease, permits: number | null, work: (lease: Lease) => T): Promise<WorkResult<T>> {
     const scope = new Scope(lease, permits, this.#current.getStore());
     this.#running += 1;
-    this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, () => {});
+    if (!this.#isClosed) this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, () => {});
     try {
       return { value: await this.#current.run(scope, work, lease) };
     } catch (error) {
@@ -103,9 +103,9 @@ export class Scopes {
   }
 
   #tidyUp(): void {
-    if (this.#running > 0) return;
+    if (this.#running > 0 && !this.#isClosed) return;
     this.#keepProcess?.cancel();
     this.#keepProcess = undefined;
-    if (this.#isClosed) disableStorage(this.#current);
+    if (this.#isClosed && this.#running === 0) disableStorage(this.#current);
   }
 }

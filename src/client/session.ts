@@ -43,6 +43,7 @@ export class ClientSession implements RequestSession {
   #timer: Timer | undefined;
   #lastFailure: unknown;
   #ended: PawlError | undefined;
+  #hasTimedOut = false;
   #closed: Promise<boolean> | undefined;
 
   /**
@@ -81,6 +82,11 @@ export class ClientSession implements RequestSession {
     return this.#ended;
   }
 
+  /** Whether the session has ended because its TTL was over. Until then, it was surely alive (C1). */
+  get hasTimedOut(): boolean {
+    return this.#hasTimedOut;
+  }
+
   /** After {@link close}: whether the store has confirmed that the locks are free. */
   get closed(): Promise<boolean> | undefined {
     return this.#closed;
@@ -111,7 +117,10 @@ export class ClientSession implements RequestSession {
 
   /** Removes a request from the client's list. If it is still in the store, the client cancels it after the next renewal. */
   unlist(request: LockRequest): void {
-    if (this.#requests.delete(request.id.request) && !request.forget) this.#remembered += 1;
+    // A later request may have the same id by now.
+    if (this.find(request.id.request) !== request) return;
+    this.#requests.delete(request.id.request);
+    if (!request.forget) this.#remembered += 1;
   }
 
   /** Renews the session for a request that cannot become a lease before that. */
@@ -121,8 +130,9 @@ export class ClientSession implements RequestSession {
   }
 
   checkDeadline(): void {
-    if (this.#ended === undefined && this.remainingMs === 0)
-      this.end(`no renewal succeeded within its TTL of ${this.ttlMs} ms`, this.#lastFailure);
+    if (this.#ended !== undefined || this.remainingMs > 0) return;
+    this.#hasTimedOut = true;
+    this.end(`no renewal succeeded within its TTL of ${this.ttlMs} ms`, this.#lastFailure);
   }
 
   /** Ends the session: all its leases are lost, and its waiting requests fail. */

@@ -4,15 +4,15 @@ import {
   AcquireTimeoutError,
   HeldError,
   InvalidArgumentError,
-  LeaseLostError,
   ReentrantAcquireError,
 } from '../errors.ts';
 import { checkFlag } from '../protocol/arguments.ts';
-import { Lease } from './lease.ts';
+import { type Lease, requestOf } from './lease.ts';
 import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
-import type { LockRequest } from './request.ts';
 import { NEVER_MS, withinOrAborted } from './retries.ts';
+import type { RunSettings } from './run-work.ts';
 import type { Scopes, Surrounding } from './scope.ts';
+import { verdict } from './verdict.ts';
 
 /** Options of `withLock` and `transaction`. */
 export interface LockSettings extends AcquireSettings {
@@ -45,43 +45,6 @@ export function isFenced(settings: Pick<LockSettings, 'fenced'> | undefined): bo
   return fenced;
 }
 
-export interface RunSettings {
-  /** The number of permits of a semaphore, or `null` for a lock. */
-  readonly permits: number | null;
-  readonly fenced: boolean;
-}
-
-/**
- * Runs `work` with the lease of this request, then releases the lease.
- *
- * @throws what `work` throws. If `work` succeeded but the lease was lost or the client was closed before its end:
- *   LeaseLostError with the result as `value`, unless `fenced` is true.
- */
-export async function runUnder<T>(
-  scopes: Scopes,
-  request: LockRequest,
-  { permits, fenced }: RunSettings,
-  work: (lease: Lease) => T,
-): Promise<Awaited<T>> {
-  const lease = new Lease(request, fenced);
-  const result = await scopes.run(lease, permits, work);
-  const wasClosed = request.phase === 'closed';
-  let isLost = wasClosed || lease.state === 'lost';
-  try {
-    await lease[Symbol.asyncDispose]();
-  } catch (error) {
-    // If the store does not answer, the release continues in the background, and the result of `work` counts. If the store says
-    // that the lease was lost, another client may have held the lock during the work.
-    isLost ||= error instanceof LeaseLostError;
-  }
-  if ('error' in result) throw result.error;
-  const { value } = result;
-  if (!isLost || fenced) return value;
-  const cause = lease.signal.reason;
-  const reason = wasClosed ? 'its client was closed during the work' : 'it ended during the work';
-  throw new LeaseLostError(lease.name, lease.token, reason, { cause, finished: true, value });
-}
-
 export interface NestedCall extends RunSettings {
   readonly settings: CheckedSettings;
   readonly clock: Clock;
@@ -96,7 +59,7 @@ export interface NestedCall extends RunSettings {
 export async function runWithin<T>(
   scopes: Scopes,
   { scope, lease }: Surrounding,
-  { permits, fenced, settings, clock }: NestedCall,
+  { permits, demand, settings, clock }: NestedCall,
   work: (lease: Lease) => T,
 ): Promise<Awaited<T>> {
   const { mode, signal } = settings;
@@ -104,15 +67,19 @@ export async function runWithin<T>(
   if (permits !== scope.permits || (mode === 'exclusive' && lease.mode === 'shared')) {
     throw new ReentrantAcquireError(lease.name, 'to share that lease, use the same mode and permits');
   }
+  const request = requestOf(lease);
   const { before, leave } = scope.enter();
   try {
-    if (before !== undefined) await waitForTurn(before, lease.name, settings, clock);
+    if (before !== undefined)
+      await waitForTurn(Promise.race([before, request.ended]), lease.name, settings, clock);
     lease.assertHeld();
     lease.signal.throwIfAborted();
     const result = await scopes.run(lease, permits, work);
+    // Only the outer call reports that the client was closed.
+    const standing = request.standing === 'closed' ? 'held' : request.standing;
+    if (verdict('error' in result ? 'threw' : 'returned', standing, demand).gives === 'loss')
+      lease.assertHeld();
     if ('error' in result) throw result.error;
-    // If the lease was lost, this nested call fails. The outer call reports the loss for its own work.
-    if (lease.state === 'lost' && !fenced) lease.assertHeld();
     return result.value;
   } finally {
     leave();

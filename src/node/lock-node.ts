@@ -187,9 +187,9 @@ export class LockNode implements LockService {
     }
   }
 
-  /** Cancels an acquire that timed out. Does nothing if the client has repeated the acquire at another node. */
+  /** Cancels an acquire whose client has not heard of a grant. Does nothing if the client has repeated the acquire at another node. */
   giveUp(id: RequestId, names: readonly string[], keepGrant = false): Promise<AnswerOf<'cancel'>> {
-    return this.#cancel(id, names, { unlessMoved: true, keepGrant });
+    return this.#cancel(id, names, { unlessMoved: true, keepGrant, unused: true });
   }
 
   listen(session: string, listener: (event: SessionEvent) => void): () => void {

@@ -162,3 +162,22 @@ it('what the work of `withLock` has started does not keep its lease in memory', 
   clearInterval(timer);
   expect(lease.deref()).toBeUndefined();
 });
+
+describe('work that never ends', () => {
+  it('keeps no timer after `close()`, and nested calls that wait are rejected', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    const forever = () => new Promise(() => {});
+    let waiting: Promise<unknown> | undefined;
+    void pawl.elect('leader', forever);
+    void pawl.withLock('x', () => {
+      void pawl.withLock('x', { reentrant: true }, forever);
+      waiting = pawl.withLock('x', { reentrant: true }, forever).catch((error) => error.code);
+      return forever();
+    });
+    await world.advance(10);
+    await world.settle(pawl.close());
+    expect(await waiting).toBe('PAWL_NOT_HELD');
+    expect(clock.pendingTimers).toBe(0);
+  });
+});

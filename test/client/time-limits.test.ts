@@ -61,3 +61,15 @@ describe('L5: the wait bounds the whole acquire', () => {
     expect((await world.settle(pawl.inspect('x'))).holders).toEqual([]);
   });
 });
+
+describe('a wait that is shorter than an answer of a healthy store', () => {
+  it.each(['openSession', 'commit'] as const)('is no outage, if %s is slow', async (method) => {
+    const world = new World();
+    const [holder, { pawl, faults }] = [world.process(), world.process()];
+    await world.settle(holder.pawl.acquire('held'));
+    faults.onCall = (called) => (called === method ? { replyDelayMs: 150 } : undefined);
+    const { code } = await timed(world, pawl.acquire('held', { waitMs: 1, ttlMs: 5000 }));
+    expect(code).toBe('PAWL_ACQUIRE_TIMEOUT');
+    expect((await world.settle(pawl.acquire('free', { waitMs: 1, ttlMs: 6000 }))).held).toBe(true);
+  });
+});

@@ -117,6 +117,7 @@ class Lease:
             if self.remaining == 0:
                 raise SessionEndedError("The session could not be renewed while the client waited. Acquire again.")
         except BaseException:
+            self.token = 0
             self._end(min(1.0, limit - now()))
             raise
 
@@ -166,11 +167,16 @@ class Lease:
     def _end(self, patience: float = 1.0) -> None:
         """Ends the session, and with it all that it holds or waits for. If that fails, it ends with its TTL."""
         self._over.set()
-        try:
-            if self._session:
-                self._servers.call("DELETE", f"/v1/sessions/{self._session}", {}, patience)
-        except PawlError:
-            pass
+        if not self._session:
+            return
+        # A grant that the caller never got must not use up the job's tick. A server of an earlier release refuses the field.
+        for query in ("?unused=true", "") if self._is_job and self.token == 0 else ("",):
+            try:
+                self._servers.call("DELETE", f"/v1/sessions/{self._session}{query}", {}, patience)
+            except PawlError as error:
+                if error.code == "PAWL_UNKNOWN_OPTION":
+                    continue
+            return
 
 
 def _ms(parameter: str, seconds: float) -> int:

@@ -56,6 +56,17 @@ class JobsTest(unittest.TestCase):
         self.client.acquire(self.job, tick=4).release()
         self.assertEqual("unknown", self.state()["lastRun"]["outcome"])
 
+    def test_a_tick_stays_open_if_its_waiter_gives_up_during_the_grant(self) -> None:
+        wait = pawl.Lease._wait
+
+        def interrupted(*arguments: Any) -> None:
+            wait(*arguments)
+            raise KeyboardInterrupt
+
+        with mock.patch.object(pawl.Lease, "_wait", interrupted), self.assertRaises(KeyboardInterrupt):
+            self.runs(tick=1)
+        self.assertEqual([True, False], [self.runs(tick=1), self.runs(tick=1)])
+
     def test_an_interval_that_is_none_is_refused(self) -> None:
         for every in (0, -1, "1h", True, float("nan"), 1e9):
             with self.assertRaisesRegex(pawl.InvalidArgumentError, "^every must be"):

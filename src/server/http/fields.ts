@@ -18,7 +18,7 @@ export async function fieldsOf(route: Route, exchange: Exchange, bodyBytes: numb
   const [given, stray, expected, found] =
     route.method === 'POST'
       ? [body, query, 'JSON body', 'query']
-      : [withNumbers(query, route.fields), body, 'query', 'body'];
+      : [withTypes(query, route.fields), body, 'query', 'body'];
   for (const field of Object.keys(stray))
     throw new InvalidArgumentError(field, `in the ${expected} of a ${route.method}`, `in its ${found}`);
   const path = exchange.path();
@@ -53,10 +53,11 @@ function readExactly(
   return found;
 }
 
-/** Converts the fields of a query from text to numbers, where the route expects numbers. */
-function withNumbers(query: Readonly<Record<string, string>>, fields: Fields): Record<string, unknown> {
+/** Converts the fields of a query from text to the numbers and flags that the route expects. */
+function withTypes(query: Readonly<Record<string, string>>, fields: Fields): Record<string, unknown> {
   const converted = Object.entries(query).map(([field, text]) => {
     const schema: { type?: string } = fields[field]?.schema ?? {};
+    if (schema.type === 'boolean' && (text === 'true' || text === 'false')) return [field, text === 'true'];
     return [field, schema.type === 'integer' && text.trim() !== '' && Number.isFinite(+text) ? +text : text];
   });
   return Object.fromEntries(converted);

@@ -74,10 +74,10 @@ export class FixedLeases {
       const endsAtMs = clock.wallMs() + ttlMs;
       if (!(await this.#renew(session))) throw new SessionEndedError('it expired before the answer');
       // The client will not hear of the lock, so it would not release it.
-      if (!hasCopies && caller.exchange.isOver) this.#end(session);
+      if (!hasCopies && caller.exchange.isOver) this.#takeBack({ session, request }, name);
       return { ...grant, session, request, endsAtMs };
     } catch (error) {
-      if (!hasCopies) this.#end(session);
+      if (!hasCopies) this.#takeBack({ session, request }, name);
       throw error;
     } finally {
       renewals.cancel();
@@ -125,6 +125,12 @@ export class FixedLeases {
   #keepRenewing(session: string, ttlMs: number): Timer {
     // Ignore a failed renewal, since the next one may succeed. If all fail, the session ends, and the acquire fails.
     return repeat(this.#context.clock, ttlMs / 3, () => this.#renew(session).catch(() => {}));
+  }
+
+  /** Ends the session of a client that has not heard of a grant. The cancel comes first, because it opens a job's tick again. */
+  #takeBack(id: RequestId, name: string): void {
+    const end = () => this.#end(id.session);
+    this.#context.handler.giveUp(id, name, false).then(end, end);
   }
 
   /** Ends a session without waiting for the result. If this fails, the session expires later. */

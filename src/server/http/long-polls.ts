@@ -28,6 +28,17 @@ export interface Caller {
   readonly untilMs: number;
 }
 
+/** The HTTP requests that wait at this server for one acquire. */
+interface Polls {
+  readonly call: CallOf<'acquire'>;
+  /** Each function ends one HTTP request. */
+  readonly turnAways: Set<() => void>;
+  /** Whether one of them has ended otherwise than by a timeout. It may have told the client of a grant. */
+  mayHaveTold: boolean;
+  /** Whether the client has hung up on the only one while it was queued. */
+  isHungUp: boolean;
+}
+
 /**
  * Lets clients wait for a lock by HTTP: the request stays open until the client gets the lock.
  *
@@ -38,8 +49,8 @@ export class LongPolls {
   readonly #engine: Engine;
   readonly #context: ServerContext;
   readonly #shares: Shares;
-  /** For each acquire that waits, the functions that end its HTTP requests. The key has the session and the request id. */
-  readonly #polls = new Map<string, Set<() => void>>();
+  /** The key has the session and the request id. */
+  readonly #polls = new Map<string, Polls>();
 
   constructor(engine: Engine, context: ServerContext) {
     this.#engine = engine;
@@ -83,7 +94,17 @@ export class LongPolls {
    * another server. So they get the error that the outcome is unknown.
    */
   close(): void {
-    for (const polls of this.#polls.values()) for (const turnAway of polls) turnAway();
+    for (const { turnAways } of this.#polls.values()) for (const turnAway of turnAways) turnAway();
+  }
+
+  /** Call this before a session is closed. Cancels the waits for jobs whose clients have hung up, so that their ticks stay open. */
+  async giveUpJobsOf(session: string): Promise<void> {
+    const cancels = [...this.#polls.values()].flatMap(({ call, isHungUp }) => {
+      const [lock] = call.locks;
+      const isUnheard = call.session === session && lock?.tick !== undefined && isHungUp;
+      return isUnheard ? [this.#context.handler.giveUp(call, lock.name, false)] : [];
+    });
+    await Promise.all(cancels);
   }
 
   async #poll(call: CallOf<'acquire'>, caller: Caller, hasCopies: boolean): Promise<readonly GrantedLock[]> {
@@ -107,7 +128,7 @@ export class LongPolls {
       },
       ended: () => reject(new SessionEndedError('the engine ended it')),
     });
-    const leave = this.#join(call, () => reject(unknownOutcome(name)), hasCopies);
+    const { polls, leave } = this.#join(call, () => reject(unknownOutcome(name)), hasCopies);
 
     // Only a queued acquire can time out. Before the store answers, nobody knows whether the lock is held.
     let isQueued = false;
@@ -125,6 +146,7 @@ export class LongPolls {
     };
     let timer = endAfter(waitMs);
     const onClose = () => {
+      polls.isHungUp = isQueued && !hasCopies && polls.turnAways.size === 1;
       timer.cancel();
       timer = endAfter(limits.reconnectMs);
     };
@@ -153,13 +175,20 @@ export class LongPolls {
     };
     const looks = hasCopies ? repeat(clock, LOOK_EVERY_MS, () => look().catch(() => {})) : undefined;
     try {
-      return await promise;
+      const grants = await promise;
+      polls.mayHaveTold = true;
+      return grants;
     } catch (error) {
       isQueued = false;
       sessions.settle(request, { ...endOf(error), outcome: 'gaveUp' });
-      if (!(error instanceof AcquireTimeoutError)) throw error;
+      if (!(error instanceof AcquireTimeoutError)) {
+        polls.mayHaveTold = true;
+        throw error;
+      }
       if (leave() > 0) throw unknownOutcome(name);
-      return await this.#giveUp(call, principal, error, hasCopies);
+      // A grant that nobody hears of would use up the job's tick. A copy that was granted at another server has moved the request.
+      const wastesTick = call.locks[0]?.tick !== undefined && response.destroyed && !polls.mayHaveTold;
+      return await this.#giveUp(call, principal, error, hasCopies && !wastesTick);
     } finally {
       isQueued = false;
       response.off('close', onClose);
@@ -173,17 +202,25 @@ export class LongPolls {
   /**
    * Notes an HTTP request for an acquire. It replaces the earlier ones, unless they are copies.
    *
-   * @returns a function that removes the request, and returns how many others are left.
+   * @returns `leave` removes the request, and returns how many others are left.
    */
-  #join({ session, request }: RequestId, turnAway: () => void, hasCopies: boolean): () => number {
-    const key = `${session}/${request}`;
-    const polls = this.#polls.get(key) ?? new Set();
-    if (!hasCopies) for (const earlier of polls) earlier();
-    this.#polls.set(key, polls.add(turnAway));
-    return () => {
-      if (polls.delete(turnAway) && polls.size === 0) this.#polls.delete(key);
-      return polls.size;
+  #join(
+    call: CallOf<'acquire'>,
+    turnAway: () => void,
+    hasCopies: boolean,
+  ): { readonly polls: Polls; readonly leave: () => number } {
+    const key = `${call.session}/${call.request}`;
+    const polls = this.#polls.get(key) ?? { call, turnAways: new Set(), mayHaveTold: false, isHungUp: false };
+    const { turnAways } = polls;
+    if (!hasCopies) for (const earlier of turnAways) earlier();
+    turnAways.add(turnAway);
+    polls.isHungUp = false;
+    this.#polls.set(key, polls);
+    const leave = () => {
+      if (turnAways.delete(turnAway) && turnAways.size === 0) this.#polls.delete(key);
+      return turnAways.size;
     };
+    return { polls, leave };
   }
 
   /**

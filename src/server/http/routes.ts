@@ -160,10 +160,20 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
       },
     }),
     route('DELETE /v1/sessions/{session}', 'Release all locks of a session, and end it', {
-      fields: { session: k.session },
+      fields: {
+        session: k.session,
+        unused: k.described(
+          'You gave up your acquires before you saw a grant. A tick that was granted meanwhile is open again.',
+          k.optional(k.flag, false),
+        ),
+      },
       answer: k.object({ closed: yes }),
-      serve: async ({ fields, ask }) => {
-        await ask({ method: 'closeSession', ...fields });
+      serve: async ({ fields: { session, unused }, principal, ask }) => {
+        if (unused) {
+          for (const { request, locks: names } of (await ask({ method: 'keepAlive', session })).requests)
+            await ask({ method: 'cancel', session, request, names, orphaned: false, unused });
+        } else if (principal.owns(session)) await polls.giveUpJobsOf(session);
+        await ask({ method: 'closeSession', session });
         return { closed: true };
       },
     }),

@@ -1,0 +1,80 @@
+import { LeaseLostError } from '../errors.ts';
+import { Lease } from './lease.ts';
+import type { LockRequest } from './request.ts';
+import type { Scopes } from './scope.ts';
+import { type Demand, type Standing, verdict } from './verdict.ts';
+
+export interface RunSettings {
+  /** The number of permits of a semaphore, or `null` for a lock. */
+  readonly permits: number | null;
+  readonly demand: Demand;
+  /** Called between the work and the release. @param failure why the work does not count as done; `undefined` if it does */
+  readonly beforeRelease?: (failure: { readonly error: unknown } | undefined) => void;
+}
+
+/** What the verdict gives the caller. Only a term ends with `again`, and has an `error` if it failed. */
+export type Ending<T> =
+  | { readonly gives: 'value'; readonly value: Awaited<T> }
+  | { readonly gives: 'error' | 'loss'; readonly error: unknown }
+  | { readonly gives: 'again'; readonly error?: unknown };
+
+/** Runs `work` with the lease of this request, releases the lease, and returns or throws what the verdict says. */
+export async function runUnder<T>(
+  scopes: Scopes,
+  request: LockRequest,
+  settings: RunSettings,
+  work: (lease: Lease) => T,
+): Promise<Awaited<T>> {
+  const ending = await runToEnd(scopes, request, settings, work);
+  if (ending.gives === 'value') return ending.value;
+  throw ending.error;
+}
+
+/**
+ * Like {@link runUnder}, but returns how the work ended.
+ *
+ * @throws InvalidArgumentError if the request has had a work before
+ */
+export async function runToEnd<T>(
+  scopes: Scopes,
+  request: LockRequest,
+  { permits, demand, beforeRelease }: RunSettings,
+  work: (lease: Lease) => T,
+): Promise<Ending<T>> {
+  request.takeForWork();
+  const lease = new Lease(request, demand === 'fenced');
+  const result = await scopes.run(lease, permits, work);
+  const workEnd = 'error' in result ? 'threw' : 'returned';
+  let { standing } = request;
+  if (beforeRelease !== undefined) {
+    const failure = 'error' in result ? result : { error: request.signal.reason };
+    beforeRelease(verdict(workEnd, standing, demand).isDone ? undefined : failure);
+  }
+  if (await releaseFindsLoss(request, lease)) standing = 'lost';
+  const { gives } = verdict(workEnd, standing, demand);
+  if ('error' in result) return { gives: gives === 'again' ? gives : 'error', error: result.error };
+  if (gives === 'value') return { gives, value: result.value };
+  if (gives === 'again' && standing === 'atRisk') return { gives };
+  return { gives, error: lossOf(request, standing, result) };
+}
+
+/** If the store does not answer, the release continues in the background, and says nothing about the time of the work. */
+async function releaseFindsLoss(request: LockRequest, lease: Lease): Promise<boolean> {
+  try {
+    await lease[Symbol.asyncDispose]();
+    return false;
+  } catch (error) {
+    return error instanceof LeaseLostError && !request.session.hasTimedOut;
+  }
+}
+
+const REASONS: Partial<Record<Standing, string>> = {
+  atRisk: 'it was not renewed in time, so its signal told the work to stop',
+  closed: 'its client was closed during the work',
+};
+
+function lossOf(request: LockRequest, standing: Standing, { value }: { value: unknown }): LeaseLostError {
+  const { name, token } = request.first;
+  const reason = REASONS[standing] ?? 'it ended during the work';
+  return new LeaseLostError(name, token, reason, { cause: request.signal.reason, finished: true, value });
+}
