@@ -8,6 +8,7 @@ import { packCommit } from './pack-commit.ts';
 import { documentedPrograms, runProgram } from './programs.ts';
 import { RELEASES, Release, ROOT } from './release.ts';
 import { fill, SAVED_KINDS, save } from './stored.ts';
+import { kindsOf } from './stores.ts';
 import { surfaceOfRelease } from './surface.ts';
 import { startStore } from './test-stores.ts';
 
@@ -25,7 +26,7 @@ if (!RELEASES.some((each) => each.name === name))
   appendFileSync(join(ROOT, 'test/releases/releases.txt'), `${name}\n`);
 writeFileSync(join(release.fixtures, 'surface.txt'), `${(await surfaceOfRelease(release)).join('\n')}\n`);
 
-for (const kind of SAVED_KINDS) {
+for (const kind of kindsOf(release, SAVED_KINDS)) {
   await using store = await startStore(kind);
   // A restored store may count a session's TTL anew, and a test waits for its end.
   await save(release, store, await fill(release, store, 5000));

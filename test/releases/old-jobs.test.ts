@@ -8,7 +8,7 @@ import { haveProgram } from '../engines/server-tools.ts';
 import { client, running, until } from '../server/setup.ts';
 import { clientOf, SECOND } from './old-clients.ts';
 import { ROOT } from './release.ts';
-import { openWith, TODAY } from './stores.ts';
+import { kindsOf, openWith, TODAY } from './stores.ts';
 import { haveStore, KINDS, startStore } from './test-stores.ts';
 
 const HOUR = 3_600_000;
@@ -77,7 +77,7 @@ describe.each([false, true])(
   },
 );
 
-for (const kind of KINDS) {
+for (const kind of kindsOf(SECOND, KINDS)) {
   it.skipIf(!haveStore(kind))(
     `U3: in ${kind}, a failed run outlives the writes of the previous release`,
     async () => {

@@ -33,10 +33,19 @@ export class Release {
 
   /** The URL of the module of an entry point, such as `pawl` or `pawl/engines/sqlite`. */
   resolve(entry: string): string {
-    const { exports } = JSON.parse(readFileSync(join(this.folder, 'package.json'), 'utf8'));
-    const target = exports[`.${entry.slice('pawl'.length)}`];
+    const target = this.#target(entry);
     if (target === undefined) throw new Error(`The release ${this.name} has no entry point ${entry}.`);
     return pathToFileURL(join(this.folder, target.default)).href;
+  }
+
+  /** Whether the release has this entry point. */
+  has(entry: string): boolean {
+    return this.#target(entry) !== undefined;
+  }
+
+  #target(entry: string) {
+    const { exports } = JSON.parse(readFileSync(join(this.folder, 'package.json'), 'utf8'));
+    return exports[`.${entry.slice('pawl'.length)}`];
   }
 
   /** Imports an entry point of the release into this process. */

@@ -1,7 +1,7 @@
 import { describe, it } from 'vitest';
 import { RELEASES } from './release.ts';
 import { fill, restore, SAVED_KINDS } from './stored.ts';
-import { openWith, TODAY } from './stores.ts';
+import { kindsOf, openWith, TODAY } from './stores.ts';
 import { haveStore, KINDS, startStore } from './test-stores.ts';
 
 const WAIT = { waitMs: 45_000 };
@@ -20,7 +20,7 @@ async function expectHistory(expect, { pawl, raise, once }, { tokens, hasJob }) 
 }
 
 describe.concurrent.each(RELEASES)('what %s stored', (release) => {
-  for (const kind of KINDS) {
+  for (const kind of kindsOf(release, KINDS)) {
     it.skipIf(!haveStore(kind))(
       `U2: in ${kind}, its holders, waiters and exported leases are still there`,
       async ({ expect }) => {
@@ -49,7 +49,7 @@ describe.concurrent.each(RELEASES)('what %s stored', (release) => {
     );
   }
 
-  for (const kind of SAVED_KINDS) {
+  for (const kind of kindsOf(release, SAVED_KINDS)) {
     it.skipIf(!haveStore(kind))(
       `U2, S1: its saved ${kind} store opens, and the locks of its dead holders become free`,
       async ({ expect }) => {

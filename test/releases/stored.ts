@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { Redis } from 'ioredis';
+import { BSON, MongoClient } from 'mongodb';
+import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import type { Release } from './release.ts';
 import type { Kind, Store } from './stores.ts';
@@ -26,7 +28,7 @@ export function fill(release: Release, store: Store, ttlMs: number): Promise<Fac
 }
 
 /** The stores whose data is kept as a file. In etcd and ZooKeeper, sessions belong to the server, so only `fill` makes them. */
-export const SAVED_KINDS: readonly Kind[] = ['sqlite', 'postgres', 'redis'];
+export const SAVED_KINDS: readonly Kind[] = ['sqlite', 'postgres', 'mysql', 'mongodb', 'redis'];
 
 const fileOf = (release: Release, kind: Kind) => join(release.fixtures, `stored-${kind}.json.gz`);
 const sqliteFiles = ({ kind, address, dataFile }: Store) => ({
@@ -44,6 +46,8 @@ export async function save(release: Release, store: Store, facts: Facts): Promis
     // Lines with a backslash are commands for psql.
     saved.sql = dump.replace(/^\\.*$/gm, '');
   }
+  if (store.kind === 'mysql') saved.sql = await dumpMysql(store.address);
+  if (store.kind === 'mongodb') saved.collections = await dumpMongodb(store.address);
   if (store.kind === 'redis') {
     const redis = new Redis(store.address);
     for (const key of await redis.keys('*'))
@@ -53,14 +57,62 @@ export async function save(release: Release, store: Store, facts: Facts): Promis
   writeFileSync(fileOf(release, store.kind), gzipSync(JSON.stringify(saved)));
 }
 
+async function dumpMysql(uri: string): Promise<string> {
+  const client = await createConnection({
+    uri,
+    rowsAsArray: true,
+    supportBigNumbers: true,
+    dateStrings: true,
+    jsonStrings: true,
+  });
+  const rows = async (sql: string) => (await client.query(sql))[0];
+  const statements = [];
+  for (const [table] of await rows('SHOW TABLES')) {
+    statements.push((await rows(`SHOW CREATE TABLE ${table}`))[0][1]);
+    const columns = (await rows(`SHOW COLUMNS FROM ${table} WHERE Extra <> 'STORED GENERATED'`)).map(
+      ([name]) => client.escapeId(name),
+    );
+    for (const row of await rows(`SELECT ${columns} FROM ${table}`))
+      statements.push(client.format(`INSERT INTO ${table} (${columns}) VALUES (?)`, [row]));
+  }
+  await client.end();
+  return statements.join(';\n');
+}
+
+async function dumpMongodb(address: string) {
+  await using client = new MongoClient(address, { promoteValues: false });
+  const collections = [];
+  for (const each of await client.db().collections()) {
+    const documents = BSON.EJSON.stringify(await each.find().toArray(), { relaxed: false });
+    collections.push({ name: each.collectionName, indexes: await each.indexes(), documents });
+  }
+  return collections;
+}
+
 /** Puts what {@link save} saved into an empty store. */
 export async function restore(release: Release, store: Store): Promise<Facts> {
-  const { facts, files, sql, keys } = JSON.parse(gunzipSync(readFileSync(fileOf(release, store.kind))));
+  const { facts, files, sql, keys, collections } = JSON.parse(
+    gunzipSync(readFileSync(fileOf(release, store.kind))),
+  );
   for (const [name, bytes] of Object.entries(files)) writeFileSync(sqliteFiles(store)[name], bytes, 'base64');
   if (store.kind === 'postgres') {
     const client = new Client(store.address);
     await client.connect();
     await client.query(sql).finally(() => client.end());
+  }
+  if (store.kind === 'mysql') {
+    const client = await createConnection({ uri: store.address, multipleStatements: true });
+    await client.query(sql).finally(() => client.end());
+  }
+  if (store.kind === 'mongodb') {
+    await using client = new MongoClient(store.address);
+    for (const { name, indexes, documents } of collections) {
+      await client.db().command({ createIndexes: name, indexes });
+      await client
+        .db()
+        .collection(name)
+        .insertMany(BSON.EJSON.parse(documents, { relaxed: false }));
+    }
   }
   if (store.kind === 'redis') {
     const redis = new Redis(store.address);

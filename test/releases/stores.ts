@@ -1,9 +1,9 @@
 import { DatabaseSync } from 'node:sqlite';
-import { RELEASES } from './release.ts';
+import { RELEASES, type Release } from './release.ts';
 
 /* Opens the same store, and the same fence, with the code of any release. */
 
-export type Kind = 'sqlite' | 'postgres' | 'redis' | 'etcd' | 'zookeeper';
+export type Kind = 'sqlite' | 'postgres' | 'mysql' | 'mariadb' | 'mongodb' | 'redis' | 'etcd' | 'zookeeper';
 
 export interface Store {
   readonly kind: Kind;
@@ -21,12 +21,19 @@ export function loaderOf(name: string): (entry: string) => Promise<Record<string
   return (entry) => (name === TODAY ? import(entry) : release.load(entry));
 }
 
+const engineOf = (kind: Kind) => (kind === 'mariadb' ? 'mysql' : kind);
+
+/** Those of the kinds of store for which the release has an engine. */
+export function kindsOf(release: Release, kinds: readonly Kind[]): Kind[] {
+  return kinds.filter((kind) => release.has(`pawl/engines/${engineOf(kind)}`));
+}
+
 /** A client of the locks, and the fence and the store of `once` that a user of this store would have. */
 export async function openWith(name: string, { kind, address, dataFile }: Store) {
   const load = loaderOf(name);
   const closers = [];
   const once = await load('pawl/fences/once');
-  const make = (await load(`pawl/engines/${kind}`))[`${kind}Engine`];
+  const make = (await load(`pawl/engines/${engineOf(kind)}`))[`${engineOf(kind)}Engine`];
   let engine;
   let raise;
   let onceStore;
@@ -36,6 +43,19 @@ export async function openWith(name: string, { kind, address, dataFile }: Store)
     const fence = (await load('pawl/fences/postgres')).postgresFence();
     [engine, onceStore] = [await make({ pool }), once.postgresOnceStore(pool)];
     raise = (resource, token) => fence.raise(pool, resource, token);
+  } else if (engineOf(kind) === 'mysql') {
+    const client = (await import('mysql2/promise')).createPool(address);
+    closers.push(() => client.end());
+    const fence = (await load('pawl/fences/mysql')).mysqlFence();
+    await fence.migrate(client);
+    [engine, onceStore] = [await make({ client }), once.mysqlOnceStore(client)];
+    raise = (resource, token) => fence.raise(client, resource, token);
+  } else if (kind === 'mongodb') {
+    const client = new (await import('mongodb')).MongoClient(address);
+    closers.push(() => client.close());
+    const fence = (await load('pawl/fences/mongodb')).mongodbFence();
+    [engine, onceStore] = [await make({ client }), once.mongodbOnceStore(client)];
+    raise = (resource, token) => fence.raise(client, resource, token);
   } else if (kind === 'redis') {
     const client = new (await import('ioredis')).Redis(address);
     closers.push(() => client.disconnect());

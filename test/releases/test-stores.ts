@@ -5,6 +5,9 @@ import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../engines/zookeeper-server.ts';
+import { haveMariadb, MariadbServer } from '../fences/mariadb-server.ts';
+import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
+import { haveMysql, MysqlServer } from '../fences/mysql-server.ts';
 import type { Kind, Store } from './stores.ts';
 
 const SERVERS = {
@@ -14,6 +17,9 @@ const SERVERS = {
     make: () => new PostgresServer(),
     addressOf: ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`,
   },
+  mysql: { have: haveMysql, make: () => new MysqlServer(), addressOf: ({ address }) => address },
+  mariadb: { have: haveMariadb, make: () => new MariadbServer(), addressOf: ({ address }) => address },
+  mongodb: { have: haveMongodb, make: () => new MongodbReplicaSet(), addressOf: ({ address }) => address },
   redis: {
     have: haveRedis,
     make: () => new RedisServer(),
