@@ -36,6 +36,6 @@ export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () 
   checkOptions(options, { clock: 1, tracer: 1, meter: 1, sign: 1, maxWaiters: 1 });
   const { maxWaiters } = options;
   if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
-  const node = new LockNode(forEitherNames(engine), options);
+  const node = new LockNode(forEitherNames(engine), { ...options, isPrivate: true });
   return new Pawl(node, options, closeStore, engine.runInPostgres?.bind(engine));
 }

@@ -13,6 +13,8 @@ import type { RequestEvent } from './request-state.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const LONGEST_TICK_MS = 1000;
+/** A session without requests is closed when its renewal is due, or after this time, in ms. Then the client is silent. */
+const LONGEST_UNUSED_MS = 7000;
 /** The maximum number of renewals that wait for an answer at the same time. */
 const MOST_RENEWALS = 3;
 /**
@@ -38,6 +40,7 @@ export class ClientSession implements RequestSession {
   /** When the client sent the last successful renewal. The TTL counts from then. */
   #renewedAt: Moment;
   #triedAt: Moment;
+  #usedAtMs: number;
   #underWay = 0;
   #remembered = 0;
   #timer: Timer | undefined;
@@ -57,6 +60,7 @@ export class ClientSession implements RequestSession {
     this.#onOver = onOver;
     this.#renewedAt = openedAt;
     this.#triedAt = openedAt;
+    this.#usedAtMs = openedAt.monotonicMs;
     this.#unlisten = context.service.listen(
       id,
       (event) => this.#hear(event),
@@ -117,6 +121,7 @@ export class ClientSession implements RequestSession {
 
   /** Removes a request from the client's list. If it is still in the store, the client cancels it after the next renewal. */
   unlist(request: LockRequest): void {
+    this.#usedAtMs = this.#context.clock.monotonicMs();
     // A later request may have the same id by now.
     if (this.find(request.id.request) !== request) return;
     this.#requests.delete(request.id.request);
@@ -203,13 +208,11 @@ export class ClientSession implements RequestSession {
     const sinceMs = elapsedMs(this.#context.clock, this.#renewedAt);
     if (sinceMs >= this.ttlMs / 2)
       this.#tellAll({ kind: 'renewalOverdue', sinceMs, ttlMs: this.ttlMs, cause: this.#lastFailure });
-    if (this.#renewalDueInMs() <= 0) {
-      if (this.#requests.size === 0) {
-        void this.close(new SessionEndedError('no request used it'));
-        return;
-      }
-      void this.#renew();
-    }
+    const isDue = this.#renewalDueInMs() <= 0;
+    const unusedMs = this.#context.clock.monotonicMs() - this.#usedAtMs;
+    if (this.#requests.size === 0 && (isDue || unusedMs >= LONGEST_UNUSED_MS))
+      void this.close(new SessionEndedError('no request used it'));
+    else if (isDue) void this.#renew();
     if (this.#ended === undefined) this.#arm();
   }
 

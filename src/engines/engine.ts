@@ -98,6 +98,8 @@ export interface Engine {
   readonly maxConditions?: number;
   /** @deprecated Use {@link maxConditions}. */
   readonly maxGuards?: number;
+  /** Whether the store is in this process, so that listening costs nothing. Otherwise a client listens only when it has to. */
+  readonly isInProcess?: boolean;
 
   /** Reads all requested entries from one snapshot, so no commit can change some of them in between. */
   read(query: ReadQuery): Promise<ReadResult>;
@@ -136,6 +138,9 @@ export interface Engine {
    */
   keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>>;
 
+  /** {@link keepAlive} of one session and then {@link list}, in one round trip. @returns `undefined` if the session has ended. */
+  keepAliveAndList?(id: string, prefix: string, limit: number): Promise<readonly Entry[] | undefined>;
+
   /**
    * The time until each of these sessions expires, in ms by the store's clock. Ended sessions are missing in the result. This
    * call renews no session. If a store cannot tell these times, its engine does not have this method.
@@ -172,6 +177,9 @@ export interface Engine {
    * same atomic step. Other engines may ignore `unless`.
    */
   forgetSessions(ids: readonly string[], unless?: string): Promise<void>;
+
+  /** {@link endSession} and then {@link forgetSessions}, in one round trip. */
+  discardSession?(id: string, unless: string): Promise<void>;
 
   /**
    * Calls `listener` with each message that a commit sends to `inbox`, and with the version of that commit. A message can be lost

@@ -43,9 +43,13 @@ export interface ExpiryFeedOptions {
   readonly look: () => Promise<ExpirySearch>;
   /**
    * Subscribes to messages about new sessions with a short TTL. Such a session could end between two searches. Each message is
-   * the TTL in ms. The feed calls this function once, when the first watcher comes.
+   * the TTL in ms. The feed subscribes when a client first waits, and stays subscribed while it has any watcher.
+   *
+   * @returns a function that ends the subscription.
    */
-  readonly hearOfShortSessions?: (listener: (ttlMs: string) => void) => void;
+  readonly hearOfShortSessions?: (listener: (ttlMs: string) => void) => () => void;
+  /** Whether the engine calls {@link ExpiryFeed.noteNextDue} when it opens a session. Then a lazy watch begins without a search. */
+  readonly isToldNextDue?: boolean;
 }
 
 /** Removes the locks of ended sessions. If the result is a promise, the work is finished when the promise is settled. */
@@ -69,7 +73,9 @@ export class ExpiryFeed {
   #lookAgain = false;
   /** When to search next while a client waits for a lock, in ms of the monotonic clock. */
   #nextMs = Number.NEGATIVE_INFINITY;
-  #hearsOfShortSessions = false;
+  /** The earliest end of the short sessions that were opened since the last search began, in ms of the monotonic clock. */
+  #expectedMs = Number.POSITIVE_INFINITY;
+  #stopHearing: (() => void) | undefined;
   /** The number of ended sessions whose locks are not removed yet. */
   #atWork = 0;
 
@@ -81,13 +87,15 @@ export class ExpiryFeed {
   watch(listener: ExpiryListener, lazy = false): () => void {
     const watcher = { listener, lazy };
     this.#watchers.add(watcher);
-    // Clients can start to wait many times a second. So do not search at once, but at the time that the last search has set.
-    this.lookWithin(Math.max(0, this.#nextMs - this.#options.clock.monotonicMs()));
-    if (!this.#hearsOfShortSessions) {
-      // Never end this subscription, because clients start and stop waiting very often.
-      this.#hearsOfShortSessions = true;
-      this.#options.hearOfShortSessions?.((ttlMs) => this.expect(Number(ttlMs)));
+    const { clock, hearOfShortSessions, isToldNextDue } = this.#options;
+    if (!lazy && this.#stopHearing === undefined && hearOfShortSessions !== undefined) {
+      this.#stopHearing = hearOfShortSessions((ttlMs) => this.expect(Number(ttlMs)));
+      // Short sessions may have been opened unheard.
+      this.#nextMs = Number.NEGATIVE_INFINITY;
+      this.#expectedMs = clock.monotonicMs();
     }
+    // Clients can start to wait many times a second. So do not search at once, but at the time that the last search has set.
+    this.lookWithin(lazy && isToldNextDue ? lazyPauseMs() : Math.max(0, this.#nextMs - clock.monotonicMs()));
     return () => {
       this.#watchers.delete(watcher);
       if (this.#watchers.size === 0) this.close();
@@ -100,9 +108,23 @@ export class ExpiryFeed {
    */
   expect(ttlMs: number): void {
     if (!(ttlMs > 0)) return;
+    this.#expectedMs = Math.min(this.#expectedMs, this.#options.clock.monotonicMs() + ttlMs);
     if (this.isPrompt) this.lookWithin(ttlMs);
     // The time that the last look gave is too late now. So the next client that waits looks at once.
     else this.#nextMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /**
+   * Call this with what another call has learnt in passing. It takes the place of a search that would have found nothing.
+   *
+   * @param nextMs the time until a search has something to do, in ms. `undefined` if there are no sessions.
+   */
+  noteNextDue(nextMs = Number.POSITIVE_INFINITY): void {
+    if (nextMs <= 0) this.lookWithin(0);
+    if (nextMs <= 0 || this.#looking) return;
+    const untilExpectedMs = Math.max(0, this.#expectedMs - this.#options.clock.monotonicMs());
+    this.#disarm();
+    this.lookWithin(this.#pauseBefore(Math.min(nextMs, untilExpectedMs)));
   }
 
   /** Makes sure that the next search begins in at most `ms`. */
@@ -119,6 +141,8 @@ export class ExpiryFeed {
   close(): void {
     this.#watchers.clear();
     this.#disarm();
+    this.#stopHearing?.();
+    this.#stopHearing = undefined;
     // Without watchers, the feed ignores messages about short TTLs. So it must search at once when the next watcher comes.
     this.#nextMs = Number.NEGATIVE_INFINITY;
   }
@@ -143,15 +167,13 @@ export class ExpiryFeed {
     }
     if (this.#atWork >= AT_ONCE) return this.lookWithin(MORE_MS);
     this.#looking = true;
+    this.#expectedMs = Number.POSITIVE_INFINITY;
     let pauseMs: number;
     try {
       const { ended, nextMs = Number.POSITIVE_INFINITY } = await this.#options.look();
       this.#tell(ended);
-      const quietMs = Math.min(Math.max(0, nextMs), this.#options.promptMs ?? PROMPT_MS);
-      const promptMs = ended.length > 0 ? MORE_MS : quietMs;
-      if (this.#watchers.size > 0) this.#nextMs = this.#options.clock.monotonicMs() + promptMs;
-      // The pause is random, so that idle engines do not all search at the same moment.
-      pauseMs = this.isPrompt || ended.length > 0 ? promptMs : LAZY_MS * (0.75 + Math.random() / 2);
+      pauseMs = this.#pauseBefore(ended.length > 0 ? MORE_MS : Math.max(0, nextMs));
+      if (ended.length > 0) pauseMs = MORE_MS;
     } catch {
       // Ignore the error. If the store fails, the callers of the engine get errors too.
       pauseMs = RETRY_MS;
@@ -160,6 +182,13 @@ export class ExpiryFeed {
     }
     this.lookWithin(this.#lookAgain ? 0 : pauseMs);
     this.#lookAgain = false;
+  }
+
+  /** Notes that a search has something to do in `nextMs`. @returns the pause until the next search, in ms. */
+  #pauseBefore(nextMs: number): number {
+    const promptMs = Math.min(nextMs, this.#options.promptMs ?? PROMPT_MS);
+    if (this.#watchers.size > 0) this.#nextMs = this.#options.clock.monotonicMs() + promptMs;
+    return this.isPrompt ? promptMs : lazyPauseMs();
   }
 
   /** Gives the ended sessions to one watcher, which removes their locks. Prefers a watcher whose clients wait for a lock. */
@@ -174,4 +203,9 @@ export class ExpiryFeed {
     };
     work.then(done, done);
   }
+}
+
+/** The pause is random, so that idle engines do not all search at the same moment. */
+function lazyPauseMs(): number {
+  return LAZY_MS * (0.75 + Math.random() / 2);
 }

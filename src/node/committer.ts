@@ -4,7 +4,7 @@ import { type Clock, sleep, soon } from '../clock.ts';
 import type { Command, OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
-import type { CommitResult, Engine, Version } from '../engines/engine.ts';
+import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors.ts';
 import type { Reply } from '../protocol/service.ts';
 import { CommandQueue, groupByTouch } from './command-queue.ts';
@@ -209,7 +209,10 @@ export class Committer {
     for (const [i, plan] of plans.entries()) {
       const result = results[i];
       if (result?.kind === 'committed') {
-        this.#lastKnown.note(plan.decision.after(result.version));
+        const known = plan.decision.after(result.version);
+        if (plan.group.every(onlyTries) && writes[i] && changesNothing(writes[i]))
+          this.#lastKnown.confirm(known);
+        this.#lastKnown.note(known);
         this.#finish(plan, result.version);
         continue;
       }
@@ -220,7 +223,11 @@ export class Committer {
         else this.#unbatch(plan.group);
         continue;
       }
-      if (result?.kind !== 'sessionsEnded') this.#lastKnown.invalidate(plan.decision.after(0n));
+      if (result?.kind !== 'sessionsEnded')
+        this.#lastKnown.invalidate(
+          plan.decision.after(0n),
+          plan.group.every((item) => onlyTries(item) && item.attempts === 0),
+        );
       this.#again(plan.group);
     }
   }
@@ -310,6 +317,10 @@ export class Committer {
     for (const session of sessions) this.noteEnded(session);
     this.#options.onEnded(sessions);
   }
+}
+
+function onlyTries({ command }: Submission): boolean {
+  return command.kind === 'acquire' && !command.wait;
 }
 
 /** Selects the records that these commands use. The write fails if a selected record has changed, so select no others. */

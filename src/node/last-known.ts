@@ -77,11 +77,21 @@ export class LastKnown {
       update(this.#requests, key, request.record === null ? undefined : request);
   }
 
-  /** Removes locks and requests from the cache, because a failed write showed that they are out of date. */
-  invalidate({ locks, requests }: Known): void {
+  /** Call this after a write that changed nothing. A lock that has stayed the same since the last write needs no more reads. */
+  confirm({ locks }: Known): void {
+    for (const [name, { version }] of locks)
+      if (this.#locks.get(name)?.version === version) this.#readsDue.delete(name);
+  }
+
+  /**
+   * Removes locks and requests from the cache, because a failed write showed that they are out of date.
+   *
+   * @param onlyTried whether the write was for acquires that do not wait. If they find an unknown lock held, it need not be busy.
+   */
+  invalidate({ locks, requests }: Known, onlyTried: boolean): void {
     for (const [name] of locks) {
-      this.#locks.delete(name);
-      update(this.#readsDue, name, READS_AFTER_CONFLICT);
+      const wasKnown = this.#locks.delete(name);
+      if (wasKnown || !onlyTried) update(this.#readsDue, name, READS_AFTER_CONFLICT);
     }
     for (const [key] of requests) this.#requests.delete(key);
   }

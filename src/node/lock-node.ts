@@ -14,23 +14,19 @@ import { requestKey } from '../core/names.ts';
 import { decodeNotification } from '../core/notifications.ts';
 import type { Version } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
-import { ClosedError, SessionEndedError } from '../errors.ts';
+import { SessionEndedError } from '../errors.ts';
 import { checkNotPermit } from '../protocol/arguments.ts';
-import type { AnswerOf, CallOf, LockCall, LockMethod, StoredRequest } from '../protocol/calls.ts';
+import type { AnswerOf, CallOf, LockCall, LockMethod } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, Reply, SignGrant } from '../protocol/service.ts';
 import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
 import { Committer } from './committer.ts';
-import {
-  findHolder,
-  holderState,
-  inspectLock,
-  listLocks,
-  positionOf,
-  requestsOfSession,
-} from './inspection.ts';
+import { findHolder, holderState, inspectLock, listLocks, positionOf } from './inspection.ts';
 import { listJobs } from './jobs.ts';
+import { Listening } from './listening.ts';
+import { OwnSessions } from './own-sessions.ts';
 import { RefusalHistory } from './refusals.ts';
+import { Renewals } from './renewals.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
 import { WaitingRoom } from './waiting-room.ts';
@@ -41,6 +37,11 @@ export interface LockNodeOptions {
   readonly maxWaiters?: number;
   /** How often the node asks the store about waiting requests, in ms. This finds grants whose message was lost. */
   readonly pollMs?: number;
+  /**
+   * Whether the node serves only the client in its process, and no other node serves that client's sessions. Such a node uses the
+   * store only as much as its client needs.
+   */
+  readonly isPrivate?: boolean;
   /** Signs every grant. If this function throws, the acquire fails with the same error. */
   readonly sign?: SignGrant | undefined;
   /** Called with ended sessions that this node has noticed. Other nodes may notice other sessions. */
@@ -49,8 +50,14 @@ export interface LockNodeOptions {
   readonly onCommit?: ((writes: number, tookMs: number) => void) | undefined;
 }
 
-/** A call to a node. Unlike a client, a server can label the sessions that it opens. */
-export type NodeCall = Exclude<LockCall, { method: 'openSession' }> | (CallOf<'openSession'> & SessionLabel);
+/** A call to a node. Unlike a client, a server can label the sessions that it opens, and name the requests that it expects. */
+export type NodeCall =
+  | Exclude<LockCall, { method: 'openSession' | 'keepAlive' }>
+  | (CallOf<'openSession'> & SessionLabel)
+  | (CallOf<'keepAlive'> & { readonly expected?: readonly string[] | undefined });
+
+/** The longest pause between two polls of a private node, as a multiple of the first. */
+const POLL_BACKOFF = 5;
 
 /** Runs the lock algorithm on a store. Tells waiting clients when they get a lock, and removes the requests of ended sessions. */
 export class LockNode implements LockService {
@@ -64,8 +71,9 @@ export class LockNode implements LockService {
   readonly #refusals: RefusalHistory;
   readonly #waitingRoom: WaitingRoom;
   readonly #listeners = new Map<string, (event: SessionEvent) => void>();
-  readonly #unsubscribe: () => void;
-  #stopWatching: (() => void) | undefined;
+  readonly #listening: Listening;
+  readonly #renewals: Renewals;
+  readonly #ownSessions: OwnSessions | undefined;
   readonly #tellEnded: (sessions: readonly string[]) => void;
 
   /**
@@ -73,7 +81,10 @@ export class LockNode implements LockService {
    * @param options `maxWaiters`: at least 1, default 100,000. `pollMs`: at least 1, default 2000.
    */
   constructor(engine: Engine, options: LockNodeOptions = {}) {
-    const { clock = systemClock, maxWaiters = 100_000, pollMs = 2000 } = options;
+    const { clock = systemClock, maxWaiters = 100_000, pollMs = 2000, isPrivate = false } = options;
+    const isFrugal = isPrivate && engine.isInProcess !== true;
+    this.#ownSessions = isPrivate ? new OwnSessions() : undefined;
+    this.#renewals = new Renewals(engine);
     this.#tellEnded = options.onEnded ?? (() => {});
     this.#sign = options.sign;
     this.guarantees = engine.guarantees;
@@ -92,15 +103,26 @@ export class LockNode implements LockService {
       engine,
       clock,
       pollMs,
-      onWaiting: (waiting) => this.#watchEndings(!waiting),
+      longestPollMs: isFrugal ? POLL_BACKOFF * pollMs : pollMs,
+      onWaiting: (waiting) => this.#onWaiting(waiting),
       onClaim: (waiter) => this.#claim(waiter),
       onGranted: (to, grants) => this.#granted(to, grants, 0n),
       onBroken: (waiter) => this.#brokenUnheard(waiter),
     });
-    this.#unsubscribe = engine.subscribe(this.#inbox, (message, version) =>
-      this.#onNotification(message, version),
-    );
-    this.#watchEndings(true);
+    this.#listening = new Listening({
+      engine,
+      clock,
+      inbox: this.#inbox,
+      always: !isFrugal,
+      hasSessions: () => this.#listeners.size > 0,
+      onMessage: (message, version) => this.#onNotification(message, version),
+      onEnded: (sessions) => this.#onEnded(sessions),
+      onBroken: (to, name, reason) => this.#broken(to, name, reason),
+      onIdle: () => {
+        this.#waitingRoom.clear();
+        void this.#cleanup.losses.flush();
+      },
+    });
   }
 
   ask<C extends LockCall>(call: C): Promise<AnswerOf<C['method']>> {
@@ -120,6 +142,7 @@ export class LockNode implements LockService {
       return;
     }
     if (call.method === 'acquire') {
+      this.#ownSessions?.add(call.session, call.locks.length);
       if (call.lockDelayMs === 0) this.#acquire(call, null, reply);
       else this.#acquireWithDelay(call, reply).catch((error) => reply.failed(error));
     } else if (call.method === 'release') this.#release(call, reply);
@@ -143,19 +166,15 @@ export class LockNode implements LockService {
     switch (call.method) {
       case 'openSession': {
         const session = newSessionId(call.ttlMs, call);
+        this.#listening.sessionsChanged();
+        this.#ownSessions?.opened(session);
         if (await engine.openSession(session, call.ttlMs)) return session;
         throw new SessionEndedError('it ended before the answer');
       }
       case 'keepAlive':
-        return this.#keepAlive(call.session);
+        return this.#renewals.renew(call.session, call.expected);
       case 'closeSession':
-        this.#waitingRoom.removeSession(call.session);
-        await this.#cleanup.releaseAll(call.session);
-        await engine.endSession(call.session);
-        // An acquire that was under way may have been granted or queued in the meantime.
-        await this.#cleanup.releaseAll(call.session);
-        this.#waitingRoom.removeSession(call.session);
-        await this.#cleanup.cleanUp([call.session]);
+        await this.#closeSession(call.session);
         return null;
       case 'cancel':
         return this.#cancel(call, call.names, { unused: call.unused });
@@ -164,10 +183,12 @@ export class LockNode implements LockService {
       case 'breakHold': {
         const holder = await findHolder(engine, call);
         if (holder === undefined) return { kind: 'notHeld' };
-        this.#cleanup.losses.grown();
+        this.#listening.subscribeForHolders();
         const { session, request } = holder;
         const atMs = this.#clock.wallMs();
-        return this.#committer.submit({ ...call, kind: 'break', session, request, atMs });
+        const outcome = await this.#committer.submit({ ...call, kind: 'break', session, request, atMs });
+        this.#cleanup.losses.grown();
+        return outcome;
       }
       case 'resetJob':
         return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
@@ -194,9 +215,11 @@ export class LockNode implements LockService {
 
   listen(session: string, listener: (event: SessionEvent) => void): () => void {
     this.#listeners.set(session, listener);
+    this.#listening.sessionsChanged();
     return () => {
       if (this.#listeners.get(session) !== listener) return;
       this.#listeners.delete(session);
+      this.#listening.sessionEnded(session);
       // The client may now use another node. When the client listens again, it also repeats its waiting requests.
       this.#waitingRoom.removeSession(session);
     };
@@ -204,27 +227,21 @@ export class LockNode implements LockService {
 
   /** Waits for running clean-ups, then stops the node. Sessions stay alive, so clients can continue at another node. */
   async close(): Promise<void> {
-    this.#unsubscribe();
-    this.#stopWatching?.();
-    this.#waitingRoom.close();
+    this.#listening.close();
     await this.#cleanup.close();
     this.#committer.close();
     this.#listeners.clear();
   }
 
-  async #keepAlive(session: string): Promise<AnswerOf<'keepAlive'>> {
-    const alive = (await this.#engine.keepAlive([session])).has(session);
-    if (!alive) return { alive, requests: [] };
-    const requests: StoredRequest[] = [];
-    const delaySessions: string[] = [];
-    for (const [request, record] of await requestsOfSession(this.#engine, session)) {
-      const { state, locks, delaySession, token } = record;
-      if (state === 'done') continue;
-      requests.push({ request, state, locks: locks.map((lock) => lock.name), token });
-      if (delaySession !== null) delaySessions.push(delaySession);
-    }
-    if (delaySessions.length > 0) await this.#engine.keepAlive(delaySessions);
-    return { alive, requests };
+  async #closeSession(session: string): Promise<void> {
+    if (this.#ownSessions?.forget(session)) return this.#cleanup.discard(session);
+    this.#waitingRoom.removeSession(session);
+    await this.#cleanup.releaseAll(session);
+    await this.#engine.endSession(session);
+    // An acquire that was under way may have been granted or queued in the meantime.
+    await this.#cleanup.releaseAll(session);
+    this.#waitingRoom.removeSession(session);
+    await this.#cleanup.cleanUp([session]);
   }
 
   #cancel(
@@ -234,6 +251,7 @@ export class LockNode implements LockService {
   ): Promise<AnswerOf<'cancel'>> {
     const keyed = withKey(id);
     this.#waitingRoom.remove(keyed);
+    this.#listening.leaves(keyed, names);
     return this.#committer.submit({ kind: 'cancel', ...keyed, names, inbox: this.#inbox, ...options });
   }
 
@@ -245,35 +263,27 @@ export class LockNode implements LockService {
     keepToken,
     ...from
   }: CallOf<'transfer'>): Promise<AnswerOf<'transfer'>> {
+    for (const { session } of [from, to]) this.#ownSessions?.forget(session);
     // Also renews the session that keeps the lock closed after a loss. Nobody does that between an export and its resumption.
     // If this fails, the lease may still be alive.
-    await this.#keepAlive(from.session).catch(() => {});
+    await this.#renewals.renew(from.session).catch(() => {});
     const [names, tokens] = [grants.map((grant) => grant.name), grants.map((grant) => grant.token)];
     const moved = { ...withKey(from), names, tokens, to, owner, inbox: this.#inbox };
     const command: TransferCommand = { kind: 'transfer', ...moved, forget, keepToken };
-    return this.#committer.submit(
-      command,
-      (outcome, version): AnswerOf<'transfer'> =>
-        outcome.kind === 'notHeld'
-          ? outcome
-          : { ...outcome, grants: this.#withTokens(outcome.grants, version) },
-    );
+    this.#listening.leaves(moved, names);
+    return this.#committer.submit(command, (outcome, version): AnswerOf<'transfer'> => {
+      if (outcome.kind === 'notHeld') return outcome;
+      const transferred = this.#withTokens(outcome.grants, version);
+      if (this.#listeners.has(to.session)) this.#listening.granted(to, transferred);
+      return { ...outcome, grants: transferred };
+    });
   }
 
-  /**
-   * Makes the engine report ended sessions.
-   *
-   * @param lazy whether reports may come late. False while a client waits for a lock at this node.
-   */
-  #watchEndings(lazy: boolean): void {
-    const stop = this.#stopWatching;
-    try {
-      this.#stopWatching = this.#engine.watchEndings((sessions) => this.#onEnded(sessions), { lazy });
-    } catch (error) {
-      // The engine is already closed, so it has nothing to report.
-      if (!(error instanceof ClosedError)) throw error;
-    }
-    stop?.();
+  #onWaiting(isWaiting: boolean): void {
+    const isNew = isWaiting && this.#listening.subscribe();
+    this.#listening.waitingChanged(isWaiting);
+    // The lock may have been handed over before the subscription.
+    if (isNew) void this.#waitingRoom.look();
   }
 
   /** Removes all requests of ended sessions. */
@@ -291,10 +301,8 @@ export class LockNode implements LockService {
   #onNotification(message: string, version: Version): void {
     const notification = decodeNotification(message, version);
     if (notification === undefined) return;
-    if (notification.kind === 'broken') {
-      const { to, name, reason } = notification;
-      this.#listeners.get(to.session)?.({ kind: 'broken', request: to.request, name, reason });
-    } else this.#waitingRoom.notify(notification);
+    if (notification.kind === 'broken') this.#broken(notification.to, notification.name, notification.reason);
+    else this.#waitingRoom.notify(notification);
   }
 
   async #acquireWithDelay(call: CallOf<'acquire'>, reply: Reply<AnswerOf<LockMethod>>): Promise<void> {
@@ -344,8 +352,10 @@ export class LockNode implements LockService {
       doneTickMs,
       result,
     };
+    this.#listening.leaves(command, names);
     this.#committer.add(command, {
       answered: ({ outcome }) => {
+        if (outcome.kind === 'released' && forget) this.#ownSessions?.add(session, -names.length);
         if (outcome.kind === 'otherUnit') throw otherUnitError('doneTickMs', outcome);
         if (outcome.kind === 'released' && outcome.delaySession !== undefined)
           this.#end(outcome.delaySession);
@@ -361,8 +371,13 @@ export class LockNode implements LockService {
       return outcome;
     }
     if (command.wait) this.#waitingRoom.remove(command);
-    if (outcome.kind === 'granted')
-      return { kind: 'granted', grants: this.#withTokens(outcome.grants, version) };
+    if (outcome.kind === 'granted') {
+      const grants = this.#withTokens(outcome.grants, version);
+      this.#listening.granted(command, grants);
+      return { kind: 'granted', grants };
+    }
+    if (outcome.kind === 'held' || outcome.kind === 'tickDone')
+      this.#ownSessions?.add(command.session, -command.locks.length);
     if (command.delaySession !== null) this.#end(command.delaySession);
     // An error and no answer of its own, because released clients cannot read a new kind of answer.
     if (outcome.kind === 'otherUnit') throw otherUnitError('tick', outcome);
@@ -388,9 +403,11 @@ export class LockNode implements LockService {
 
   #brokenUnheard(waiter: AcquireCommand): void {
     this.#waitingRoom.remove(waiter);
-    const { session, request, locks } = waiter;
-    const name = locks[0]?.name ?? '';
-    this.#listeners.get(session)?.({ kind: 'broken', request, name, reason: 'broken' });
+    this.#broken(waiter, waiter.locks[0]?.name ?? '', 'broken');
+  }
+
+  #broken({ session, request }: RequestId, name: string, reason: string): void {
+    this.#listeners.get(session)?.({ kind: 'broken', request, name, reason });
   }
 
   #withTokens(grants: readonly Grant[], version: Version): GrantedLock[] {

@@ -6,8 +6,8 @@ import { listAll } from './reading.ts';
 
 /** How many records of lost locks the store keeps. Older records are deleted. */
 export const MOST_LOST = 1000;
-/** When a holder loses its lock, old records of lost locks are deleted after this time, in ms. */
-const TRIM_AFTER_MS = 10_000;
+/** Shortest pause between two deletions of old records of lost locks, in ms. */
+const TRIM_EVERY_MS = 10_000;
 /** The maximum number of records that one write deletes. */
 const DELETED_AT_ONCE = 100;
 
@@ -44,6 +44,8 @@ export class LossHistory {
   readonly #engine: Engine;
   readonly #clock: Clock;
   #timer: Timer | undefined;
+  #trimming: Promise<void> = Promise.resolve();
+  #hasGrown = false;
   #closed = false;
 
   constructor(engine: Engine, clock: Clock) {
@@ -51,20 +53,30 @@ export class LossHistory {
     this.#clock = clock;
   }
 
-  /** Call this when a holder has lost its lock. Old records are then deleted soon. */
+  /** Call this when a holder has lost its lock. The first deletion does not wait, because the process may be about to exit. */
   grown(): void {
-    if (this.#closed) return;
-    const trim = () => {
+    this.#hasGrown = true;
+    if (this.#closed || this.#timer !== undefined) return;
+    void this.flush();
+    const trimAgain = () => {
       this.#timer = undefined;
-      // If this fails, the next loss of a lock starts the clean-up again.
-      keepNewest(this.#engine, LOST_PREFIX, ({ key, value }) => decodeLost(key, value).atMs).catch(() => {});
+      if (this.#hasGrown) this.grown();
     };
-    this.#timer ??= this.#clock.setTimer(TRIM_AFTER_MS, trim, { keepProcess: false });
+    this.#timer = this.#clock.setTimer(TRIM_EVERY_MS, trimAgain, { keepProcess: false });
   }
 
-  close(): void {
+  /** Deletes old records now, if any were added. Never rejects: if this fails, the next loss of a lock starts it again. */
+  flush(): Promise<void> {
+    const trim = () => keepNewest(this.#engine, LOST_PREFIX, ({ key, value }) => decodeLost(key, value).atMs);
+    if (this.#hasGrown) this.#trimming = this.#trimming.then(trim).catch(() => {});
+    this.#hasGrown = false;
+    return this.#trimming;
+  }
+
+  close(): Promise<void> {
     this.#closed = true;
     this.#timer?.cancel();
+    return this.flush();
   }
 }
 

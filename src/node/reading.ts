@@ -10,11 +10,11 @@ import type { Pending } from './submission.ts';
 /** The maximum number of entries that one read of a list returns. */
 export const PAGE = 1000;
 
-/** All entries whose keys start with `prefix`. */
-export async function listAll(engine: Engine, prefix: string): Promise<Entry[]> {
+/** All entries whose keys start with `prefix`, and are greater than `after`. */
+export async function listAll(engine: Engine, prefix: string, after?: string): Promise<Entry[]> {
   const found: Entry[] = [];
   for (;;) {
-    const page = await engine.list(prefix, PAGE, found.at(-1)?.key);
+    const page = await engine.list(prefix, PAGE, found.at(-1)?.key ?? after);
     found.push(...page);
     if (page.length < PAGE) return found;
   }

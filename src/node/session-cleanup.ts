@@ -33,16 +33,31 @@ export class SessionCleanup {
     for (const each of delaySessions) this.#engine.endSession(each).catch(() => {});
   }
 
+  /** Ends a session that has no requests. If it has some after all, the engine reports it as any other ended session. */
+  async discard(session: string): Promise<void> {
+    const [engine, prefix] = [this.#engine, requestPrefix(session)];
+    this.#committer.noteEnded(session);
+    if (engine.discardSession !== undefined) return engine.discardSession(session, prefix);
+    await engine.endSession(session);
+    await engine.forgetSessions([session], prefix).catch(() => {});
+  }
+
   /** Waits until all running clean-ups have ended. */
   async close(): Promise<void> {
-    this.losses.close();
     await Promise.all(this.#running.values());
+    await this.losses.close();
   }
 
   #start(session: string): Promise<void> {
     this.#committer.noteEnded(session);
-    const work = this.#removeRequests(session, () => this.losses.grown())
-      .then(() => this.#engine.forgetSessions([session], requestPrefix(session)))
+    let hasLost = false;
+    const work = this.#removeRequests(session, () => {
+      hasLost = true;
+    })
+      .then(() => {
+        if (hasLost) this.losses.grown();
+        return this.#engine.forgetSessions([session], requestPrefix(session));
+      })
       .catch(() => {})
       .finally(() => this.#running.delete(session));
     this.#running.set(session, work);

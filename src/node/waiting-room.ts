@@ -22,6 +22,8 @@ export interface WaitingRoomOptions {
   readonly clock: Clock;
   /** How often the node asks the store about waiting requests, in ms. This finds grants whose message was lost. */
   readonly pollMs: number;
+  /** While nothing happens, the pauses between polls double up to this, in ms. */
+  readonly longestPollMs: number;
   /** Called with `true` when the first request begins to wait, and with `false` some time after the last one has stopped. */
   readonly onWaiting: (waiting: boolean) => void;
   /** Called if a waiting request may have got its lock, or can get it now. The function must repeat the acquire. */
@@ -44,6 +46,7 @@ export class WaitingRoom {
   /** The keys of the requests that wait in a queue, by session. */
   readonly #bySession = new Map<string, Set<string>>();
   #timer: Timer | undefined;
+  #pauseMs = 0;
 
   constructor(options: WaitingRoomOptions) {
     this.#options = options;
@@ -59,9 +62,11 @@ export class WaitingRoom {
   }
 
   queued(waiter: AcquireCommand): void {
-    if (this.#timer !== undefined || !this.#waiters.has(keyOf(waiter))) return;
-    this.#poll();
-    this.#options.onWaiting(true);
+    const { pollMs, onWaiting } = this.#options;
+    const isFirst = this.#timer === undefined;
+    if ((!isFirst && this.#pauseMs === pollMs) || !this.#waiters.has(keyOf(waiter))) return;
+    this.#poll(pollMs);
+    if (isFirst) onWaiting(true);
   }
 
   remove(id: KeyedRequest): void {
@@ -91,29 +96,41 @@ export class WaitingRoom {
     else this.remove(to);
   }
 
-  close(): void {
+  /** Forgets all requests, and stops polling until the next one waits. */
+  clear(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#waiters.clear();
     this.#bySession.clear();
   }
 
-  #poll(): void {
-    this.#timer = this.#options.clock.setTimer(this.#options.pollMs, () => void this.#lookAndGoOn(), {
+  #poll(pauseMs: number): void {
+    this.#pauseMs = pauseMs;
+    this.#timer?.cancel();
+    this.#timer = this.#options.clock.setTimer(pauseMs, () => void this.#lookAndGoOn(), {
       keepProcess: false,
     });
   }
 
   async #lookAndGoOn(): Promise<void> {
     const armed = this.#timer;
-    if (this.#bySession.size > 0) await this.#look();
+    if (this.#bySession.size > 0) await this.look();
     if (this.#timer !== armed) return;
     this.#timer = undefined;
-    if (this.#bySession.size > 0) this.#poll();
+    if (this.#bySession.size > 0) this.#poll(this.#nextPauseMs());
     else this.#options.onWaiting(false);
   }
 
-  async #look(): Promise<void> {
+  /** A request that must claim its locks has only the poll if a message is lost. Others also find their grant at a renewal. */
+  #nextPauseMs(): number {
+    const { pollMs, longestPollMs } = this.#options;
+    for (const { barging, locks } of this.#waiters.values())
+      if (barging || locks.length > 1 || locks[0]?.tick !== undefined) return pollMs;
+    return Math.min(2 * this.#pauseMs, longestPollMs);
+  }
+
+  /** Asks the store about the waiting requests. Never rejects. */
+  async look(): Promise<void> {
     const locks = new Set<string>();
     for (const waiter of this.#waiters.values()) for (const { name } of waiter.locks) locks.add(name);
     const requests = [...this.#waiters.keys()].slice(0, ASKED_AFTER);

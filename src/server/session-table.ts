@@ -187,6 +187,11 @@ export class SessionTable {
     return again;
   }
 
+  /** The requests of a session that hold locks or wait, as far as this server knows. */
+  requestsOf(session: string): Iterable<string> {
+    return this.#entries.get(session)?.requests.keys() ?? [];
+  }
+
   /** Removes a session that has ended. @returns how many of its requests waited or held locks. */
   ended(session: string): number {
     const entry = this.#entries.get(session);

@@ -87,14 +87,14 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'nobody cleans up after ended sessions',
     file: 'node/session-cleanup.ts',
-    from: 'const work = this.#removeRequests(session, () => this.losses.grown())',
-    to: 'const work = Promise.resolve()',
+    from: 'const work = this.#removeRequests(session, ',
+    to: 'const work = (async () => {})(session, ',
   },
   {
     defect: 'waiters do not poll, so lost messages stay unnoticed',
     file: 'node/waiting-room.ts',
-    from: 'this.#options.pollMs,',
-    to: 'this.#options.pollMs * 1e6,',
+    from: 'setTimer(pauseMs,',
+    to: 'setTimer(pauseMs * 1e6,',
   },
   {
     defect: 'the deadline counts from the reply to a renewal',
@@ -164,7 +164,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     defect: 'the session of a lock-delay is not renewed',
-    file: 'node/lock-node.ts',
+    file: 'node/renewals.ts',
     from: 'if (delaySessions.length > 0) await this.#engine.keepAlive(delaySessions);',
     to: '',
   },

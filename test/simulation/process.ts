@@ -26,6 +26,8 @@ export interface ProcessOptions {
   readonly store: MemoryStore;
   readonly faults: ReadonlySet<FaultKind>;
   readonly timeline: Timeline;
+  /** Whether the node listens only when it has to, as on a store in another process. */
+  readonly isFrugal: boolean;
 }
 
 /** One simulated process: a client and a node on the common store, with its own clock and network. */
@@ -42,7 +44,7 @@ export class SimulatedProcess {
   /** While this is true, the network has no faults. */
   calm = false;
 
-  constructor({ name, chance, time, store, faults, timeline }: ProcessOptions) {
+  constructor({ name, chance, time, store, faults, timeline, isFrugal }: ProcessOptions) {
     this.name = name;
     this.#timeline = timeline;
     const rate = faults.has('drift') ? this.#count('drift', 1 + (chance.share() - 0.5) / 1000) : 1;
@@ -60,7 +62,8 @@ export class SimulatedProcess {
       return 1;
     };
     const engine = memoryEngine({ store, clock: this.#engineClock, faults: this.#faults });
-    this.node = new LockNode(engine, { clock: this.clock });
+    Object.assign(engine, { isInProcess: !isFrugal });
+    this.node = new LockNode(engine, { clock: this.clock, isPrivate: true });
     this.pawl = new Pawl(this.node, { clock: this.clock });
     for (const event of LOSSES) this.pawl.on(event, () => timeline.note(event, name));
   }

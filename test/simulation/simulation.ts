@@ -117,13 +117,13 @@ class Run {
   }
 
   #startProcess(): SimulatedProcess {
-    const process = this.#newProcess();
+    const process = this.#newProcess(this.#started % 2 === 1);
     this.#processes.push(process);
     this.#workload.start(process, CLIENTS);
     return process;
   }
 
-  #newProcess(): SimulatedProcess {
+  #newProcess(isFrugal = false): SimulatedProcess {
     this.#started += 1;
     return new SimulatedProcess({
       name: `process-${this.#started}`,
@@ -132,6 +132,7 @@ class Run {
       store: this.#store,
       faults: this.#faults,
       timeline: this.#timeline,
+      isFrugal,
     });
   }
 

@@ -38,6 +38,7 @@ export function memoryEngine(options: MemoryEngineOptions = {}): Engine {
 
 class MemoryEngine implements Engine {
   readonly guarantees = memoryGuarantees;
+  readonly isInProcess = true;
   readonly #store: MemoryStore;
   readonly #clock: Clock;
   readonly #faults: MemoryFaults;

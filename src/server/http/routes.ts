@@ -144,7 +144,8 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         returned: k.described('Requests that were cancelled as orphans.', k.list(k.text)),
       }),
       serve: async ({ fields: { session, requests: listed }, ask }) => {
-        const { alive, requests } = await ask({ method: 'keepAlive', session });
+        const expected = listed && [...listed, ...sessions.requestsOf(session)];
+        const { alive, requests } = await ask({ method: 'keepAlive', session, expected });
         if (!alive) throw new SessionEndedError('it expired or was closed');
         const known = new Set(listed ?? requests.map(({ request }) => request));
         const unlisted = requests.filter(({ request }) => !known.has(request));

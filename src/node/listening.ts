@@ -1,0 +1,167 @@
+import type { Clock, Timer } from '../clock.ts';
+import { type KeyedRequest, keyOf, type RequestId } from '../core/commands.ts';
+import { breakKey } from '../core/names.ts';
+import { decodeBreak, type Version } from '../core/records.ts';
+import type { Engine } from '../engines/engine.ts';
+import { ClosedError } from '../errors.ts';
+import type { GrantedLock } from '../protocol/service.ts';
+import { TransientMap } from '../transient-map.ts';
+import { inHalves } from './reading.ts';
+
+/** The node subscribes to its inbox when a lock has been held for this long, in ms. */
+const BRIEF_MS = 100;
+/** The node stops listening when it has had no session for this long, in ms. */
+const IDLE_MS = 3000;
+
+export interface ListeningOptions {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly inbox: string;
+  /** Whether to listen from the start, and never to stop. */
+  readonly always: boolean;
+  readonly hasSessions: () => boolean;
+  readonly onMessage: (message: string, version: Version) => void;
+  readonly onEnded: (sessions: readonly string[]) => unknown;
+  /** Called with a break that happened before the node subscribed. */
+  readonly onBroken: (to: RequestId, name: string, reason: string) => void;
+  readonly onIdle: () => void;
+}
+
+interface Unheard {
+  readonly to: RequestId;
+  readonly grants: readonly GrantedLock[];
+  readonly sinceMs: number;
+}
+
+/**
+ * Decides when a node listens to its store. A subscription can cost a connection, and a watch for ended sessions costs polls. So
+ * the node watches only while it has sessions, and subscribes only once a request waits, or holds a lock for more than a moment.
+ */
+export class Listening {
+  readonly #options: ListeningOptions;
+  /** The requests that hold locks while the node has no subscription, oldest first. */
+  readonly #unheard = new TransientMap<string, Unheard>();
+  #unsubscribe: (() => void) | undefined;
+  #stopWatching: (() => void) | undefined;
+  #briefTimer: Timer | undefined;
+  #idleTimer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: ListeningOptions) {
+    this.#options = options;
+    if (!options.always) return;
+    this.subscribe();
+    this.#watch(true);
+  }
+
+  /** Call this before a session opens, and when one has begun or ended. */
+  sessionsChanged(): void {
+    if (this.#options.always || this.#isClosed) return;
+    if (this.#stopWatching === undefined) this.#watch(true);
+    this.#idleTimer?.cancel();
+    const stopIfIdle = () => {
+      if (!this.#options.hasSessions()) this.#stop();
+    };
+    this.#idleTimer = this.#options.clock.setTimer(IDLE_MS, stopIfIdle, { keepProcess: false });
+  }
+
+  /** While a request waits, the engine must report ended sessions promptly. */
+  waitingChanged(isWaiting: boolean): void {
+    if (isWaiting || this.#stopWatching !== undefined) this.#watch(!isWaiting);
+  }
+
+  granted(to: KeyedRequest, grants: readonly GrantedLock[]): void {
+    if (this.#unsubscribe !== undefined || this.#isClosed) return;
+    this.#unheard.set(keyOf(to), { to, grants, sinceMs: this.#options.clock.monotonicMs() });
+    if (this.#briefTimer === undefined) this.#subscribeAfter(BRIEF_MS);
+  }
+
+  /** Call this when a request begins to give up all its locks. */
+  leaves(id: KeyedRequest, names: readonly string[]): void {
+    const key = keyOf(id);
+    if (this.#unheard.get(key)?.grants.every(({ name }) => names.includes(name))) this.#unheard.delete(key);
+  }
+
+  sessionEnded(session: string): void {
+    for (const [key, { to }] of [...this.#unheard]) if (to.session === session) this.#unheard.delete(key);
+    this.sessionsChanged();
+  }
+
+  /** Subscribes at once if a lock is held. Call this before the node itself sends a message to a holder. */
+  subscribeForHolders(): void {
+    if (this.#unheard.size > 0) this.subscribe();
+  }
+
+  /** @returns whether the subscription is new, so that messages may have been missed. */
+  subscribe(): boolean {
+    if (this.#unsubscribe !== undefined || this.#isClosed) return false;
+    const { engine, inbox, onMessage } = this.#options;
+    this.#unsubscribe = unlessClosed(() => engine.subscribe(inbox, onMessage));
+    // If this fails, the next renewal shows that a lock is gone.
+    if (this.#unheard.size > 0) this.#catchUp([...this.#unheard.values()]).catch(() => {});
+    this.#unheard.clear();
+    return true;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#stop();
+  }
+
+  #subscribeAfter(delayMs: number): void {
+    const { clock } = this.#options;
+    const check = () => {
+      this.#briefTimer = undefined;
+      const [oldest] = this.#unheard.values();
+      if (oldest === undefined) return;
+      const leftMs = oldest.sinceMs + BRIEF_MS - clock.monotonicMs();
+      if (leftMs > 0) this.#subscribeAfter(Math.ceil(leftMs));
+      else this.subscribe();
+    };
+    this.#briefTimer = clock.setTimer(delayMs, check, { keepProcess: false });
+  }
+
+  /** Reads from the store what the missed messages would have told these holders. */
+  async #catchUp(holders: readonly Unheard[]): Promise<void> {
+    const { engine, onBroken } = this.#options;
+    const held = holders.flatMap(({ to, grants }) =>
+      grants.map(({ name, token, slot }) => ({ to, name, key: breakKey(name, token, slot) })),
+    );
+    await inHalves(held, async (some) => {
+      const { entries } = await engine.read({ keys: some.map(({ key }) => key), ranges: [] });
+      for (const { to, name, key } of some) {
+        const entry = entries.get(key);
+        if (entry !== undefined) onBroken(to, name, decodeBreak(key, entry.value).reason);
+      }
+      return [];
+    });
+  }
+
+  #watch(lazy: boolean): void {
+    if (this.#isClosed) return;
+    const { engine, onEnded } = this.#options;
+    const stop = this.#stopWatching;
+    this.#stopWatching = unlessClosed(() => engine.watchEndings(onEnded, { lazy }));
+    stop?.();
+  }
+
+  #stop(): void {
+    this.#idleTimer?.cancel();
+    this.#briefTimer?.cancel();
+    this.#unsubscribe?.();
+    this.#stopWatching?.();
+    this.#briefTimer = this.#unsubscribe = this.#stopWatching = undefined;
+    this.#unheard.clear();
+    this.#options.onIdle();
+  }
+}
+
+/** A closed engine has nothing to report. */
+function unlessClosed(start: () => () => void): (() => void) | undefined {
+  try {
+    return start();
+  } catch (error) {
+    if (error instanceof ClosedError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,141 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { open } from '../../src/client/open.ts';
+import { LOST_PREFIX } from '../../src/core/names.ts';
+import { MOST_LOST } from '../../src/node/lost-grants.ts';
+import { MemoryFaults, memoryEngine } from '../../src/testing/index.ts';
+import { World } from './world.ts';
+
+/** A client whose store seems to be in another process. `calls` lists what it has asked of the engine. */
+function distant(world: World) {
+  const [clock, faults, calls] = [world.time.clock(), new MemoryFaults(), []];
+  const engine = memoryEngine({ store: world.store, clock: world.time.clock(), faults });
+  faults.onCall = (method) => void calls.push(method);
+  const subscribe = engine.subscribe.bind(engine);
+  const state = { subscriptions: 0 };
+  Object.assign(engine, {
+    isInProcess: false,
+    subscribe(inbox, listener) {
+      const stop = subscribe(inbox, listener);
+      state.subscriptions += 1;
+      return () => {
+        state.subscriptions -= 1;
+        stop();
+      };
+    },
+  });
+  const pawl = open(engine, { clock });
+  onTestFinished(async () => {
+    faults.unreachable = false;
+    await world.settle(pawl.close());
+    await engine.close();
+  });
+  return { pawl, engine, faults, calls, state, clock };
+}
+
+describe('a client uses the store only as much as it needs', () => {
+  it('does not subscribe for brief locks, however many, and closes without a search', async () => {
+    const world = new World();
+    const { pawl, calls, state } = distant(world);
+    for (let i = 0; i < 10; i += 1) {
+      const lease = await world.settle(pawl.acquire('x'));
+      await world.advance(60);
+      await world.settle(lease.release());
+    }
+    expect(state.subscriptions).toBe(0);
+    calls.length = 0;
+    await world.settle(pawl.close());
+    expect(calls.filter((method) => method !== 'watchEndings')).toEqual(['endSession', 'forgetSessions']);
+  });
+
+  it('hears of a break that came before it subscribed, with its reason', async () => {
+    const world = new World();
+    const lease = await world.settle(distant(world).pawl.acquire('x'));
+    await world.settle(world.process().pawl.breakLock('x', { token: lease.token, reason: 'stuck' }));
+    await world.advance(110);
+    expect(lease.signal.reason.message).toContain('stuck');
+  });
+
+  it('L3: gets a lock at once that was handed over before it subscribed', async () => {
+    const world = new World();
+    const [holder, waiter] = [world.process(), distant(world)];
+    const lease = await world.settle(holder.pawl.acquire('x'));
+    waiter.faults.onCall = (method) => (method === 'commit' ? { replyDelayMs: 20 } : undefined);
+    const waiting = waiter.pawl.acquire('x');
+    await world.advance(30);
+    expect(waiter.state.subscriptions).toBe(0);
+    expect((await holder.pawl.inspect('x')).waiting).toBe(1);
+    await lease.release();
+    expect((await world.settle(waiting, 200)).held).toBe(true);
+  });
+
+  it.each([1000, 10_000, 3_600_000])(
+    'is silent 15 s after its last lock, with a TTL of %i ms',
+    async (ttlMs) => {
+      const world = new World();
+      const [other, { pawl, calls, state, clock }] = [world.process(), distant(world)];
+      const first = await world.settle(other.pawl.acquire('x'));
+      const waiting = pawl.acquire('x', { ttlMs });
+      await world.advance(30_000);
+      await first.release();
+      await world.settle((await world.settle(waiting)).release());
+      await world.advance(15_000);
+      calls.length = 0;
+      await world.advance(120_000);
+      expect({ calls, ...state, timers: clock.pendingTimers }).toEqual({
+        calls: [],
+        subscriptions: 0,
+        timers: 0,
+      });
+      expect((await world.settle(pawl.acquire('x'), 10)).held).toBe(true);
+    },
+  );
+
+  it('L1: the lock of a dead client is free for a client that was silent', async () => {
+    const world = new World();
+    const [dead, { pawl }] = [distant(world), distant(world)];
+    await world.settle(dead.pawl.acquire('x'));
+    dead.faults.unreachable = true;
+    await world.advance(60_000);
+    expect(await world.settle(pawl.tryAcquire('x'), 10)).not.toBeNull();
+  });
+
+  it('asks once to be refused a lock that has stayed held', async () => {
+    const world = new World();
+    const { pawl, calls } = distant(world);
+    const holder = world.process().pawl;
+    for (const tries of [1, 2]) {
+      const lease = await world.settle(holder.acquire('x'));
+      for (let i = 0; i < tries; i += 1) await world.settle(pawl.tryAcquire('x'));
+      calls.length = 0;
+      expect(await world.settle(pawl.tryAcquire('x'))).toBeNull();
+      expect(calls).toEqual(['commit']);
+      await world.settle(lease.release());
+    }
+    expect(await world.settle(pawl.tryAcquire('x'))).not.toBeNull();
+  });
+
+  it('L1: close() finds a grant whose answer was lost', async () => {
+    const world = new World();
+    const { pawl, faults, engine } = distant(world);
+    faults.onCall = (method) => (method === 'commit' ? { kind: 'lost' } : undefined);
+    const acquiring = pawl.acquire('x').catch(() => {});
+    await world.advance(1);
+    faults.onCall = undefined;
+    await world.settle(Promise.all([pawl.close(), acquiring]));
+    expect(await engine.list('', 10)).toEqual([]);
+  });
+
+  it.each(['closes', 'dies'])('bounds the history of lost locks, although it %s at once', async (end) => {
+    const world = new World();
+    const dead = distant(world);
+    const names = Array.from({ length: MOST_LOST + 20 }, (_, i) => `lock ${i}`);
+    await world.settle(Promise.all(names.map((name) => dead.pawl.acquire(name))));
+    dead.faults.unreachable = true;
+    await world.advance(60_000);
+    const brief = distant(world);
+    await world.settle(brief.pawl.withLock('other', () => {}));
+    await world.advance(100);
+    if (end === 'closes') await world.settle(brief.pawl.close());
+    expect(await brief.engine.list(LOST_PREFIX, 5000)).toHaveLength(MOST_LOST);
+  });
+});
