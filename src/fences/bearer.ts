@@ -1,3 +1,5 @@
+import { systemClock } from '../clock.ts';
+import { isClockToken } from '../clock-token.ts';
 import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../token.ts';
 import {
   FenceUsageError,
@@ -41,8 +43,8 @@ export interface BearerRules {
    * By how much an unsigned token may exceed the highest accepted token (0 at the start). Default: no limit. The limit protects
    * you from a forged, very high token, which would block all later holders.
    *
-   * Set a large limit, such as `2n ** 48n`. Tokens count all writes of the lock's store, and can jump by 2^32 when another server
-   * takes over. If the limit is too small, the fence refuses every holder of a resource that is new or was not used for long.
+   * Tokens follow the clock. So the limit does not apply to a token that a store can have made by now, according to the clock of
+   * this machine plus ten minutes. For tokens above that, as after a floor, set a large limit such as `2n ** 48n`.
    */
   readonly maxJump?: bigint | undefined;
 }
@@ -111,7 +113,8 @@ export function claimOf(resource: string, bearer: Bearer, rules: BearerRules = {
       'this fence accepts only signed tokens, and this one is unsigned',
     );
   }
-  return { bearer, token: carried, floor: carried > maxJump ? carried - maxJump : 0n };
+  const isLimited = carried > maxJump && !isClockToken(carried, systemClock.wallMs());
+  return { bearer, token: carried, floor: isLimited ? carried - maxJump : 0n };
 }
 
 /**

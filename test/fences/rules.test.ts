@@ -1,6 +1,7 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { tokenAt } from '../../src/clock-token.ts';
 import {
   type BearerRules,
   checkFinished,
@@ -79,6 +80,15 @@ describe('the rules of a fence', () => {
     expect(refused(2000n * restart, 1000n * restart)).toBeUndefined();
     expect(refused(MAX_TOKEN, 1000n * restart)).toBe('PAWL_TOKEN_JUMP');
     expect(maxJump * 1000n).toBeLessThan(MAX_TOKEN);
+  });
+
+  it('U1: a token of the clock passes every maxJump, and one of the future does not', () => {
+    const refused = (token: bigint, highest?: bigint) =>
+      refusal('x', claimOf('x', token, { maxJump: 1_000_000n }), highest)?.code;
+    const now = tokenAt(Date.now());
+    expect([refused(now), refused(now, 7n)]).toEqual([undefined, undefined]);
+    expect(refused(tokenAt(Date.now() + 3_600_000), now)).toBe('PAWL_TOKEN_JUMP');
+    expect(refused(now - 1n, now)).toBe('PAWL_STALE_TOKEN');
   });
 
   it('S7: an equal token is accepted, a lower one refused, and a jump is measured from the highest', () => {
