@@ -1,5 +1,5 @@
 import { type Adapter, has, unsupported } from './adapter.ts';
-import { type OwnConnection, type RedisHandle, type Subscriber, toWire } from './redis.ts';
+import { isRefusal, type OwnConnection, type RedisHandle, type Subscriber, toWire } from './redis.ts';
 
 /** A `Redis` (also through Sentinel) or a `Cluster` of ioredis. */
 interface IoRedis extends Duplicating {
@@ -57,7 +57,9 @@ export const ioredis: Adapter<RedisHandle> = {
       keyPrefix,
       droppedKeyPrefix: keyPrefix !== '' && !prefixesUpperCase(client),
       send: senderOf(client),
-      openConnection: isCluster ? undefined : (database) => connectionOf(client, database),
+      findsPrimary: isCluster,
+      knowsDatabase: true,
+      openConnection: (database) => connectionOf(client, database),
       openSubscriber: (hear) => subscriberOf(client, hear),
     };
   },
@@ -82,8 +84,24 @@ function senderOf(client: IoRedis): RedisHandle['send'] {
 
 function connectionOf(client: IoRedis, database: number | undefined): OwnConnection {
   const db = database ?? client.condition?.select ?? client.options.db;
-  const own = inBackground(client.duplicate({ db, enableOfflineQueue: true, maxRetriesPerRequest: 1 }));
-  return { send: senderOf(own), close: () => own.disconnect() };
+  const queued = { enableOfflineQueue: true };
+  const own = inBackground(client.duplicate({ db, ...queued, maxRetriesPerRequest: 1 }, queued));
+  const send = senderOf(own);
+  /** Why there is no connection. The driver's own error for a command only says that it gave up. */
+  let trouble: string | undefined;
+  own.on('error', (error: Error & { code?: string }) => {
+    trouble = error.message || error.code;
+  });
+  (own as Emitter).on('ready', () => {
+    trouble = undefined;
+  });
+  return {
+    send: (command, options) =>
+      send(command, options).catch((error) => {
+        throw trouble === undefined || isRefusal(error) ? error : new Error(trouble);
+      }),
+    close: () => own.disconnect(),
+  };
 }
 
 function inBackground<C extends RedisSubscriber>(connection: C): C {

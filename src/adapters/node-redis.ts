@@ -34,9 +34,7 @@ export const nodeRedis: Adapter<RedisHandle> = {
   open(object) {
     if (!has(object, 'sendCommand') || has(object, 'call')) return undefined;
     const client = object as Client;
-    const isCluster = 'getSlotMaster' in client;
-    // What `sentinel.acquire()` and `sentinel.use()` give has `release`.
-    const isSentinel = 'getSentinelNode' in client || 'release' in client;
+    const { isCluster, isSentinel } = kindOf(client);
     const duplicate = duplicatorOf(client);
     const keyPrefix = String(client._keyPrefix ?? '');
     return {
@@ -44,20 +42,32 @@ export const nodeRedis: Adapter<RedisHandle> = {
       isCluster,
       keyPrefix,
       droppedKeyPrefix: keyPrefix !== '',
-      send: async (command, { key, forUser } = {}) => {
-        const rest = [command.map(toWire), forUser ? {} : { typeMapping: {} }];
-        // `false` says that the command may write, so no replica gets it.
-        if (isCluster) return client.sendCommand(key === undefined ? key : toWire(key), false, ...rest);
-        return isSentinel ? client.sendCommand(false, ...rest) : client.sendCommand(...rest);
-      },
+      send: senderOf(client),
+      findsPrimary: isCluster || isSentinel,
+      knowsDatabase: isCluster,
       openSubscriber: duplicate && ((hear) => subscriberOf(duplicate(), hear)),
-      openConnection:
-        isCluster || isSentinel
-          ? undefined
-          : duplicate && ((database) => connectionOf(duplicate(), database)),
+      openConnection: duplicate && ((database) => connectionOf(duplicate(), database)),
     };
   },
 };
+
+function kindOf(client: Client): { isCluster: boolean; isSentinel: boolean } {
+  // What `sentinel.acquire()` and `sentinel.use()` give has `release`.
+  return {
+    isCluster: 'getSlotMaster' in client,
+    isSentinel: 'getSentinelNode' in client || 'release' in client,
+  };
+}
+
+function senderOf(client: Client): RedisHandle['send'] {
+  const { isCluster, isSentinel } = kindOf(client);
+  return async (command, { key, forUser } = {}) => {
+    const rest = [command.map(toWire), forUser ? {} : { typeMapping: {} }];
+    // `false` says that the command may write, so no replica gets it.
+    if (isCluster) return client.sendCommand(key === undefined ? key : toWire(key), false, ...rest);
+    return isSentinel ? client.sendCommand(false, ...rest) : client.sendCommand(...rest);
+  };
+}
 
 function duplicatorOf(client: Client): (() => Promise<Duplicate>) | undefined {
   const duplicate = async (from: Client) => from.duplicate();
@@ -80,7 +90,7 @@ function subscriberOf(
 function connectionOf(made: Promise<Duplicate>, database: number | undefined): OwnConnection {
   const { connected, close } = inBackground(made, database);
   return {
-    send: async (command) => (await connected).sendCommand(command.map(toWire), { typeMapping: {} }),
+    send: async (command, options) => senderOf(await connected)(command, options),
     close,
   };
 }
@@ -95,7 +105,7 @@ function inBackground(
     client.unref?.();
     await client.connect();
     // A database in the client's URL would win over an option of `duplicate`.
-    if (database !== undefined) await client.select(database);
+    if (database !== undefined && !kindOf(client).isSentinel) await client.select(database);
     return client;
   });
   connected.catch(() => {});

@@ -25,8 +25,12 @@ export interface RedisHandle {
   send(command: RedisCommand, options?: SendOptions): Promise<unknown>;
   /** Opens a second connection for published messages. Absent if the client cannot. */
   readonly openSubscriber?: ((hear: (channel: string, message: string) => void) => Subscriber) | undefined;
+  /** Whether the client finds a new primary by itself. */
+  readonly findsPrimary?: boolean;
+  /** Whether {@link openConnection} finds the client's database by itself, also after a `SELECT`. */
+  readonly knowsDatabase?: boolean;
   /**
-   * Opens another connection for commands, to the client's address. Absent if the client cannot, or finds a new primary by itself.
+   * Opens another connection for commands, with the client's address and settings. Absent if the client cannot.
    *
    * @param database `undefined` for the client's own setting.
    */
@@ -83,6 +87,11 @@ export async function runScript(
 /** What Redis said, such as `NOPERM this user has no permissions…`. All libraries use it as the error's message. */
 export function refusalOf(error: unknown): string {
   return String((error as Error | undefined)?.message);
+}
+
+/** Whether Redis itself has refused a command. Its answers begin with a code, such as `READONLY`. */
+export function isRefusal(error: unknown): boolean {
+  return /^[A-Z]{3,} /.test(refusalOf(error));
 }
 
 /** Lists all keys that start with a text, in batches. A key can come more than once. */

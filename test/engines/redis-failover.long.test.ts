@@ -3,6 +3,7 @@ import { createClient } from 'redis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
+import { tokenAt } from '../../src/clock-token.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
@@ -56,7 +57,18 @@ describe.skipIf(!haveRedis())('Redis after a failover', () => {
     expect(await on(pair.port, (engine) => commit(engine, put('x', 'from memory', lost)))).toMatchObject({
       kind: 'conflict',
     });
-    expect(await versionAfterWrite(pair.port)).toBe(next + 1n);
+    expect(await versionAfterWrite(pair.port)).toBeLessThan(tokenAt(Date.now() + 15_000));
+  });
+
+  it('S1: versions that are far ahead of the clock also rise after a failover', async () => {
+    const pair = await startPair();
+    await on(pair.port, (engine) => engine.raiseVersion(2n ** 60n));
+    await pair.replicate();
+    let lost = 0n;
+    await pair.failOver(async () => {
+      for (let i = 0; i < 5; i += 1) lost = await versionAfterWrite(pair.port);
+    });
+    expect(await versionAfterWrite(pair.port)).toBeGreaterThan(lost);
   });
 
   it('S1: a server that was a replica for a while and lost its own writes then uses no version again', async () => {

@@ -19,8 +19,8 @@ async function start() {
     onTestFinished(() => client.disconnect());
     return client.on('error', () => {});
   };
-  const openEngine = (options = {}) => {
-    const engine = redisEngine({ client: connect(options) });
+  const openEngine = (options = {}, settings = {}) => {
+    const engine = redisEngine({ client: connect(options), ...settings });
     onTestFinished(() => engine.close());
     return engine;
   };
@@ -91,6 +91,43 @@ describe.skipIf(!haveRedis())('faults of Redis', () => {
       expect(await mustCommit(engine, put('x', 'any'))).toBeGreaterThan(last);
     },
   );
+
+  it('S1: versions rise after restores into the running server, and after a FLUSHALL', async () => {
+    const { admin, openEngine } = await start();
+    const engine = openEngine();
+    let last = await mustCommit(engine, put('x', 'any'));
+    const keys = await admin.keys('*');
+    const copy = await Promise.all(keys.map((key) => admin.dumpBuffer(key)));
+    for (let round = 0; round < 10; round += 1) {
+      await admin.flushall();
+      if (round % 3 > 0) for (const [i, key] of keys.entries()) await admin.restore(key, 0, copy[i]);
+      // No restore is faster than this.
+      await sleep(2);
+      for (let i = 0; i < 3; i += 1) {
+        const version = await mustCommit(engine, put('x', 'any'));
+        expect(version).toBeGreaterThan(last);
+        last = version;
+      }
+    }
+  });
+
+  it('a read-only engine writes nothing, and reads with an account that may not write, also from a replica', async () => {
+    const { admin, openEngine } = await start();
+    await admin.call('ACL', 'SETUSER', 'viewer', 'on', '>dummy', '~*', '+@all', '-@write');
+    const reader = (keyPrefix = '') =>
+      openEngine({ username: 'viewer', password: 'dummy', keyPrefix }, { readOnly: true });
+    for (const keyPrefix of ['', 'app:']) expect(await reader(keyPrefix).list('', 10)).toEqual([]);
+    expect(await admin.keys('*')).toEqual([]);
+    const writer = openEngine();
+    await writer.openSession('s', 60_000);
+    await mustCommit(writer, put('x', 'any'));
+    const primary = new RedisServer();
+    onTestFinished(() => primary.stop());
+    await primary.start(false, ['--repl-diskless-sync-delay', '600']);
+    await admin.replicaof('127.0.0.1', primary.port);
+    expect(await reader().list('', 10)).toMatchObject([{ key: 'x' }]);
+    expect([...(await reader().timesLeft(['s', 'gone'])).keys()]).toEqual(['s']);
+  });
 
   it('a write with more keys than Lua can pass to one command happens whole or not at all', async () => {
     const engine = (await start()).openEngine();

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { tokenAt } from '../../src/clock-token.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
-import { RELEASES, SECOND } from '../releases/release.ts';
+import { PREVIOUS, RELEASES, SECOND } from '../releases/release.ts';
 import { PATIENT } from './expired-session-checks.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
@@ -29,7 +30,7 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     return prefix;
   };
 
-  it('U2: sessions and versions of the first release go on, without a jump', async () => {
+  it('U2: sessions and versions of the first release go on, from the clock', async () => {
     const prefix = await storeOfFirstRelease();
     const [engine, other] = [open(prefix), open(prefix)];
     expect(await Promise.all([engine.openSession('gone', 1000), other.openSession('new', 60_000)])).toEqual([
@@ -37,7 +38,10 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
       true,
     ]);
     expect(await engine.keepAlive(['live', 'gone'])).toEqual(new Set(['live']));
-    expect(await mustCommit(engine, put('x', 'any', 1n))).toBe(2n);
+    const before = tokenAt(Date.now());
+    const version = await mustCommit(engine, put('x', 'any', 1n));
+    expect(version).toBeGreaterThan(before);
+    expect(version).toBeLessThan(tokenAt(Date.now() + 2));
     const ended: string[] = [];
     engine.watchEndings((ids) => ended.push(...ids));
     await expect.poll(() => ended, PATIENT).toContain('gone');
@@ -61,6 +65,27 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     await seeEachOther(old, open(prefix));
     expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('99');
   });
+
+  it.each(['the previous release', 'this version'])(
+    'S1, U3: versions rise in turns with the previous release, and stay near a floor that %s meets first',
+    async (first) => {
+      const prefix = redis.newPrefix();
+      const old = (await PREVIOUS.load('pawl/engines/redis')).redisEngine({
+        client: redis.connect(),
+        prefix,
+      });
+      onTestFinished(() => old.close());
+      const engine = open(prefix);
+      let last = tokenAt(Date.now());
+      await engine.raiseVersion(last);
+      for (const each of first === 'this version' ? [engine, old, engine] : [old, engine, old]) {
+        const version = await mustCommit(each, put('x', 'any'));
+        expect(version).toBeGreaterThan(last);
+        last = version;
+      }
+      expect(last).toBeLessThan(tokenAt(Date.now() + 2));
+    },
+  );
 
   it('S1: versions of the first release do jump on a promoted server, which may lack some', async () => {
     const [prefix, admin] = [await storeOfFirstRelease(), redis.connect()];

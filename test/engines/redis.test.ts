@@ -87,7 +87,7 @@ describe.skipIf(!have)('with a Redis server', () => {
     ['ioredis', async () => connect({ maxRetriesPerRequest: null })],
     ['node-redis', connectNodeRedis],
   ] as const)(
-    'L5: where %s gets no connection to listen on, calls fail and it can be closed',
+    'L5: where %s gets no connection to listen on, calls go on and it can be closed',
     async (_, client) => {
       const [admin, time, prefix] = [connect(), new SimulatedTime(), newPrefix()];
       const engine = redisEngine({ client: await client(), prefix, clock: time.clock() });
@@ -95,9 +95,10 @@ describe.skipIf(!have)('with a Redis server', () => {
       await admin.call('CONFIG', 'SET', 'maxclients', 1);
       try {
         engine.subscribe('inbox', () => {});
-        const read = engine.read({ keys: [], ranges: [] }).catch((error: unknown) => error);
-        await time.advance(6000);
-        expect(await read).toMatchObject({ code: 'PAWL_ENGINE_UNAVAILABLE', outcome: 'definite' });
+        expect(await engine.openSession('s', 60_000)).toBe(true);
+        const read = engine.list('', 1);
+        await time.advance(3000);
+        expect(await read).toEqual([]);
         await engine.close();
       } finally {
         await admin.call('CONFIG', 'SET', 'maxclients', 10_000);

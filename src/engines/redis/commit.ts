@@ -66,8 +66,8 @@ while ARGV[at] do
   if refusal then answers[#answers + 1] = refusal
   else
     if deletes > puts then
-      take_over()
-      call('INCRBY', VERSION, '1')
+      local lowest = take_over()
+      if call('INCRBY', VERSION, '1') <= lowest then call('SET', VERSION, string.format('%.0f', lowest + 1)) end
     end
     local version = call('GET', VERSION) or '0'
     for from = puts, deletes - 1, ${KEYS_AT_ONCE} do
@@ -91,7 +91,12 @@ while ARGV[at] do
   end
 end
 local answer = table.concat(answers, ' ')
-if wrote and number > 0 then call('HSET', STATE, ARGV[2], ARGV[3] .. ' ' .. time[1] .. ' ' .. answer) end
+if wrote and number > 0 then
+  local remembered = { ARGV[2], ARGV[3] .. ' ' .. time[1] .. ' ' .. answer }
+  -- Only take_over may move this time past a failover.
+  if lowest then remembered[3], remembered[4] = 'renewed', now end
+  call('HSET', STATE, unpack(remembered))
+end
 return { now, correction, answer }
 `;
 

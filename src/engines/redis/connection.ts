@@ -2,10 +2,9 @@ import type { Duplicating } from '../../adapters/ioredis.ts';
 import type { NodeRedis, NodeRedisSubscriber } from '../../adapters/node-redis.ts';
 import { type RedisArgument, type RedisHandle, runScript } from '../../adapters/redis.ts';
 import type { Clock } from '../../clock.ts';
-import { EngineUnavailableError, StoreUnusableError } from '../../errors.ts';
-import { inTime, messageOf } from '../failures.ts';
+import { StoreUnusableError } from '../../errors.ts';
 import { toPawlError } from './failures.ts';
-import { keyPrefixOf } from './legacy/key-prefix.ts';
+import { hasOnePlace, keyPrefixOf } from './legacy/key-prefix.ts';
 import { Primary } from './primary.ts';
 import { KEYS } from './scripts.ts';
 
@@ -26,15 +25,15 @@ export type RedisEngineClient = RedisConnection | NodeRedisClient | NodeRedis;
 /** Runs commands and Lua scripts on the server that has the keys of one store. */
 export class ScriptRunner {
   readonly #redis: RedisHandle;
-  readonly #clock: Clock;
+  readonly #readOnly: boolean;
   readonly #tag: string;
   readonly #primary: Primary;
   #keys: readonly string[] | undefined;
 
-  /** @param onMoved called when the calls have moved to a new primary. */
-  constructor(redis: RedisHandle, clock: Clock, tag: string, onMoved: () => void) {
+  /** @param onMoved called when the calls have moved to a new connection. */
+  constructor(redis: RedisHandle, clock: Clock, tag: string, readOnly: boolean, onMoved: () => void) {
     this.#redis = redis;
-    this.#clock = clock;
+    this.#readOnly = readOnly;
     this.#tag = tag;
     this.#primary = new Primary(redis, clock, onMoved);
   }
@@ -45,12 +44,17 @@ export class ScriptRunner {
     return this.#keys?.[0]?.startsWith(keyPrefix + this.#tag) === false ? keyPrefix : undefined;
   }
 
-  /** Runs a script with the engine's keys. @throws EngineUnavailableError, StoreUnusableError */
-  async run(script: string, args: readonly RedisArgument[]): Promise<unknown> {
+  /**
+   * Runs a script with the engine's keys.
+   *
+   * @param more whole keys that come after them.
+   * @throws EngineUnavailableError, StoreUnusableError
+   */
+  async run(script: string, args: readonly RedisArgument[], more: readonly string[] = []): Promise<unknown> {
     try {
-      this.#keys ??= await this.#primary.run((redis) => this.#findKeys(redis));
-      const keys = this.#keys;
-      return await this.#primary.run((redis) => runScript(redis, script, keys, args));
+      this.#keys ??= await this.#findKeys();
+      const keys = more.length === 0 ? this.#keys : [...this.#keys, ...more];
+      return await this.#primary.run(this.#anyKey, (redis) => runScript(redis, script, keys, args));
     } catch (error) {
       throw error instanceof StoreUnusableError ? error : toPawlError(error);
     }
@@ -58,25 +62,21 @@ export class ScriptRunner {
 
   /** Sends a command without keys, such as `INFO`. Call this after the first script. @throws errors of the driver */
   call(command: string, ...args: RedisArgument[]): Promise<unknown> {
-    return this.#primary.run((redis) => redis.send([command, ...args], { key: this.#keys?.[0] }));
-  }
-
-  /** Waits until all subscriptions are active. @throws EngineUnavailableError if this fails or takes too long. */
-  async until(ready: Promise<unknown>): Promise<void> {
-    try {
-      await inTime(this.#clock, ready);
-    } catch (error) {
-      const message = `Pawl could not subscribe to messages of Redis: ${messageOf(error)}. Check that it is running and accepts more clients.`;
-      throw new EngineUnavailableError(message, 'definite', { cause: error });
-    }
+    return this.#primary.run(this.#anyKey, (redis) => redis.send([command, ...args], { key: this.#anyKey }));
   }
 
   close(): void {
     this.#primary.close();
   }
 
-  async #findKeys(redis: RedisHandle): Promise<string[]> {
-    const keyPrefix = await keyPrefixOf(redis, this.#tag);
+  get #anyKey(): string {
+    return this.#keys?.[0] ?? this.#redis.keyPrefix + this.#tag;
+  }
+
+  async #findKeys(): Promise<string[]> {
+    const keyPrefix = hasOnePlace(this.#redis)
+      ? ''
+      : await this.#primary.run(this.#anyKey, (redis) => keyPrefixOf(redis, this.#tag, this.#readOnly));
     return KEYS.map((name) => `${keyPrefix}${this.#tag}:${name}`);
   }
 }

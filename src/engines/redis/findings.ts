@@ -29,7 +29,7 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
   }
   if (!info.includes('master_replid:')) {
     const warning =
-      "INFO is denied or shows no replication id, so tokens follow the server's clock. They can repeat after a failover to a server whose clock is behind";
+      "INFO is denied or shows no replication id, so Pawl cannot see a failover. Tokens that are ahead of the server's clock can repeat after one";
     findings.push({ setting: 'replication id unknown', warning });
   }
   if (connection.ignoredKeyPrefix !== undefined) {

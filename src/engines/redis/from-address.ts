@@ -5,7 +5,7 @@ import type { OpenedStore } from '../store-address.ts';
 import { redisEngine } from './index.ts';
 
 /** Opens `redis://…` or `rediss://…` with a connection of its own. @throws InvalidArgumentError, StoreUnusableError */
-export async function openRedis(address: UrlAddress): Promise<OpenedStore> {
+export async function openRedis(address: UrlAddress, { readOnly = false } = {}): Promise<OpenedStore> {
   checkUrl(address);
   const { Redis } = await loadIoredis();
   const client = new Redis(address.url, { maxRetriesPerRequest: 1 });
@@ -27,7 +27,7 @@ export async function openRedis(address: UrlAddress): Promise<OpenedStore> {
   const send = client.call.bind(client);
   const call = (command: string, ...args: string[]) =>
     send(command, ...args).catch((error: unknown) => Promise.reject(trouble ?? error));
-  const engine = redisEngine({ client: Object.assign(client, { call }) });
+  const engine = redisEngine({ client: Object.assign(client, { call }), readOnly });
   const close = async () => {
     await engine.close();
     client.disconnect();

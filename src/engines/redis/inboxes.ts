@@ -1,20 +1,27 @@
 import type { RedisHandle, Subscriber } from '../../adapters/redis.ts';
+import type { Clock } from '../../clock.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
+import { LastAnswer } from '../last-answer.ts';
 
 export type OpenSubscriber = NonNullable<RedisHandle['openSubscriber']>;
 
-/** Delivers messages between engines as published messages of Redis. Each inbox is a Redis channel. */
+/**
+ * Delivers messages between engines as published messages of Redis. Each inbox is a Redis channel. The connection is open only
+ * while there is a subscription.
+ */
 export class Inboxes extends ChannelInboxes {
   readonly #open: OpenSubscriber;
   readonly #channels: string;
+  readonly #lastAnswer: LastAnswer;
   readonly #subscribed = new Set<string>();
   #subscriber: Subscriber | undefined;
 
   /** @param channels the prefix of all channel names. */
-  constructor(open: OpenSubscriber, channels: string) {
+  constructor(open: OpenSubscriber, channels: string, clock: Clock) {
     super();
     this.#open = open;
     this.#channels = channels;
+    this.#lastAnswer = new LastAnswer(clock);
   }
 
   close(): void {
@@ -40,14 +47,32 @@ export class Inboxes extends ChannelInboxes {
     return this.#channels + inbox;
   }
 
-  protected override listen(channel: string): Promise<unknown> {
+  protected override async listen(channel: string): Promise<void> {
     this.#subscribed.add(channel);
-    this.#subscriber ??= this.#open((from, message) => this.hear(from, message));
-    return this.#subscriber.subscribe(channel);
+    const subscriber = this.#subscriber ?? this.#connect();
+    const active = subscriber.subscribe(channel);
+    const answered = active.catch(leaveToThePoll);
+    if (await this.#lastAnswer.isAlive(() => answered)) {
+      await active;
+      this.#lastAnswer.heard();
+      return;
+    }
+    if (subscriber === this.#subscriber) this.reconnect();
+    if (this.#subscribed.has(channel)) await this.#subscriber?.subscribe(channel);
   }
 
   protected override async unlisten(channel: string): Promise<void> {
     this.#subscribed.delete(channel);
-    await this.#subscriber?.unsubscribe(channel);
+    if (this.#subscribed.size === 0) this.reconnect();
+    else await this.#subscriber?.unsubscribe(channel);
+  }
+
+  #connect(): Subscriber {
+    this.#lastAnswer.heard();
+    this.#subscriber = this.#open((from, message) => {
+      this.#lastAnswer.heard();
+      this.hear(from, message);
+    });
+    return this.#subscriber;
   }
 }

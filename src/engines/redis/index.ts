@@ -1,7 +1,7 @@
 import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
 import { preparingOnce } from '../../caches.ts';
-import { type Clock, systemClock } from '../../clock.ts';
+import { type Clock, systemClock, within } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
 import {
@@ -28,7 +28,8 @@ import { rangeOf, toEntries, toEntry } from './entries.ts';
 import { toPawlError } from './failures.ts';
 import { redisFindings } from './findings.ts';
 import { Inboxes, type OpenSubscriber } from './inboxes.ts';
-import { FORMAT, PREPARE } from './prepare.ts';
+import { hasOnePlace } from './legacy/key-prefix.ts';
+import { FORMAT, PREPARE, READ_FORMAT } from './prepare.ts';
 import { rightsFinding, TRY_RIGHTS } from './rights.ts';
 import { CORRECT, END, FORGET, KEEP_ALIVE, LOOK, OPEN, RAISE, READ, TIMES_LEFT } from './scripts.ts';
 
@@ -42,19 +43,23 @@ export type { NodeRedisClient, RedisConnection } from './connection.ts';
 const SHORT_SESSIONS = 'short-sessions';
 /** The inbox with which `check` tries the rights to publish and to subscribe. */
 const CHECK = 'check';
+/** How long a call waits for earlier subscriptions, in ms. Without them, waiting clients poll. */
+const SUBSCRIBE_LIMIT_MS = 2500;
 
 /** Options of `redisEngine`. */
 export interface RedisEngineOptions {
   /**
    * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected client, cluster, Sentinel client or
-   * pool of node-redis. The engine does not close this connection. It opens a second one to receive messages, and a third one if
-   * a failover leaves yours on a replica.
+   * pool of node-redis. The engine does not close this connection. It opens a second one while it needs messages, and a third one
+   * if yours stops answering or a failover leaves it on a replica.
    */
   readonly client: RedisEngineClient;
   /** The prefix of all Redis keys: 1 to 64 letters, digits, `_`, `-`, `.` or `:`. Default `pawl`. */
   readonly prefix?: string;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
+  /** For programs that only look at locks. The engine does not prepare the store, and also reads from a replica. Default `false`. */
+  readonly readOnly?: boolean;
 }
 
 /**
@@ -64,8 +69,8 @@ export interface RedisEngineOptions {
  * @throws InvalidArgumentError
  */
 export function redisEngine(options: RedisEngineOptions): Engine {
-  checkOptions(options, { client: 1, prefix: 1, clock: 1 });
-  const { prefix = 'pawl', clock = systemClock } = options;
+  checkOptions(options, { client: 1, prefix: 1, clock: 1, readOnly: 1 });
+  const { prefix = 'pawl', clock = systemClock, readOnly = false } = options;
   const client = handleOf(options.client);
   if (client?.dialect !== 'redis' || client.openSubscriber === undefined) {
     throw new InvalidArgumentError('client', 'a connection of ioredis or of node-redis', options.client);
@@ -73,7 +78,7 @@ export function redisEngine(options: RedisEngineOptions): Engine {
   if (!/^[\w.:-]{1,64}$/.test(prefix)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or ":"', prefix);
   }
-  return new RedisEngine(client, client.openSubscriber, `{${prefix}}`, clock);
+  return new RedisEngine(client, client.openSubscriber, `{${prefix}}`, clock, readOnly);
 }
 
 class RedisEngine implements Engine {
@@ -90,16 +95,28 @@ class RedisEngine implements Engine {
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(() => this.#checkFormat());
   readonly #isCluster: boolean;
-  /** The subscriptions that were active when a call last found the store prepared. */
-  #readyWith: Promise<unknown> | undefined;
+  readonly #readOnly: boolean;
+  readonly #placeKeys: readonly string[];
+  #isPrepared = false;
+  /** The subscriptions that a call last waited for. */
+  #awaited: Promise<unknown> | undefined;
   #closed = false;
 
-  constructor(client: RedisHandle, openSubscriber: OpenSubscriber, tag: string, clock: Clock) {
+  constructor(
+    client: RedisHandle,
+    openSubscriber: OpenSubscriber,
+    tag: string,
+    clock: Clock,
+    readOnly: boolean,
+  ) {
     this.#clock = clock;
     this.#isCluster = client.isCluster;
-    this.#scripts = new ScriptRunner(client, clock, tag, () => this.#inboxes.reconnect());
+    this.#readOnly = readOnly;
+    this.#placeKeys = hasOnePlace(client) ? [`${tag}:place`] : [];
+    this.#scripts = new ScriptRunner(client, clock, tag, readOnly, () => this.#inboxes.reconnect());
     this.#channels = `${tag}:inbox:`;
-    this.#inboxes = new Inboxes(openSubscriber, this.#channels);
+    this.#inboxes = new Inboxes(openSubscriber, this.#channels, clock);
+    this.#awaited = this.#inboxes.ready;
     this.#expiryFeed = new ExpiryFeed({
       clock,
       look: async () => {
@@ -113,10 +130,7 @@ class RedisEngine implements Engine {
 
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
     const r = ranges.map(({ prefix, limit }) => rangeOf(prefix, limit));
-    const [values = [], ...lists] = (await this.#run(READ, [JSON.stringify({ k: keys, r })])) as (
-      | string
-      | null
-    )[][];
+    const [values = [], ...lists] = await this.#read({ k: keys, r });
     const entries = new Map<string, Entry>();
     for (const [i, key] of keys.entries()) {
       const stored = values[i];
@@ -127,8 +141,13 @@ class RedisEngine implements Engine {
 
   async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
     const range = rangeOf(prefix, limit, after);
-    const [, list] = (await this.#run(READ, [JSON.stringify({ k: [], r: [range] })])) as (string | null)[][];
+    const [, list] = await this.#read({ k: [], r: [range] });
     return toEntries(list ?? []);
+  }
+
+  async #read(query: object): Promise<(string | null)[][]> {
+    if (this.#isSubscribing) await this.#untilSubscribed();
+    return (await this.#run(READ, [JSON.stringify(query), Number(this.#readOnly)])) as (string | null)[][];
   }
 
   commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
@@ -137,6 +156,9 @@ class RedisEngine implements Engine {
   }
 
   async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    // Nobody waits for a message after a write that only deletes.
+    const onlyDeletes = ({ puts, deletes }: ConditionalWrite) => puts.length === 0 && deletes.length > 0;
+    if (this.#isSubscribing && !writes.every(onlyDeletes)) await this.#untilSubscribed();
     const looksOnly = writes.every(changesNothing);
     const batch = new Batch(writes, this.#channels);
     const [first, second] = this.#lanes;
@@ -237,22 +259,33 @@ class RedisEngine implements Engine {
   };
 
   get #isReady(): boolean {
-    return !this.#closed && this.#readyWith === this.#inboxes.ready;
+    return this.#isPrepared && !this.#closed;
   }
 
   async #ready(): Promise<void> {
     this.#checkOpen();
     await this.#prepare();
-    // When a call returns, all earlier subscriptions must be active. So wait for them first.
+    this.#isPrepared = true;
+  }
+
+  get #isSubscribing(): boolean {
+    return this.#awaited !== this.#inboxes.ready;
+  }
+
+  /** When a read or a commit returns, all earlier subscriptions must be active. The calls of sessions do not wait for them. */
+  async #untilSubscribed(): Promise<void> {
+    this.#checkOpen();
     const { ready } = this.#inboxes;
-    await this.#scripts.until(ready);
-    this.#readyWith = ready;
+    await within(this.#clock, SUBSCRIBE_LIMIT_MS, ready);
+    this.#awaited = ready;
   }
 
   /** @throws StoreVersionError, StoreCorruptError */
   async #checkFormat(): Promise<void> {
-    const found = String(await this.#scripts.run(PREPARE, [Number(this.#isCluster)]));
-    checkFormat('The data in Redis under this prefix', found, FORMAT);
+    const found = await (this.#readOnly
+      ? this.#scripts.run(READ_FORMAT, [])
+      : this.#scripts.run(PREPARE, [Number(this.#isCluster)], this.#placeKeys));
+    checkFormat('The data in Redis under this prefix', String(found), FORMAT);
   }
 
   #checkOpen(): void {

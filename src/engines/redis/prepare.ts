@@ -1,4 +1,5 @@
 import { CONVERT_FIRST_LAYOUT } from './legacy/first-layout.ts';
+import { CHOOSE_ONLY_PLACE } from './legacy/key-prefix.ts';
 import { ANSWER_FIELD, NEVER_MS, ONLY_ON_PRIMARY, PRELUDE } from './scripts.ts';
 
 /** The format of the data in Redis. It changes only if older code could misread the data. */
@@ -34,6 +35,9 @@ redis.pcall('ZADD', EXPIRY, '${NEVER_MS}', '\\255')
 redis.pcall('ZADD', ENDED, '${NEVER_MS}', '#')
 `;
 
+/** Returns the format of a store, and changes nothing. */
+export const READ_FORMAT = `${PRELUDE}return call('GET', FORMAT) or '${FORMAT}'`;
+
 /**
  * Prepares a store, and returns its format. It changes nothing in a store with another format. A write that only helps may fail,
  * so a Redis that is full or cannot save can still be read.
@@ -45,7 +49,10 @@ local format = call('GET', FORMAT)
 if format and format ~= '${FORMAT}' then return format end
 local revision = tonumber(call('HGET', STATE, 'revision') or 0) or 0
 ${CONVERT_FIRST_LAYOUT}
-if not format then call('SET', FORMAT, '${FORMAT}') end
+if not format then
+  ${CHOOSE_ONLY_PLACE}
+  call('SET', FORMAT, '${FORMAT}')
+end
 if revision < ${REVISION} then redis.pcall('HSET', STATE, 'revision', '${REVISION}') end
 ${FORGET_ANSWERS}
 if ARGV[1] == '1' then ${KEEP_KEYS} end

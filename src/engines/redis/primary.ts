@@ -1,20 +1,25 @@
-import type { OwnConnection, RedisHandle } from '../../adapters/redis.ts';
+import { isRefusal, type OwnConnection, type RedisHandle } from '../../adapters/redis.ts';
 import type { Clock } from '../../clock.ts';
 import { inTime } from '../failures.ts';
+import { LastAnswer } from '../last-answer.ts';
 import { isFromReplica } from './failures.ts';
 
 /**
- * Keeps the engine's calls on the primary. After a failover, the old primary may stay up as a replica, and drivers stay connected
- * to it. The engine then opens a connection of its own, which goes wherever the address points by then. It leaves the user's
- * connection alone, because that may be in a transaction.
+ * Keeps the engine's calls on a connection that reaches the primary. Drivers do not notice two things: after a failover, the old
+ * primary may stay up as a replica, and a gateway may drop an idle connection in silence. The engine then opens a connection of
+ * its own, which goes wherever the address points by then. It leaves the user's connection alone, because that may be in a
+ * transaction.
  */
 export class Primary {
   readonly #client: RedisHandle;
   readonly #clock: Clock;
   readonly #onMoved: () => void;
+  readonly #lastAnswer: LastAnswer;
   #current: RedisHandle;
   #own: OwnConnection | undefined;
+  /** The database of the user's connection, as Redis has told it. */
   #database: number | undefined;
+  #hasAsked = false;
   #moving: Promise<void> | undefined;
   #isNew = false;
   #closed = false;
@@ -25,24 +30,29 @@ export class Primary {
     this.#current = client;
     this.#clock = clock;
     this.#onMoved = onMoved;
+    this.#lastAnswer = new LastAnswer(clock);
   }
 
-  /** Calls `use`, and once more on a new connection if a replica refused it. @throws errors of the driver, or for a timeout. */
-  async run<T>(use: (redis: RedisHandle) => Promise<T>): Promise<T> {
+  /**
+   * Calls `use`, and once more on a new connection if a replica refused it.
+   *
+   * @param key a key of the server that `use` talks to.
+   * @throws errors of the driver, or for a timeout.
+   */
+  async run<T>(key: string, use: (redis: RedisHandle) => Promise<T>): Promise<T> {
+    if (!this.#hasAsked) this.#askForDatabase();
+    if (this.#lastAnswer.isOld) await this.#replaceIfSilent(key);
     for (let isRepeated = false; ; isRepeated = true) {
       if (this.#moving !== undefined) await this.#moving;
       const redis = this.#current;
       try {
         const answer = await inTime(this.#clock, use(redis));
-        if (this.#isNew && redis === this.#current) {
-          this.#isNew = false;
-          this.#onMoved();
-        }
+        if (redis === this.#current) this.#heard();
         return answer;
       } catch (error) {
-        const open = this.#client.openConnection;
-        if (isRepeated || !isFromReplica(error) || open === undefined) throw error;
-        if (redis === this.#current) this.#moving ??= this.#move(open);
+        const { openConnection, findsPrimary } = this.#client;
+        if (isRepeated || !isFromReplica(error) || openConnection === undefined || findsPrimary) throw error;
+        if (redis === this.#current) this.#moving ??= this.#leaveReplica(key);
       }
     }
   }
@@ -52,16 +62,55 @@ export class Primary {
     this.#own?.close();
   }
 
-  async #move(open: NonNullable<RedisHandle['openConnection']>): Promise<void> {
-    // The user may have chosen the database with SELECT. Also, all earlier calls on this connection are answered before this one.
-    const said = await inTime(this.#clock, this.#current.send(['CLIENT', 'INFO'])).catch(() => '');
-    const [, database] = / db=(\d+)/.exec(String(said)) ?? [];
-    if (database !== undefined) this.#database ??= Number(database);
+  #heard(): void {
+    this.#lastAnswer.heard();
+    if (!this.#isNew) return;
+    this.#isNew = false;
+    this.#onMoved();
+  }
+
+  /** The user may have chosen the database with SELECT, and a dead connection cannot tell. No call waits for this answer. */
+  #askForDatabase(): void {
+    this.#hasAsked = true;
+    if (this.#client.isCluster || this.#client.openConnection === undefined) return;
+    this.#client.send(['CLIENT', 'INFO']).then(
+      (said) => {
+        const [, database] = / db=(\d+)/.exec(String(said)) ?? [];
+        if (database !== undefined) this.#database = Number(database);
+      },
+      (error) => {
+        this.#hasAsked = isRefusal(error);
+      },
+    );
+  }
+
+  async #replaceIfSilent(key: string): Promise<void> {
+    // A connection to another database would see other locks.
+    const knowsDatabase = this.#database !== undefined || this.#client.knowsDatabase;
+    if (!knowsDatabase || this.#client.openConnection === undefined) return;
+    const redis = this.#current;
+    const isAlive = await this.#lastAnswer.isAlive(() => ping(redis, key));
+    if (!isAlive && redis === this.#current) this.#move();
+  }
+
+  async #leaveReplica(key: string): Promise<void> {
+    // All earlier calls on this connection are answered before this one.
+    await inTime(this.#clock, ping(this.#current, key)).catch(() => {});
     this.#moving = undefined;
+    this.#move();
+  }
+
+  #move(): void {
     if (this.#closed) return;
     this.#own?.close();
-    this.#own = open(this.#database);
-    this.#current = { ...this.#client, send: this.#own.send };
+    this.#own = this.#client.openConnection?.(this.#database);
+    this.#current = { ...this.#client, ...this.#own };
+    this.#lastAnswer.heard();
     this.#isNew = true;
   }
+}
+
+/** An error counts as an answer: it comes from Redis, or from a driver that knows that it must reconnect. */
+function ping(redis: RedisHandle, key: string): Promise<unknown> {
+  return redis.send(['TIME'], { key }).catch(() => {});
 }

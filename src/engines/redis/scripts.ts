@@ -1,5 +1,6 @@
+import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../clock-token.ts';
 import { CLEAN_UP_MS, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
-import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
+import { LEAST_JUMP } from '../versions.ts';
 
 /*
  * The engine changes data in Redis only with these Lua scripts. Redis runs each script as one atomic step. Versions stay strings,
@@ -56,15 +57,16 @@ end
 /**
  * The beginning of all scripts that depend on the time. These scripts return { now, correction, value }.
  *
- * After a failover or a restart, Redis may have lost its latest writes, with versions that clients have already seen. Redis gets
- * a new replication id each time, so the scripts notice this. `take_over` then raises the version above all versions that may be
- * lost. It must run before a script renews a session or uses a new version.
+ * Versions keep up with the clock: `take_over` returns the lowest that a new one may be. It must run before a script renews a
+ * session or uses a new version.
  *
- * The longer ago the last stored renewal is, the more versions may be lost. So the version rises by an amount that grows with
- * this time. A fixed amount would not be enough: if the next server also fails at once, its own raise can be lost too. An empty
- * store may have lost all its data, so the time counts from {@link FIRST_MS}.
+ * After a failover or a restart, Redis may have lost its latest writes, with versions that clients have already seen, and may have
+ * another clock. Redis gets a new replication id each time, so `take_over` notices this, and goes some seconds ahead of the clock.
+ * If the version was even further ahead, as after a floor, the clock does not help. It then rises by as much as a server can have
+ * used since the last stored write. A fixed amount would not be enough: if the next server also fails at once, its own raise can be
+ * lost too.
  *
- * Some servers hide their replication id. There the version keeps up with the time, so each server continues above the others.
+ * Some servers hide their replication id. There the version always stays some seconds ahead of the clock.
  *
  * @param field Lua for one more field of `state` to read, as `state[4]`.
  */
@@ -85,21 +87,22 @@ local function alive(id)
   if expires then finish(id) end
   return false
 end
-local took_over = false
+local lowest
 local function take_over()
-  if took_over then return end
-  took_over = true
+  if lowest then return lowest end
+  lowest = ${tokenAtExpression('wall', 'math.min', 'math.max')}
   local said = replication()
-  if state[3] and string.find(said, 'master_replid:' .. state[3], 1, true) then return end
+  if state[3] and string.find(said, 'master_replid:' .. state[3], 1, true) then return lowest end
   local server = string.match(said, 'master_replid:(%w+)') or 'unknown'
-  if state[3] ~= server then
-    call('INCRBY', VERSION, string.format('%.0f', ${LEAST_JUMP} + ${VERSIONS_PER_MS} * (now - renewed)))
-    call('HSET', STATE, 'server', server, 'renewed', now)
-  end
-  local least = ${LEAST_JUMP} + ${VERSIONS_PER_MS} * (now - ${FIRST_MS})
-  if server == 'unknown' and tonumber(call('GET', VERSION) or 0) < least then
-    call('SET', VERSION, string.format('%.0f', least))
-  end
+  local ahead = lowest + ${LEAST_JUMP}
+  if server == 'unknown' or state[3] then lowest = ahead end
+  if state[3] == server then return lowest end
+  local stored = tonumber(call('GET', VERSION) or 0)
+  local lost = state[2] and ${TOKENS_PER_MS} * (now - renewed) or 0
+  if stored + lost > ahead then call('INCRBY', VERSION, string.format('%.0f', ${LEAST_JUMP} + lost))
+  elseif stored < lowest then call('SET', VERSION, string.format('%.0f', lowest)) end
+  call('HSET', STATE, 'server', server, 'renewed', now)
+  return lowest
 end
 `;
 }
@@ -129,12 +132,13 @@ end
  * Reads keys and ranges of keys.
  *
  * ARGV: 1 JSON { k: keys, r: ranges [lower bound, upper bound, limit] }. The bounds have the form that the command ZRANGEBYLEX
- * needs.
+ * needs. 2 "1" if a replica may answer.
  *
  * Returns first a list with the stored text of each key, or false if the key does not exist. Then comes a flat list for each
  * range: key, stored text, key, stored text, and so on. A stored text is a version, a colon and the value.
  */
-export const READ = `${PRELUDE}${ONLY_ON_PRIMARY}
+export const READ = `${PRELUDE}
+if ARGV[2] ~= '1' then ${ONLY_ON_PRIMARY} end
 local query = cjson.decode(ARGV[1])
 local values = {}
 for i, key in ipairs(query.k) do values[i] = call('HGET', VALUES, key) end
@@ -184,12 +188,14 @@ return { now, correction, living }
 `;
 
 /**
- * Returns for each session the time until it expires, in ms. The time is 0 if the session has ended. This script renews no
- * session.
+ * Returns for each session the time until it expires, in ms. The time is 0 if the session has ended. This script writes
+ * nothing.
  *
  * ARGV: the ids of the sessions.
  */
-export const TIMES_LEFT = `${TIMED}
+export const TIMES_LEFT = `${PRELUDE}
+local time, state = call('TIME'), call('HMGET', STATE, 'correction', 'renewed')
+local now = math.max(time[1] * 1000 + math.floor(time[2] / 1000) + (state[1] or 0), tonumber(state[2] or 0))
 local left = {}
 for i, id in ipairs(ARGV) do left[i] = math.max(0, math.floor(tonumber(call('ZSCORE', EXPIRY, id) or now) - now)) end
 return left
@@ -256,9 +262,12 @@ return 1
  *
  * ARGV: 1 the version.
  */
-export const RAISE = `${PRELUDE}
+export const RAISE = `${TIMED}
+local function is_below(version) return #version < #ARGV[1] or (#version == #ARGV[1] and version < ARGV[1]) end
 local before = call('GET', VERSION) or '0'
-local least = ARGV[1]
-if #least > #before or (#least == #before and least > before) then call('SET', VERSION, least) end
+if is_below(before) then
+  take_over()
+  if is_below(call('GET', VERSION) or '0') then call('SET', VERSION, ARGV[1]) end
+end
 return before
 `;

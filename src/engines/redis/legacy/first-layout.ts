@@ -2,8 +2,8 @@
  * Lua that converts a store of the release 4c317ed, which also has format 1. It follows `PRELUDE`. Each conversion is one command.
  *
  * That release kept ended sessions in a set, and did not note which server used the last version. Without that note, the next
- * version would jump as after a failover, and a fence with a small `maxJump` would refuse it. So the note is added, unless this
- * server was promoted: then it may indeed lack versions.
+ * version, if it is ahead of the clock, would jump as after a failover. So the note is added, unless this server was promoted: then it
+ * may indeed lack versions.
  */
 export const CONVERT_FIRST_LAYOUT = `
 local probed = redis.pcall('ZSCORE', ENDED, '')

@@ -18,8 +18,19 @@ const CHOOSE = `
 redis.call('SETNX', KEYS[2], ARGV[1])
 return redis.call('GET', KEYS[2])`;
 
+/**
+ * Whether the store can only be in one place, so that no round trip has to ask. Preparing then chooses it, with
+ * {@link CHOOSE_ONLY_PLACE}. A cluster that moves the slot would refuse that script for a key that is missing.
+ */
+export function hasOnePlace({ keyPrefix, isCluster }: RedisHandle): boolean {
+  return keyPrefix === '' && !isCluster;
+}
+
+/** Lua for a new store. KEYS: 9 place, if the client {@link hasOnePlace}. */
+export const CHOOSE_ONLY_PLACE = `if KEYS[9] then call('SETNX', KEYS[9], '${HERE}') end`;
+
 /** The text before the keys of a store: the client's `keyPrefix`, or nothing. @throws StoreUnusableError; errors of the driver */
-export async function keyPrefixOf(redis: RedisHandle, tag: string): Promise<string> {
+export async function keyPrefixOf(redis: RedisHandle, tag: string, readOnly: boolean): Promise<string> {
   const { keyPrefix } = redis;
   const run = (script: string, before: string, ...args: string[]) =>
     runScript(redis, script, [`${before}${tag}:format`, `${before}${tag}:place`], args);
@@ -30,7 +41,8 @@ export async function keyPrefixOf(redis: RedisHandle, tag: string): Promise<stri
     if (isMisplaced && place === 'unclaimed') throw twoStores(keyPrefix, tag);
     // An unprefixed store of a release stays unclaimed, because clients with a `keyPrefix` may share it.
     if (keyPrefix === '' && place === 'unclaimed') return '';
-    place = await run(CHOOSE, keyPrefix, isMisplaced ? UNPREFIXED : HERE);
+    const choice = isMisplaced ? UNPREFIXED : HERE;
+    place = readOnly ? choice : await run(CHOOSE, keyPrefix, choice);
   }
   return place === UNPREFIXED ? '' : keyPrefix;
 }

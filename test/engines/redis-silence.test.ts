@@ -1,0 +1,121 @@
+import { connect, createServer } from 'node:net';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { systemClock } from '../../src/clock.ts';
+import { redisEngine } from '../../src/engines/redis/index.ts';
+import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { RedisFixture } from './redis-fixture.ts';
+import { haveRedis } from './redis-server.ts';
+
+/** A gateway that can forget its connections without telling either end. */
+async function gateway(target: number) {
+  const pairs = [];
+  const server = createServer((near) => {
+    const far = connect(target, '127.0.0.1');
+    for (const socket of [near, far]) socket.on('error', () => {});
+    near.pipe(far).pipe(near);
+    pairs.push([near, far]);
+  });
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => {
+    for (const socket of pairs.flat()) socket.destroy();
+    server.close();
+  });
+  const drop = (from = 0) => {
+    for (const [near, far] of pairs.slice(from)) {
+      near.unpipe(far);
+      far.unpipe(near);
+    }
+  };
+  return { port: server.address().port, drop };
+}
+
+/** The real clock, whose date can skip ahead as after a freeze. */
+function freezable() {
+  let frozenMs = 0;
+  const clock = new Proxy(systemClock, {
+    get: (target, name) => {
+      if (name === 'wallMs') return () => target.wallMs() + frozenMs;
+      return typeof target[name] === 'function' ? target[name].bind(target) : target[name];
+    },
+  });
+  const freeze = () => {
+    frozenMs += 12_000;
+  };
+  return { clock, freeze };
+}
+
+const LOGIN = { username: 'app', password: 'dummy' };
+const DRIVERS = {
+  ioredis: async (port) => {
+    const client = new Redis({ host: '127.0.0.1', port, ...LOGIN }).on('error', () => {});
+    onTestFinished(() => client.disconnect());
+    return client;
+  },
+  'node-redis': (port) => {
+    const client = createClient({ socket: { host: '127.0.0.1', port }, ...LOGIN }).on('error', () => {});
+    onTestFinished(() => client.destroy());
+    return client.connect();
+  },
+};
+
+describe.skipIf(!haveRedis()).each(Object.keys(DRIVERS))(
+  'connections of %s that die in silence',
+  (driver) => {
+    const redis = new RedisFixture();
+    beforeAll(async () => {
+      await redis.server.start();
+      const admin = redis.connect();
+      await admin.call('ACL', 'SETUSER', 'app', 'on', '>dummy', '~*', '&*', '+@all');
+      await admin.call('ACL', 'SETUSER', 'default', 'off');
+    });
+    afterAll(() => redis.stop());
+
+    async function start() {
+      const [way, { clock, freeze }, prefix] = [
+        await gateway(redis.server.port),
+        freezable(),
+        redis.newPrefix(),
+      ];
+      const open = async (port, options = {}) => {
+        const client = await DRIVERS[driver](port);
+        await client.select(3);
+        const engine = redisEngine({ client, prefix, ...options });
+        onTestFinished(() => engine.close());
+        return engine;
+      };
+      const [engine, other] = [await open(way.port, { clock }), await open(redis.server.port)];
+      const heard = [];
+      const listen = (inbox) => engine.subscribe(inbox, () => heard.push(inbox));
+      const hears = async (inbox) => {
+        const send = () => mustCommit(other, { ...put('y', 'any'), messages: [{ inbox, text: '' }] });
+        await expect.poll(() => send().then(() => heard), { timeout: 10_000 }).toContain(inbox);
+      };
+      listen('early');
+      await mustCommit(engine, put('x', 'any'));
+      return { engine, way, freeze, listen, hears };
+    }
+
+    it('L5: the next calls work, with the same login and database, and messages arrive again', async () => {
+      const { engine, way, freeze, hears } = await start();
+      await engine.openSession('s', 60_000);
+      for (let round = 0; round < 2; round += 1) {
+        way.drop();
+        freeze();
+        const [alive, entries] = await Promise.all([engine.keepAlive(['s']), engine.list('x', 1)]);
+        expect([alive, entries.length]).toEqual([new Set(['s']), 1]);
+      }
+      await hears('early');
+    }, 30_000);
+
+    it('L3: a new subscription replaces a dead connection for messages', async () => {
+      const { way, freeze, listen, hears } = await start();
+      way.drop(1);
+      freeze();
+      listen('late');
+      await hears('late');
+      await hears('early');
+    }, 30_000);
+  },
+);
