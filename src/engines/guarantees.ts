@@ -52,8 +52,9 @@ export const mysqlGuarantees: EngineGuarantees = {
     'what the database survives, as it is run (innodb_flush_log_at_trx_commit, sync_binlog, its replicas)',
   expiryDecidedBy: "the database's clock, corrected if it jumps",
   tokensRestOn:
-    'a counter of the server, read while the lock is locked; it jumps ahead after a restart or a failover',
-  wakeUp: 'direct within a process; other processes look at least every 40 ms while they wait',
+    'a counter of the server, read while the lock is locked; it keeps up with the clock, and jumps ahead after a restart or a failover',
+  wakeUp:
+    'direct within a process; other processes look every 40 ms, and every 500 ms once they have waited for 3 s',
   durable: true,
   mutualExclusion: 'yes',
   needsFencing: true,

@@ -2,6 +2,7 @@ import { createPool as callbackPool } from 'mysql2';
 import { createPool } from 'mysql2/promise';
 import { Pool } from 'pg';
 import { describe, expect, it } from 'vitest';
+import { settingsOfAddress } from '../../src/engines/mysql/address.ts';
 import { mysqlEngine } from '../../src/engines/mysql/index.ts';
 import { connect } from '../../src/index.ts';
 import { freePort } from './server-tools.ts';
@@ -12,10 +13,12 @@ describe('the MySQL engine refuses', () => {
   it.each([
     [`mysql://app:s3cret@${at}`, /a database/],
     [`mariadb://app:s3cret@${at}/`, /a database/],
-    [`mysql://app:s3cret@${at}/app?ssl-mode=REQUIRED`, /mysql2 ignores "ssl-mode"/],
-    [`mysql://app:s3cret@${at}/app?sslaccept=strict`, /mysql2 ignores "sslaccept"/],
-    [`mysql://app:s3cret@${at}/app?ssl=true`, /ssl=\{\}/],
-    [`mysql://app:s3cret%@${at}/app`, /mysql2 accepts/],
+    [`mysql://app:s3cret@${at}/app?ssl-mode=MAYBE`, /ssl-mode is one of/],
+    [`mysql://app:s3cret@${at}/app?sslaccept=constructor`, /sslaccept is one of/],
+    [`mysql://app:s3cret@${at}/app?sslidentity=me.p12`, /"sslidentity", which mysql2 ignores/],
+    [`mysql://app:s3cret@${at}/app?ssl={"rejectUnauthorized":false}&sslaccept=strict`, /either/],
+    [`mysql://app:s3cret@${at}/app?ssl=yes`, /mysql2 accepts/],
+    [`mysql://app:s3cret%@${at}/app`, /percent-encoded/],
     [`mysql://app:s3cret#1@${at}/app`, /percent-encoded/],
   ])('the address %s, without showing its password', async (address, why) => {
     const error = await connect(address).catch((each) => each);
@@ -35,6 +38,31 @@ describe('the MySQL engine refuses', () => {
       message: expect.stringMatching(why),
     });
   });
+});
+
+const [ENCRYPTED, TRUSTED, NAMED] = [
+  [false, false],
+  [true, false],
+  [true, true],
+].map(([rejectUnauthorized, verifyIdentity]) => ({ rejectUnauthorized, verifyIdentity }));
+const [FILE, PEM] = [import.meta.filename, expect.any(Buffer)];
+
+it.each([
+  ['ssl-mode=DISABLED', undefined],
+  ['useSSL=false&verifyServerCertificate=false&connection_limit=5', undefined],
+  ['ssl-mode=REQUIRED', ENCRYPTED],
+  ['sslmode=prefer', ENCRYPTED],
+  ['sslaccept=accept_invalid_certs', ENCRYPTED],
+  ['useSSL=true&verifyServerCertificate=true', TRUSTED],
+  ['ssl=true', NAMED],
+  ['sslMode=VERIFY_IDENTITY', NAMED],
+  ['sslaccept=strict&ssl-mode=DISABLED', NAMED],
+  [`ssl-ca=${FILE}`, { ...TRUSTED, ca: PEM }],
+  [`sslcert=${FILE}&sslaccept=strict`, { ...NAMED, ca: PEM }],
+  [`ssl-mode=REQUIRED&ssl-cert=${FILE}&ssl-key=${FILE}`, { ...ENCRYPTED, cert: PEM, key: PEM }],
+])('an address of MySQL with ?%s gets as much TLS as it asks for', (query, ssl) => {
+  const uri = `mysql://app:p%40ss@${at}/app`;
+  expect(settingsOfAddress('db', `${uri}?${query}`)).toEqual({ uri, ssl });
 });
 
 it('L5: where no MySQL listens, the error is definite', async () => {

@@ -1,5 +1,5 @@
 import { loadMysql2 } from '../../engines/driver.ts';
-import { settingsOfAddress } from '../../engines/mysql/settings.ts';
+import { settingsOfAddress } from '../../engines/mysql/address.ts';
 import { mysqlFence } from '../../fences/mysql/index.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import { type GuardedDatabase, withoutGuards } from './guarded-database.ts';

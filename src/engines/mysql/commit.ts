@@ -1,9 +1,10 @@
 import { groupBy } from '../../builtins.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
-import { type Database, transaction } from './database.ts';
+import { type Database, failIf, transaction } from './database.ts';
+import { isMarked } from './schema.ts';
 import { IS_SURELY_ALIVE } from './sessions.ts';
 import { BY_ID, bytes, idIn, type Tables } from './sql.ts';
-import { moveBase, presentVersion, stepOf, WINDOW } from './versions.ts';
+import { catchUp, lags, moveBase, presentVersion, stepOf, WINDOW } from './versions.ts';
 
 /** The results of a batch. `doubtful`: nothing was committed, because one of these sessions may have ended. */
 export type Attempt = CommitResult[] | { readonly doubtful: readonly string[] };
@@ -67,13 +68,16 @@ function script(tables: Tables, writes: readonly ConditionalWrite[], sessions: r
   const locked = new Map<string, string>();
   const each = writes.flatMap((write, i) => statementsOf(tables, write, i, locked));
   const steps = writes.map((_, i) => `@step${i}`);
-  const isInWindow = `${steps[0]} > 0 AND ${steps.at(-1)} < ${WINDOW}`;
+  const isValid = `${steps[0]} > 0 AND ${steps.at(-1)} < ${WINDOW} AND NOT ${lags(`@base + LEAST(${steps[0]}, ${WINDOW})`)}`;
+  const isWhole = failIf(`base_version IS NULL OR NOT ${isMarked(tables)}`);
   const outcomes = writes.map((_, i) => `CONCAT_WS(',', @step${i}, @differing${i})`);
   return [
+    ...catchUp(tables),
     ...transaction([
       ...lock(entry, locked),
-      `SELECT base_version, ${writes.map(() => stepOf())} INTO @base, ${steps} FROM ${meta}`,
-      `SELECT COUNT(*) = ${sessions.length}, COUNT(*) = ${sessions.length} AND ${isInWindow} INTO @alive, @go
+      `SELECT ${isWhole}, base_version, ${writes.map(() => stepOf())} INTO @guard, @base, ${steps}
+        FROM (SELECT 1) one LEFT JOIN ${meta} ON TRUE`,
+      `SELECT COUNT(*) = ${sessions.length}, COUNT(*) = ${sessions.length} AND ${isValid} INTO @alive, @go
         FROM ${session} ${BY_ID} WHERE ${idIn(sessions)} AND ${IS_SURELY_ALIVE} LOCK IN SHARE MODE`,
       ...each,
     ]),

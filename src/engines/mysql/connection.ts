@@ -4,8 +4,9 @@ import type { Clock } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { loadMysql2 } from '../driver.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
-import { notConnected } from './failures.ts';
-import type { Settings } from './settings.ts';
+import { LastAnswer } from '../last-answer.ts';
+import type { Settings } from './address.ts';
+import { notLoggedIn } from './failures.ts';
 
 /** The rows of one statement. Each value is a text, and NULL is the empty text. */
 export type Rows = readonly (readonly string[])[];
@@ -46,14 +47,20 @@ export class Connection {
   readonly #driver: DriverWithSocket;
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
+  readonly #lastAnswer: LastAnswer;
   #mostBytes = Number.POSITIVE_INFINITY;
+  #isLoggedIn = false;
   #isOpen = true;
 
   private constructor(driver: DriverWithSocket, clock: Clock, signal: AbortSignal) {
     this.#driver = driver;
     this.#clock = clock;
+    this.#lastAnswer = new LastAnswer(clock);
     driver.stream?.unref?.();
     this.#signal = signal;
+    driver.once('connect', () => {
+      this.#isLoggedIn = true;
+    });
     driver.on('error', this.destroy).on('end', this.destroy);
     signal.addEventListener('abort', this.destroy);
     if (signal.aborted) this.destroy();
@@ -61,7 +68,8 @@ export class Connection {
 
   /**
    * @param signal destroys the connection, also while it opens.
-   * @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed
+   * @throws EngineUnavailableError; InvalidArgumentError for wrong settings; StoreUnusableError if `mysql2` is not installed,
+   * or the login is refused
    */
   static async open(settings: Settings, clock: Clock, signal: AbortSignal): Promise<Connection> {
     const { createConnection } = await loadMysql2();
@@ -77,21 +85,33 @@ export class Connection {
       );
     }
     try {
-      const [rows] = await connection.run(SET_UP);
-      connection.#mostBytes = Number(rows?.[0]?.[0]);
       // Some clusters refuse `GET_LOCK`. There, only the server's own time limits end a statement.
-      await connection.run([`DO GET_LOCK('${connection.name}', 0)`]).catch((error) => {
-        if (error instanceof NoAnswerError || !connection.isOpen) throw error;
-      });
+      const [rows] = await connection
+        .run([...SET_UP, `DO GET_LOCK('${connection.name}', 0)`])
+        .catch((error) => {
+          if (error instanceof NoAnswerError || !connection.#isLoggedIn || !connection.isOpen) throw error;
+          return connection.run(SET_UP);
+        });
+      connection.#mostBytes = Number(rows?.[0]?.[0]);
       return connection;
     } catch (error) {
       connection.destroy();
-      throw notConnected(messageOf(error) || 'no connection', error);
+      throw notLoggedIn(error);
     }
   }
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  /** Whether a gateway may have dropped the connection. */
+  get isOld(): boolean {
+    return this.#lastAnswer.isOld;
+  }
+
+  /** Asks the server if {@link isOld}. */
+  isAlive(): Promise<boolean> {
+    return this.#lastAnswer.isAlive(() => this.#send('DO 0', false));
   }
 
   /**
@@ -109,15 +129,23 @@ export class Connection {
         `below max_allowed_packet, ${this.#mostBytes} bytes`,
         sql.length,
       );
-    const answer = new Promise<Rows[]>((resolve, reject) => {
+    return inTime(
+      this.#clock,
+      this.#send(sql, statements.length > 1),
+      (why) => new NoAnswerError(why),
+      limitMs,
+    );
+  }
+
+  #send(sql: string, areSeveral: boolean): Promise<Rows[]> {
+    return new Promise((resolve, reject) => {
       this.#driver.query({ sql, ...AS_TEXT }, (error, results) => {
-        if (error === null)
-          resolve([statements.length > 1 ? results : [results]].flat().filter(Array.isArray));
+        this.#lastAnswer.heard();
+        if (error === null) resolve([areSeveral ? results : [results]].flat().filter(Array.isArray));
         // The driver's error has the whole text of the statements.
         else reject(Object.assign(error, { sql: undefined }));
       });
     });
-    return inTime(this.#clock, answer, (why) => new NoAnswerError(why), limitMs);
   }
 
   /** Logs out. The server counts a connection that just ends as aborted. */

@@ -3,9 +3,9 @@ import { withResolvers } from '../../builtins.ts';
 import { type Clock, within } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS, CREATION_LIMIT_MS } from '../failures.ts';
+import type { Settings } from './address.ts';
 import { Connection, NoAnswerError, type Rows, USUAL_IDLE_LIMIT } from './connection.ts';
-import { isOutdated, isRefusal, notConnected } from './failures.ts';
-import type { Settings } from './settings.ts';
+import { errnoOf, isOutdated, isRefusal, NO_SUCH_TABLE, notConnected } from './failures.ts';
 
 /** Longest time that a connection without an answer keeps its place in the pool, in ms. */
 const KILL_LIMIT_MS = 1000;
@@ -81,6 +81,10 @@ export class Connections {
     };
     try {
       while (connection?.isOpen === false) connection = pool.idle.pop();
+      if (connection?.isOld && !(await connection.isAlive())) {
+        this.#dropOld(connection);
+        connection = undefined;
+      }
       connection ??= await this.#open();
       const results = await connection.run(statements);
       giveBack();
@@ -91,13 +95,13 @@ export class Connections {
     }
   }
 
-  /** Runs statements that create tables, on a connection with longer time limits. */
-  async create(statements: readonly string[]): Promise<void> {
+  /** Runs statements that create tables, on a connection of their own. @param limitS how long each may wait for others. */
+  async create(statements: readonly string[], limitS = CREATION_LIMIT_MS / 1000 - 1): Promise<void> {
     const connection = await this.#open();
-    const limitS = CREATION_LIMIT_MS / 1000 - 1;
     const patience = `SET lock_wait_timeout = ${limitS}, innodb_lock_wait_timeout = ${limitS}`;
     try {
-      await connection.run([patience, ...statements], CREATION_LIMIT_MS);
+      // In a script, MySQL would keep the semicolon in the text of a trigger, and could not restore its dump.
+      for (const each of [patience, ...statements]) await connection.run([each], CREATION_LIMIT_MS);
     } finally {
       connection.close();
     }
@@ -117,6 +121,13 @@ export class Connections {
     await Promise.allSettled(this.#running);
   }
 
+  /** What has dropped one idle connection has probably dropped the others too. */
+  #dropOld(dead: Connection): void {
+    dead.destroy();
+    for (const { idle } of Object.values(this.#pools))
+      for (const each of idle) if (each.isOld) each.destroy();
+  }
+
   #open(): Promise<Connection> {
     return Connection.open(this.#settings, this.#clock, this.#ending.signal);
   }
@@ -124,7 +135,7 @@ export class Connections {
   /** Ends what failed statements have left in the server. Until then, their connection keeps its place in the pool. */
   async #recover(connection: Connection | undefined, error: unknown): Promise<void> {
     if (connection === undefined || error instanceof InvalidArgumentError) return;
-    if (isRefusal(error) && !isOutdated(error)) {
+    if (isRefusal(error) && (!isOutdated(error) || errnoOf(error) === NO_SUCH_TABLE)) {
       await connection.run(['ROLLBACK', USUAL_IDLE_LIMIT]).catch(() => connection.destroy());
       return;
     }

@@ -1,9 +1,10 @@
+import { randomBytes } from 'node:crypto';
 import { type Clock, sleep } from '../../clock.ts';
-import { ClosedError, StoreCorruptError } from '../../errors.ts';
+import { ClosedError } from '../../errors.ts';
 import { type Rows, USUAL_IDLE_LIMIT } from './connection.ts';
 import type { Connections, Lane } from './connections.ts';
 import { DEADLOCK, errnoOf, isOutdated, toPawlError } from './failures.ts';
-import { FORMAT, inspect } from './schema.ts';
+import { checkTables, FORMAT, prepareTables } from './schema.ts';
 import { IS_READ_ONLY, type Tables, WALL_MS } from './sql.ts';
 
 /** The maximum number of retries of statements that MySQL has refused for a passing reason. */
@@ -17,22 +18,45 @@ export function transaction(statements: readonly string[]): string[] {
   return ['SET wait_timeout = 2', 'START TRANSACTION', ...statements, 'COMMIT', USUAL_IDLE_LIMIT];
 }
 
+/**
+ * An expression that makes its statement fail if a condition is true. The engine then checks the server and the tables, and tries
+ * again. Outside a stored program, no statement raises an error on a condition. So this one adds 1 to the highest number.
+ */
+export function failIf(condition: string): string {
+  return `~0 + (${condition})`;
+}
+
 /** Runs the engine's statements. */
 export class Database {
   readonly tables: Tables;
   readonly #connections: Connections;
   readonly #clock: Clock;
   readonly #guard: string;
+  readonly #isReadOnly: boolean;
+  readonly #id = randomBytes(8).toString('hex');
+  #calls = 0;
+  #preparing: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(connections: Connections, tables: Tables, clock: Clock) {
+  /** @param isReadOnly whether the engine only looks. Then it repairs nothing, and accepts a replica. */
+  constructor(connections: Connections, tables: Tables, clock: Clock, isReadOnly: boolean) {
+    this.#isReadOnly = isReadOnly;
     this.tables = tables;
     this.#connections = connections;
     this.#clock = clock;
-    // Outside a stored program, no statement raises an error on a condition. So this one adds 1 to the highest number. It also
-    // stops reads, because a former primary may have outdated data.
-    this.#guard = `SELECT MAX(correction_ms), ${WALL_MS} + MAX(correction_ms), ~0 + (COUNT(*) = 0 OR MAX(format) <> ${FORMAT} OR ${IS_READ_ONLY})
-      INTO @correction, @now, @guard FROM ${tables.meta}`;
+    // This also stops reads, because a former primary may have outdated data.
+    const isUnusable = `COUNT(*) = 0 OR MAX(format) <> ${FORMAT} OR ${isReadOnly ? 'FALSE' : IS_READ_ONLY}`;
+    this.#guard = `MAX(correction_ms), ${WALL_MS} + MAX(correction_ms), ${failIf(isUnusable)}
+      INTO @call, @correction, @now, @guard FROM ${tables.meta}`;
+  }
+
+  /** Checks the server, and creates what is missing. Calls at the same time share one attempt. See `schema.ts` for the errors. */
+  prepare(): Promise<void> {
+    const prepare = this.#isReadOnly ? checkTables : prepareTables;
+    this.#preparing ??= prepare(this.#connections, this.tables, this.#clock).finally(() => {
+      this.#preparing = undefined;
+    });
+    return this.#preparing;
   }
 
   /**
@@ -40,18 +64,20 @@ export class Database {
    * store's time in ms, and `@correction`: see `store-clock.ts`. After a deadlock, all of them run again.
    *
    * @returns the rows of those statements that return rows.
-   * @throws EngineUnavailableError, InvalidArgumentError, StoreVersionError, StoreCorruptError, ClosedError
+   * @throws EngineUnavailableError, InvalidArgumentError, StoreVersionError, StoreCorruptError, StoreUnusableError, ClosedError
    */
   async run(statements: readonly string[], lane?: Lane): Promise<Rows[]> {
     try {
       for (let retries = 0; ; retries += 1) {
         this.checkOpen();
         try {
-          return await this.#connections.run([this.#guard, ...statements], lane);
+          // No two calls have the same text, so no cache of queries can answer one.
+          const guard = `SELECT '${this.#id} ${this.#calls++}', ${this.#guard}`;
+          return await this.#connections.run([guard, ...statements], lane);
         } catch (error) {
           if (retries === RETRIES) throw error;
-          // The connections were replaced, and the address may point at the new primary by now.
-          if (isOutdated(error)) await this.#checkAgain();
+          // The tables may have been emptied or dropped. Or the address may point at the new primary by now.
+          if (isOutdated(error)) await this.prepare();
           else if (errnoOf(error) === DEADLOCK) await sleep(this.#clock, retries);
           else throw error;
         }
@@ -68,10 +94,5 @@ export class Database {
   close(): Promise<void> {
     this.#isClosed = true;
     return this.#connections.close();
-  }
-
-  async #checkAgain(): Promise<void> {
-    if (!(await inspect(this.#connections, this.tables)))
-      throw new StoreCorruptError(`The table ${this.tables.meta}`, 'its row is missing');
   }
 }

@@ -1,10 +1,14 @@
-import { InvalidArgumentError, PawlError } from '../../errors.ts';
+import { InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 export const DEADLOCK = 1213;
 /** A number is out of range. The guard of `database.ts` fails with this error. */
 const OUT_OF_RANGE = 1690;
-const NO_SUCH_TABLE = 1146;
+export const NO_SUCH_TABLE = 1146;
+/** The table was emptied or created after the statement had begun. */
+const TABLE_CHANGED = 1412;
+/** The account that owns a trigger does not exist. */
+const NO_DEFINER = 1449;
 export const NOT_ALLOWED = [1044, 1142, 1143];
 const READ_ONLY = [1290, 1792, 1836];
 const TOO_LONG = 1406;
@@ -15,6 +19,7 @@ const STATEMENT_BINLOG = 1665;
 /** The errors that only happen before a commit. Others, such as an interrupted statement, can also come after it. */
 const REFUSALS = [
   ...[DEADLOCK, OUT_OF_RANGE, NO_SUCH_TABLE, TOO_LONG, LOCK_WAIT_TIMEOUT, TABLE_FULL, STATEMENT_BINLOG],
+  ...[TABLE_CHANGED, NO_DEFINER],
   ...NOT_ALLOWED,
   ...READ_ONLY,
 ];
@@ -30,12 +35,44 @@ export function isRefusal(error: unknown): boolean {
 
 /** Whether the server is no longer the primary, or its tables have changed. */
 export function isOutdated(error: unknown): boolean {
-  return [OUT_OF_RANGE, ...READ_ONLY].includes(errnoOf(error));
+  return [OUT_OF_RANGE, NO_SUCH_TABLE, TABLE_CHANGED, ...READ_ONLY].includes(errnoOf(error));
 }
 
 /** The error if Pawl has no connection, and so has sent nothing. */
 export function notConnected(why: string, cause?: unknown): PawlError {
   return unavailable('MySQL', why, 'definite', cause);
+}
+
+/** What to do about a login that the server or the driver refuses, by the code and the text of the driver's error. */
+const LOGIN_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /^ER_(BAD_DB|DBACCESS_DENIED)_ERROR/,
+    'Check the name of the database, and that the account has rights in it',
+  ],
+  [
+    /^ER_(ACCESS_DENIED|HOST_NOT_PRIVILEGED|ACCOUNT_HAS_BEEN_LOCKED|MUST_CHANGE_PASSWORD)/,
+    'Check the user and the password, and whether the account needs TLS',
+  ],
+  [/insecure transport/, 'Use TLS, for example with ssl-mode=VERIFY_IDENTITY in the address'],
+  [/^HANDSHAKE_NO_SSL_SUPPORT/, 'Give the server a certificate, or remove TLS from the address'],
+  [
+    /^HANDSHAKE_SSL_ERROR.*cert/is,
+    'Check the name of the host, and pass the certificate of its authority with ssl-ca',
+  ],
+  [
+    /^(AUTH_SWITCH_PLUGIN_ERROR|ER_NOT_SUPPORTED_AUTH_MODE|MYSQL_CLEAR_PASSWORD)|allowPublicKeyRetrieval/,
+    'Check the options for the login',
+  ],
+];
+
+/** The error for a connection that could not be opened. A refused login is no outage. */
+export function notLoggedIn(cause: unknown): PawlError {
+  const said = messageOf(cause) || 'no connection';
+  const advice = LOGIN_ADVICE.find(([pattern]) =>
+    pattern.test(`${(cause as { code?: unknown }).code} ${said}`),
+  )?.[1];
+  if (advice === undefined) return notConnected(said, cause);
+  return new StoreUnusableError('The MySQL database', `${said.replace(/\.$/, '')}. ${advice}`, { cause });
 }
 
 export function readOnly(): PawlError {
@@ -49,8 +86,9 @@ export function toPawlError(error: unknown): PawlError {
   const refused = (advice: string) => unavailable('MySQL', said, 'definite', error, advice);
   if (errno === TOO_LONG) return new InvalidArgumentError('key', 'short enough for MySQL', said);
   if (READ_ONLY.includes(errno)) return readOnly();
-  if (NOT_ALLOWED.includes(errno)) return refused('Grant the rights that docs/engines.md lists.');
+  if (NOT_ALLOWED.includes(errno)) return refused('Grant the rights that docs/databases/mysql.md lists.');
   if (errno === NO_SUCH_TABLE) return refused('Run "pawl migrate".');
+  if (errno === NO_DEFINER) return refused('Run "pawl migrate" as root.');
   if (errno === STATEMENT_BINLOG) return refused('Set binlog_format to ROW or MIXED.');
   return unavailable('MySQL', said, isRefusal(error) ? 'definite' : 'indefinite', error);
 }

@@ -25,29 +25,51 @@ const WARNINGS: Readonly<
   group_replication_single_primary_mode: (value) => value === 'OFF' && SEVERAL_WRITERS,
 };
 
-/** If one of these has a value other than `OFF`, a commit waits for another server. */
-const WAITS_FOR_REPLICAS = [
-  'rpl_semi_sync_source_enabled',
-  'rpl_semi_sync_master_enabled',
-  'group_replication_group_name',
-  'wsrep_on',
-];
+/** Whether commits wait for a replica now. Without an answer in time, the server goes on alone, and these are `OFF`. */
+const SEMI_SYNC = ['Rpl_semi_sync_source_status', 'Rpl_semi_sync_master_status'];
+/** How many other servers confirm commits now. Galera counts this server too. */
+const PARTNERS = { Rpl_semi_sync_source_clients: 0, Rpl_semi_sync_master_clients: 0, wsrep_cluster_size: 1 };
+const SET_TO_WAIT = ['rpl_semi_sync_source_enabled', 'rpl_semi_sync_master_enabled', 'wsrep_on'];
+const GROUP = 'group_replication_group_name';
 
 /** Checks the settings of the server that decide whether locks can be lost or granted twice. */
 export async function settingsFindings(database: Database): Promise<Finding[]> {
-  const names = [...Object.keys(WARNINGS), ...WAITS_FOR_REPLICAS, 'log_bin'].map((name) => `'${name}'`);
-  const [rows = []] = await database.run([`SHOW GLOBAL VARIABLES WHERE Variable_name IN (${names})`]);
-  const all = new Map(rows.map(([name = '', value = '']) => [name, value]));
+  const named = (...names: string[]) => `WHERE Variable_name IN (${names.map((name) => `'${name}'`)})`;
+  const results = await database.run([
+    `SHOW GLOBAL VARIABLES ${named(...Object.keys(WARNINGS), ...SET_TO_WAIT, GROUP, 'log_bin')}`,
+    `SHOW GLOBAL STATUS ${named(...SEMI_SYNC, ...Object.keys(PARTNERS))}`,
+  ]);
+  const all = new Map(results.flat().map(([name = '', value = '']) => [name, value]));
   const findings = Object.entries(WARNINGS).flatMap(([name, warningFor]) => {
     const value = all.get(name);
     return value === undefined
       ? []
       : [{ setting: `${name} ${value}`, warning: warningFor(value, all) || null }];
   });
-  if (all.get('log_bin') !== 'ON') return findings;
-  const waits = WAITS_FOR_REPLICAS.some((name) => (all.get(name) || 'OFF') !== 'OFF');
-  const warning = waits ? null : 'a failover to a replica loses grants that it had not received';
-  return [...findings, { setting: `replication ${waits ? 'waits for a replica' : 'asynchronous'}`, warning }];
+  return all.get('log_bin') === 'ON' ? [...findings, await replicationFinding(database, all)] : findings;
+}
+
+async function replicationFinding(database: Database, all: ReadonlyMap<string, string>): Promise<Finding> {
+  const isOn = (name: string) => all.get(name) === 'ON';
+  const hasPartner = Object.entries(PARTNERS).some(([name, own]) => Number(all.get(name)) > own);
+  const waits = all.get(GROUP)
+    ? await isInGroup(database)
+    : hasPartner && [...SEMI_SYNC, 'wsrep_on'].some(isOn);
+  if (waits) return { setting: 'replication waits for a replica', warning: null };
+  const loss = 'a failover to a replica loses grants that it had not received';
+  if (!all.get(GROUP) && !SET_TO_WAIT.some(isOn))
+    return { setting: 'replication asynchronous', warning: loss };
+  const warning = `it is set to wait for a replica, but none confirms its commits now. So ${loss}. Check the replicas`;
+  return { setting: 'replication without a replica', warning };
+}
+
+/** Whether Group Replication runs with other members. If the account may not ask, the setting has to be believed. */
+async function isInGroup(database: Database): Promise<boolean> {
+  const online = `SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state = 'ONLINE'`;
+  return database.run([online]).then(
+    ([rows]) => Number(rows?.[0]?.[0]) > 1,
+    () => true,
+  );
 }
 
 /** Finds a replica that accepts writes. Finds nothing if the account may not ask. */

@@ -1,15 +1,20 @@
 import type { Clock, Timer } from '../../clock.ts';
 import type { ExpiryFeed } from '../expiry-feed.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
+import { TRUSTED_MS } from '../last-answer.ts';
+import type { Rows } from './connection.ts';
 import type { Database } from './database.ts';
 import { BY_ID, bytes, idIn } from './sql.ts';
 
 /** Pauses between two polls, in ms. A pause is `first` after this engine has done something, and then doubles up to `longest`. */
 const PAUSES = {
   waiting: { first: 2, longest: 40 },
-  // Only `pawl break` sends a message to a client that does not wait.
-  idle: { first: 250, longest: 5000 },
+  standby: { first: 2, longest: 500 },
+  // Only `pawl break` sends a message to a client that does not wait. After a longer pause, each poll would need a ping.
+  idle: { first: 250, longest: TRUSTED_MS - 500 },
 };
+/** A waiter whose engine has done nothing for this long is a standby, in ms. */
+const STANDBY_MS = 3000;
 /** Pause after a poll that failed, in ms. */
 const RETRY_MS = 250;
 const READ_AT_ONCE = 1000;
@@ -27,6 +32,7 @@ export class Inboxes {
   readonly #listeners = new Subscribers<InboxListener>();
   readonly #inboxes = new Set<string>();
   #pauseMs = PAUSES.idle.longest;
+  #activeMs = 0;
   #timer: Timer | undefined;
   #isPolling = false;
   #isClosed = false;
@@ -49,6 +55,7 @@ export class Inboxes {
 
   /** Call this when a message has become likely. */
   hurry(pauseMs = this.#pauses.first): void {
+    this.#activeMs = this.#clock.monotonicMs();
     if (this.#isClosed || (this.#pauseMs <= pauseMs && this.#timer !== undefined)) return;
     this.#pauseMs = pauseMs;
     if (!this.#isPolling) this.#wait();
@@ -57,6 +64,7 @@ export class Inboxes {
   /** Delivers the messages that are waiting now. Never rejects. */
   async poll(): Promise<void> {
     if (this.#isPolling) return;
+    if (!this.#isNeeded) return this.#wait();
     this.#isPolling = true;
     this.#pauseMs = Math.min(2 * this.#pauseMs, this.#pauses.longest);
     await this.#deliver().catch(() => {
@@ -73,13 +81,18 @@ export class Inboxes {
   }
 
   get #pauses(): { readonly first: number; readonly longest: number } {
-    return this.#expiryFeed.isPrompt ? PAUSES.waiting : PAUSES.idle;
+    if (!this.#expiryFeed.isPrompt) return PAUSES.idle;
+    return this.#clock.monotonicMs() - this.#activeMs < STANDBY_MS ? PAUSES.waiting : PAUSES.standby;
+  }
+
+  get #isNeeded(): boolean {
+    return !this.#isClosed && (this.#inboxes.size > 0 || this.#expiryFeed.isPrompt);
   }
 
   #wait(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    if (this.#isClosed || (this.#inboxes.size === 0 && !this.#expiryFeed.isPrompt)) return;
+    if (!this.#isNeeded) return;
     this.#timer = this.#clock.setTimer(this.#pauseMs, () => void this.poll(), { keepProcess: false });
   }
 
@@ -87,24 +100,30 @@ export class Inboxes {
     const { message, session } = this.#database.tables;
     const [messages = [], due = []] = await this.#database.run([
       `SELECT id, version, place, value FROM ${message} WHERE ${idIn([...this.#inboxes])} ORDER BY id, version, place LIMIT ${READ_AT_ONCE}`,
-      ...(this.#expiryFeed.isPrompt ? [`SELECT 1 FROM ${session} WHERE due_ms <= @now LIMIT 1`] : []),
+      ...(this.#expiryFeed.isPrompt ? [`SELECT due_ms - @now FROM ${session} ORDER BY due_ms LIMIT 1`] : []),
     ]);
-    if (due.length > 0) this.#expiryFeed.lookWithin(0);
+    const dueMs = Number(due[0]?.[0]);
+    if (dueMs <= PAUSES.standby.longest) this.#expiryFeed.lookWithin(Math.max(0, dueMs));
     if (messages.length === 0) return;
     for (const [inbox = '', version = '', , text = ''] of messages)
       for (const listener of [...this.#listeners.of(inbox)]) listener(text, BigInt(version));
     this.hurry();
-    await this.#delete(messages);
+    await this.delete(messages);
+  }
+
+  /** A query for the messages that nobody has read. */
+  get oldMessages(): string {
+    return `SELECT id, version, place FROM ${this.#database.tables.message} WHERE ABS(sent_ms - @now) > ${KEPT_MS} LIMIT ${READ_AT_ONCE}`;
   }
 
   /** Deletes the messages that nobody has read. */
   async prune(): Promise<void> {
-    const old = `SELECT id, version, place FROM ${this.#database.tables.message} WHERE ABS(sent_ms - @now) > ${KEPT_MS} LIMIT ${READ_AT_ONCE}`;
-    const [messages = []] = await this.#database.run([old]);
-    if (messages.length > 0) await this.#delete(messages);
+    const [messages = []] = await this.#database.run([this.oldMessages]);
+    await this.delete(messages);
   }
 
-  async #delete(messages: readonly (readonly string[])[]): Promise<void> {
+  async delete(messages: Rows): Promise<void> {
+    if (messages.length === 0) return;
     const { message } = this.#database.tables;
     const each = messages.map(
       ([id = '', version, place]) => `id = ${bytes(id)} AND version = ${version} AND place = ${place}`,

@@ -1,10 +1,10 @@
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
 import {
   type CommitResult,
   type ConditionalWrite,
+  changesNothing,
   commitWithout,
   type Engine,
   type Entry,
@@ -25,7 +25,7 @@ import { Database } from './database.ts';
 import { readEntries } from './entries.ts';
 import { replicaFindings, rightsFinding, settingsFindings } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
-import { prepareTables } from './schema.ts';
+import { renewedColumnFindings } from './renewed-column.ts';
 import { Sessions } from './sessions.ts';
 import { settingsOfClient } from './settings.ts';
 import { tablesOf, WALL_MS } from './sql.ts';
@@ -47,6 +47,8 @@ export interface MysqlEngineOptions {
   readonly client: MysqlDriver | OrmClient | string;
   /** How the names of Pawl's four tables begin. At most 40 lower-case letters, digits and `_`. Default `pawl_`. */
   readonly prefix?: string;
+  /** For a program that only looks. The engine then creates and writes nothing, and accepts a read-only server. Default `false`. */
+  readonly readOnly?: boolean;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -57,26 +59,20 @@ export interface MysqlEngineOptions {
  * @throws InvalidArgumentError, StoreVersionError, StoreUnusableError, EngineUnavailableError
  */
 export async function mysqlEngine(options: MysqlEngineOptions): Promise<Engine> {
-  checkOptions(options, { client: 1, prefix: 1, clock: 1 });
-  const { client, prefix = 'pawl_', clock = systemClock } = options;
-  if (typeof prefix !== 'string' || !/^[a-z_][a-z0-9_]{0,39}$/.test(prefix))
-    throw new InvalidArgumentError(
-      'prefix',
-      '1 to 40 lower-case letters, digits or "_", no digit first',
-      prefix,
-    );
+  checkOptions(options, { client: 1, prefix: 1, readOnly: 1, clock: 1 });
+  const { client, prefix, readOnly = false, clock = systemClock } = options;
+  const tables = tablesOf(prefix);
   const connections = new Connections(settingsOfClient(client), clock);
-  const database = new Database(connections, tablesOf(prefix), clock);
-  const sessions = new Sessions(database, clock);
+  const database = new Database(connections, tables, clock, readOnly);
+  const engine = new MysqlEngine(database, clock);
   try {
-    await prepareTables(connections, database.tables);
-    // Reads the server's clock, so that the engine notices later jumps.
-    await sessions.finish([]);
+    await database.prepare();
+    if (!readOnly) await engine.start();
   } catch (error) {
     await database.close();
     throw error;
   }
-  return new MysqlEngine(database, sessions, clock);
+  return engine;
 }
 
 class MysqlEngine implements Engine {
@@ -89,12 +85,18 @@ class MysqlEngine implements Engine {
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
 
-  constructor(database: Database, sessions: Sessions, clock: Clock) {
+  constructor(database: Database, clock: Clock) {
     this.#database = database;
-    this.#sessions = sessions;
+    this.#sessions = new Sessions(database, clock);
     this.#clock = clock;
     this.#expiryFeed = new ExpiryFeed({ clock, look: () => this.#look() });
     this.#inboxes = new Inboxes(database, this.#expiryFeed, clock);
+  }
+
+  /** Reads the server's clock, so that the engine notices later jumps. Deletes old messages, because no client may live long. */
+  async start(): Promise<void> {
+    const [old = []] = await this.#sessions.readWithClock([this.#inboxes.oldMessages]);
+    await this.#inboxes.delete(old).catch(leaveToThePoll);
   }
 
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
@@ -109,7 +111,7 @@ class MysqlEngine implements Engine {
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
     const results = await this.#ownInboxes.commit(batch, (rest) => this.#commit(rest));
-    this.#inboxes.hurry();
+    if (!batch.every(changesNothing)) this.#inboxes.hurry();
     return results;
   }
 
@@ -129,7 +131,7 @@ class MysqlEngine implements Engine {
 
   keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
     // So a holder learns why its lock was broken, before the renewal shows that the lock is gone.
-    void this.#inboxes.poll();
+    if (!this.#expiryFeed.isPrompt) void this.#inboxes.poll();
     return this.#sessions.keepAlive(ids);
   }
 
@@ -177,6 +179,7 @@ class MysqlEngine implements Engine {
       ...(await replicaFindings(database)),
       await clockFinding('MySQL', this.#clock, wallMs),
       await rightsFinding(database),
+      ...(await renewedColumnFindings(database.tables, (statements) => database.run(statements))),
     ];
   }
 

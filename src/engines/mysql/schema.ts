@@ -1,94 +1,177 @@
+import { type Clock, sleep } from '../../clock.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { messageOf } from '../failures.ts';
 import { checkFormat } from '../format.ts';
+import { NoStoreError } from '../no-store.ts';
+import type { Rows } from './connection.ts';
 import type { Connections } from './connections.ts';
-import { DEADLOCK, errnoOf, NOT_ALLOWED, readOnly, toPawlError } from './failures.ts';
-import { IS_READ_ONLY, type Tables } from './sql.ts';
+import { DEADLOCK, errnoOf, NO_SUCH_TABLE, NOT_ALLOWED, readOnly, toPawlError } from './failures.ts';
+import { type RenewedColumn, renewedColumnOf, renewedColumnQuery, useTriggers } from './renewed-column.ts';
+import { IS_READ_ONLY, type Tables, tablesOf } from './sql.ts';
 
 export const FORMAT = 1;
-const REVISION = 0;
+const REVISION = 1;
+
+/** How long damage that may be a step of a restore must last before Pawl repairs it, in ms. */
+const SETTLE_MS = 500;
+const LOOK_MS = 50;
+
+/** The id of a row of `entry` that is no key, and is outside all ranges of keys. */
+const MARK = "X'FF'";
 
 /**
- * Each of these statements commits by itself, and can be repeated. The row of `meta` comes last, and shows that all have run.
- * Texts are bytes, so that they compare and sort the same under every collation. 3072 bytes is InnoDB's longest key.
+ * SQL that is true if the table of entries has its contents. A restore creates the table, and fills it a moment later. A commit in
+ * between would grant a held lock, and its rows would stop the restore with a duplicate key.
  */
-function creation({ entry, session, message, meta }: Tables): string[] {
-  const table = (name: string, columns: string) =>
-    `CREATE TABLE IF NOT EXISTS ${name} (${columns}) ENGINE = InnoDB ROW_FORMAT = DYNAMIC`;
-  return [
-    table(entry, 'id VARBINARY(3072) PRIMARY KEY, version BIGINT NOT NULL, value LONGBLOB NOT NULL'),
+export function isMarked({ entry }: Tables): string {
+  return `EXISTS (SELECT 1 FROM ${entry} WHERE id = ${MARK})`;
+}
+
+/** Texts are bytes, so that they compare and sort the same under every collation. 3072 bytes is InnoDB's longest key. */
+function columnsOf({ entry, session, message, meta }: Tables): Record<string, string> {
+  return {
+    [entry]: 'id VARBINARY(3072) PRIMARY KEY, version BIGINT NOT NULL, value LONGBLOB NOT NULL',
     // `due_ms` is when a live session expires. For an ended session, it is when another engine must remove its locks.
-    table(
-      session,
-      `id VARBINARY(64) PRIMARY KEY, ended BOOLEAN NOT NULL, ttl_ms BIGINT NOT NULL, due_ms BIGINT NOT NULL,
-      renewed_ms BIGINT AS (due_ms - ttl_ms) STORED, KEY (due_ms), KEY (renewed_ms)`,
-    ),
-    table(
-      message,
-      `id VARBINARY(1024) NOT NULL, version BIGINT NOT NULL, place INT NOT NULL, sent_ms BIGINT NOT NULL,
-      value LONGBLOB NOT NULL, PRIMARY KEY (id, version, place)`,
-    ),
+    [session]: `id VARBINARY(64) PRIMARY KEY, ended BOOLEAN NOT NULL, ttl_ms BIGINT NOT NULL, due_ms BIGINT NOT NULL,
+  renewed_ms BIGINT AS (due_ms - ttl_ms) STORED, KEY (due_ms), KEY (renewed_ms)`,
+    [message]: `id VARBINARY(1024) NOT NULL, version BIGINT NOT NULL, place INT NOT NULL, sent_ms BIGINT NOT NULL,
+  value LONGBLOB NOT NULL, PRIMARY KEY (id, version, place)`,
     // See `versions.ts` for the last three columns.
-    table(
-      meta,
-      `id INT PRIMARY KEY, format INT NOT NULL, revision INT NOT NULL, correction_ms BIGINT NOT NULL DEFAULT 0,
-      server BIGINT NOT NULL DEFAULT -1, base_count BIGINT NOT NULL DEFAULT 0, base_version BIGINT NOT NULL DEFAULT 0`,
-    ),
-    `INSERT IGNORE INTO ${meta} (id, format, revision) VALUES (1, ${FORMAT}, ${REVISION})`,
-  ];
+    [meta]: `id INT PRIMARY KEY, format INT NOT NULL, revision INT NOT NULL, correction_ms BIGINT NOT NULL DEFAULT 0,
+  server BIGINT NOT NULL DEFAULT -1, base_count BIGINT NOT NULL DEFAULT 0, base_version BIGINT NOT NULL DEFAULT 0`,
+  };
+}
+
+/** What a database has of a store. */
+interface Found {
+  readonly missing: readonly string[];
+  /** `undefined` without the row of `meta`, and while a table is missing. */
+  readonly revision: number | undefined;
+  readonly isMarked: boolean;
+  readonly column: RenewedColumn;
+}
+
+/** The statements that make a store complete. Each commits by itself, and can be repeated. */
+function completion(tables: Tables, { missing, revision, isMarked }: Omit<Found, 'column'>): string[] {
+  const { entry, meta } = tables;
+  const statements = missing.map(
+    (name) =>
+      `CREATE TABLE IF NOT EXISTS ${name} (${columnsOf(tables)[name]}) ENGINE = InnoDB ROW_FORMAT = DYNAMIC`,
+  );
+  if (!isMarked) statements.push(`INSERT IGNORE INTO ${entry} (id, version, value) VALUES (${MARK}, 1, '')`);
+  if (revision === undefined)
+    statements.push(`INSERT IGNORE INTO ${meta} (id, format, revision) VALUES (1, ${FORMAT}, ${REVISION})`);
+  if ((revision ?? 0) < REVISION)
+    statements.push(
+      `UPDATE ${meta} SET revision = ${REVISION} WHERE id = 1 AND format = ${FORMAT} AND revision < ${REVISION}`,
+    );
+  return statements;
+}
+
+/** A script that prepares a store. It can run again, and on the store of an earlier release. */
+export function schemaSql(prefix?: string): string {
+  const tables = tablesOf(prefix);
+  const statements = completion(tables, {
+    missing: Object.values(tables),
+    revision: undefined,
+    isMarked: false,
+  });
+  return [...statements, 'COMMIT'].map((statement) => `${statement};\n`).join('');
 }
 
 /**
- * Creates the tables if they are missing. Several engines may do this at the same time.
+ * Creates the tables and rows that are missing. Several engines may do this at the same time.
  *
- * @throws what {@link inspect} throws; StoreUnusableError if the account may not create or read the tables
+ * @throws what {@link checkTables} throws, except NoStoreError
  */
-export async function prepareTables(connections: Connections, tables: Tables): Promise<void> {
+export async function prepareTables(connections: Connections, tables: Tables, clock: Clock): Promise<void> {
   try {
-    if (!(await inspect(connections, tables))) await create(connections, tables);
+    let found = await inspect(connections, tables, true);
+    for (let sameMs = 0; mayBeRestoring(found, tables) && sameMs < SETTLE_MS; ) {
+      await sleep(clock, LOOK_MS);
+      const before = JSON.stringify(found);
+      found = await inspect(connections, tables, true);
+      sameMs = JSON.stringify(found) === before ? sameMs + LOOK_MS : 0;
+    }
+    const statements = completion(tables, found);
+    if (statements.length > 0) await create(connections, statements);
+    if (found.column !== 'fine') await useTriggers(connections, tables);
   } catch (error) {
-    if (!NOT_ALLOWED.includes(errnoOf(error))) throw toPawlError(error);
-    const detail = `it has no tables of Pawl, or this account has no rights on them (${messageOf(error)}). Run "pawl migrate" once with an account that may create tables, and grant the rights that docs/engines.md lists`;
-    throw new StoreUnusableError('The MySQL database', detail, { cause: error });
+    throw withAdvice(error);
   }
+}
+
+/**
+ * Checks that the tables can be read as they are. Writes nothing.
+ *
+ * @throws NoStoreError; StoreUnusableError if the server is too old, a table has no transactions, or the account lacks rights;
+ * StoreVersionError, StoreCorruptError, EngineUnavailableError
+ */
+export async function checkTables(connections: Connections, tables: Tables): Promise<void> {
+  const { revision } = await inspect(connections, tables, false).catch((error) =>
+    Promise.reject(withAdvice(error)),
+  );
+  if (revision === undefined) throw new NoStoreError('The MySQL database');
+}
+
+function withAdvice(error: unknown): Error {
+  if (!NOT_ALLOWED.includes(errnoOf(error))) return toPawlError(error);
+  const detail = `Pawl's tables or their first rows are missing, or this account has no rights on them (${messageOf(error)}). Run "pawl migrate" once with an account that may create tables, and grant the rights that docs/databases/mysql.md lists`;
+  return new StoreUnusableError('The MySQL database', detail, { cause: error });
+}
+
+/** A restore drops, creates and fills one table after the other, and stops if Pawl has been faster. */
+function mayBeRestoring({ missing, revision, isMarked, column }: Found, tables: Tables): boolean {
+  if (missing.length > 0) return missing.length < Object.keys(tables).length;
+  // If both rows are missing, all tables were emptied. Revision 0 had no mark.
+  if (revision === undefined) return isMarked;
+  return column === 'withoutTriggers' || (!isMarked && revision > 0);
 }
 
 /** In MySQL 8.0, engines that create one table at the same time can deadlock. One of them always goes on. */
-async function create(connections: Connections, tables: Tables): Promise<void> {
-  await connections.create(creation(tables)).catch((error) => {
+async function create(connections: Connections, statements: readonly string[]): Promise<void> {
+  await connections.create(statements).catch((error) => {
     if (errnoOf(error) !== DEADLOCK) throw error;
-    return create(connections, tables);
+    return create(connections, statements);
   });
 }
 
-/**
- * Checks that the engine can use the server and the tables.
- *
- * @returns whether the tables are complete.
- * @throws EngineUnavailableError if the server is read-only; StoreUnusableError if the server is too old, or a table has no
- * transactions; StoreVersionError; StoreCorruptError; the error of `mysql2`
- */
-export async function inspect(connections: Connections, tables: Tables): Promise<boolean> {
+/** Takes one round trip if all tables exist. */
+async function inspect(connections: Connections, tables: Tables, mustWrite: boolean): Promise<Found> {
   const names = Object.values(tables);
-  const [[[isReadOnly, version = ''] = []] = [], found = []] = await connections.run([
+  const catalog = [
     `SELECT ${IS_READ_ONLY}, VERSION()`,
     `SELECT table_name, engine FROM information_schema.tables
       WHERE table_schema = DATABASE() AND table_name IN (${names.map((name) => `'${name}'`).join()})`,
-  ]);
-  if (isReadOnly === '1') {
+    renewedColumnQuery(tables),
+  ];
+  const numbers = `SELECT MAX(format), MAX(revision) FROM ${tables.meta}`;
+  const attempt = async (more: readonly string[]): Promise<Rows[]> =>
+    connections.run([...catalog, ...more]).catch((error) => {
+      if (errnoOf(error) !== NO_SUCH_TABLE || more.length === 0) throw error;
+      return attempt(more.slice(0, -1));
+    });
+  // A later format may have other tables, so the numbers are read also without `entry`.
+  const [server, found = [], column, meta, mark] = await attempt([numbers, `SELECT ${isMarked(tables)}`]);
+  const [isReadOnly, version = ''] = server?.[0] ?? [];
+  if (mustWrite && isReadOnly === '1') {
     connections.replace();
     throw readOnly();
   }
-  if (Number.parseInt(version, 10) < 8 || /TiDB|Vitess/.test(version))
+  if (Number.parseInt(version, 10) < 8 || /TiDB|Vitess|PlanetScale/i.test(version))
     throw new StoreUnusableError(`The server ${version}`, 'Pawl needs MySQL 8 or newer, or MariaDB');
   for (const [name, engine] of found) {
     if (engine === 'InnoDB') continue;
     const detail = `its engine is ${engine}, but Pawl needs InnoDB's transactions. Run: ALTER TABLE ${name} ENGINE = InnoDB`;
     throw new StoreUnusableError(`The table ${name}`, detail);
   }
-  if (!found.some(([name]) => name === tables.meta)) return false;
-  const [[[format] = []] = []] = await connections.run([`SELECT format FROM ${tables.meta}`]);
-  if (format === undefined) return false;
-  checkFormat(`The table ${tables.meta}`, format, FORMAT);
-  return found.length === names.length;
+  const [format = '', revision] = meta?.[0] ?? [];
+  if (format !== '') checkFormat(`The table ${tables.meta}`, format, FORMAT);
+  const missing = names.filter((name) => !found.some(([each]) => each === name));
+  return {
+    missing,
+    revision: format === '' || missing.length > 0 ? undefined : Number(revision),
+    isMarked: mark?.[0]?.[0] === '1',
+    column: renewedColumnOf(column),
+  };
 }

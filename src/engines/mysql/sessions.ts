@@ -12,9 +12,11 @@ const STEP_BACK_MS = 1000;
 /** The maximum number of sessions that one statement renews. */
 const RENEWED_AT_ONCE = 1000;
 
+/** When a session was last renewed. The column of this name is only for the previous release: see `renewed-column.ts`. */
+const RENEWED_MS = '(due_ms - ttl_ms)';
 const IS_ALIVE = '(NOT ended AND due_ms > @now)';
 /** The clock was set back after the last renewal. `@now` could be too old for this test, if the script has waited for a row. */
-const IS_FROM_FUTURE = `(renewed_ms > ${WALL_MS} + @correction + ${STEP_BACK_MS})`;
+const IS_FROM_FUTURE = `(${RENEWED_MS} > ${WALL_MS} + @correction + ${STEP_BACK_MS})`;
 export const IS_SURELY_ALIVE = `${IS_ALIVE} AND NOT ${IS_FROM_FUTURE}`;
 
 interface Renewal {
@@ -84,7 +86,7 @@ export class Sessions {
   }
 
   #renewedOf(ids: readonly string[]): string {
-    return `SELECT id FROM ${this.#table} WHERE ${idIn(ids)} AND NOT ended AND renewed_ms >= @now`;
+    return `SELECT id FROM ${this.#table} WHERE ${idIn(ids)} AND NOT ended AND ${RENEWED_MS} >= @now`;
   }
 
   async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
@@ -95,6 +97,14 @@ export class Sessions {
 
   async end(id: string): Promise<void> {
     await this.#database.run([this.#end(`${idIn([id])} AND NOT ended`, 0)]);
+  }
+
+  /** Runs queries, and compares the server's clock with this machine's. */
+  readWithClock(queries: readonly string[]): Promise<Rows[]> {
+    return this.#timed(
+      () => [...queries],
+      () => false,
+    );
   }
 
   /** Ends those of the given sessions that have expired. @returns the given sessions that have ended or never existed. */
@@ -118,7 +128,7 @@ export class Sessions {
     const [dueRows, futureRows, next] = await this.#timed(
       () => [
         `SELECT id FROM ${session} WHERE due_ms <= @now ORDER BY due_ms LIMIT ${TAKEN_AT_ONCE}`,
-        `SELECT id FROM ${session} WHERE renewed_ms > @now + ${STEP_BACK_MS} LIMIT ${RENEWED_AT_ONCE}`,
+        `SELECT id FROM ${session} WHERE ${RENEWED_MS} > @now + ${STEP_BACK_MS} LIMIT ${RENEWED_AT_ONCE}`,
         `SELECT due_ms - @now FROM ${session} WHERE due_ms > @now ORDER BY due_ms LIMIT 1`,
       ],
       () => false,

@@ -1,3 +1,5 @@
+import { InvalidArgumentError } from '../../errors.ts';
+
 /** A text as an SQL literal of bytes. No collation, character set or `sql_mode` changes its meaning. */
 export function bytes(text: string | Buffer): string {
   return `X'${(typeof text === 'string' ? Buffer.from(text) : text).toString('hex')}'`;
@@ -20,7 +22,14 @@ export const IS_READ_ONLY = `(CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF') OR @
 /** The names of the engine's tables. */
 export type Tables = Readonly<Record<'entry' | 'session' | 'message' | 'meta', string>>;
 
-export function tablesOf(prefix: string): Tables {
+/** @throws InvalidArgumentError */
+export function tablesOf(prefix = 'pawl_'): Tables {
+  if (typeof prefix !== 'string' || !/^[a-z_][a-z0-9_]{0,39}$/.test(prefix))
+    throw new InvalidArgumentError(
+      'prefix',
+      '1 to 40 lower-case letters, digits or "_", no digit first',
+      prefix,
+    );
   return {
     entry: `${prefix}entry`,
     session: `${prefix}session`,

@@ -1,7 +1,8 @@
+import { TOKENS_PER_MS, tokenAtExpression } from '../../clock-token.ts';
 import type { Version } from '../engine.ts';
-import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
+import { LEAST_JUMP } from '../versions.ts';
 import { type Database, transaction } from './database.ts';
-import { WALL_MS } from './sql.ts';
+import { type Tables, WALL_MS } from './sql.ts';
 
 /*
  * MySQL has no sequences, and a row with a counter would make all commits wait for each other. So versions come from `UUID_SHORT`,
@@ -10,12 +11,24 @@ import { WALL_MS } from './sql.ts';
  * The row of `meta` ties a count of one server (`base_count`) to a version (`base_version`). A commit's version is `base_version`
  * plus its step, which is the distance from `base_count`. Only steps within a window are valid, so the row also says which versions
  * can be in use. After a restart or a failover, no step is valid until the base is moved.
+ *
+ * Nor is a version valid that lags behind the clock. Only then does the base move up to the clock. So a base that a restore brings
+ * back either gives the same versions as the lost one, or is not valid.
  */
 
 /** Steps from 1 up to this number are valid. */
 export const WINDOW = 2 ** 20;
 /** A longer step can be from a later start of the server. */
 const SAME_START = 2 ** 23;
+
+/** How far a version may lag behind the clock, in ms. The row of `meta` is written at most once in this time. */
+const LAG_MS = 1000;
+const BY_CLOCK = tokenAtExpression(WALL_MS);
+
+/** SQL that is true if a version is too far behind the clock. */
+export function lags(version: string): string {
+  return `(${version} < ${BY_CLOCK} - ${LAG_MS * TOKENS_PER_MS})`;
+}
 
 /** MariaDB has no `server_uuid`, and the members of a cluster may have the same `server_id`. */
 const SERVER = `CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port))`;
@@ -32,6 +45,15 @@ export function presentVersion(count = NEXT_COUNT): string {
   return `base_version + CAST(LEAST(CAST(${stepOf(count)} AS UNSIGNED), ${WINDOW}) AS SIGNED)`;
 }
 
+/** Statements that move a base of this server up to the clock, if it lags. They save a commit the round trips of {@link moveBase}. */
+export function catchUp({ meta }: Tables): string[] {
+  return [
+    `SET @count = ${NEXT_COUNT}`,
+    `UPDATE ${meta} SET base_version = GREATEST(base_version + @count - base_count, ${BY_CLOCK}), base_count = @count
+      WHERE ${stepOf('@count')} BETWEEN 1 AND ${WINDOW} AND ${lags(presentVersion('@count'))}`,
+  ];
+}
+
 /**
  * Opens a new window, whose versions are above all earlier ones and above `least`. Commits need not wait for this: for the same
  * count, the new base never gives a lower version than the old one.
@@ -42,7 +64,7 @@ export function presentVersion(count = NEXT_COUNT): string {
  */
 export async function moveBase(database: Database, least: Version = 0n): Promise<Version> {
   const { meta } = database.tables;
-  const jumped = `GREATEST(@before + ${LEAST_JUMP}, (${WALL_MS} - ${FIRST_MS}) * ${VERSIONS_PER_MS})`;
+  const next = `IF(@same AND NOT ${lags('@before')}, @before, GREATEST(@before + IF(@same, 0, ${LEAST_JUMP}), ${BY_CLOCK}))`;
   const [rows] = await database.run([
     // If the server started again within the second of its start, it would repeat its counts.
     `DO SLEEP(UNIX_TIMESTAMP() = ${NEXT_COUNT} >> 24)`,
@@ -50,9 +72,10 @@ export async function moveBase(database: Database, least: Version = 0n): Promise
       `SELECT id INTO @locked FROM ${meta} FOR UPDATE`,
       `SET @count = ${NEXT_COUNT}`,
       `SELECT ${presentVersion('@count')}, ${stepOf('@count')} BETWEEN 1 AND ${SAME_START} INTO @before, @same FROM ${meta}`,
-      `UPDATE ${meta} SET base_version = GREATEST(${least}, IF(@same, @before, ${jumped})), base_count = @count, server = ${SERVER}`,
+      `SET @next = ${next}`,
+      `UPDATE ${meta} SET base_version = GREATEST(${least}, @next), base_count = @count, server = ${SERVER}`,
     ]),
-    'SELECT @before - 1',
+    'SELECT @next - 1',
   ]);
   return BigInt(rows?.[0]?.[0] ?? 0);
 }
