@@ -9,6 +9,7 @@ const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
 const UPGRADE = ['test/releases/*.test.ts'];
 const LIBRARIES = ['test/libraries/*.test.ts'];
+const EXAMPLES = ['test/examples/*.test.ts'];
 const INSTALLED = ['**/node_modules/**'];
 
 /** Small files that take long. */
@@ -31,7 +32,7 @@ export default defineConfig({
         test: {
           name: 'short',
           include: TESTS,
-          exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...INSTALLED],
+          exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...EXAMPLES, ...INSTALLED],
           env: { NODE_EXTRA_CA_CERTS: '' },
         },
       },
@@ -45,6 +46,14 @@ export default defineConfig({
           maxConcurrency: 16,
           // Many tests share each process.
           testTimeout: 180_000,
+        },
+      },
+      {
+        test: {
+          name: 'examples',
+          include: EXAMPLES,
+          globalSetup: 'test/examples/pack.ts',
+          testTimeout: 300_000,
         },
       },
       { test: { name: 'long', include: LONG } },

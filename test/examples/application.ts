@@ -1,0 +1,160 @@
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { Client } from 'pg';
+import { afterAll, beforeAll, expect, inject, onTestFinished } from 'vitest';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { freePort } from '../engines/server-tools.ts';
+
+const root = fileURLToPath(new URL('../../', import.meta.url));
+const BUILT = ['node_modules', 'dist', '.next', '.wrangler', 'generated'];
+const INSTALL_LIMIT_MS = 600_000;
+
+type Environment = Readonly<Record<string, string>>;
+
+/** A user's environment: without the settings of the npm and the Vitest that run the tests. */
+function environment(more: Environment): NodeJS.ProcessEnv {
+  const isOurs = /^(npm_(?!config_(registry|cache))|NODE_(ENV|OPTIONS|PATH|COMPILE_CACHE)$|VITEST|PAWL_)/;
+  const inherited = Object.entries(process.env).filter(([name]) => !isOurs.test(name));
+  return { ...Object.fromEntries(inherited), DO_NOT_TRACK: '1', NO_COLOR: '1', ...more };
+}
+
+/** A copy of a user's project outside the repository, with the packed package in place of its dependency `pawl`. */
+export class Application {
+  folder = '';
+
+  /**
+   * Installs and builds the project before the tests of the calling file, and removes it after them.
+   *
+   * @param source its folder, from the root of the repository
+   */
+  constructor(source: string) {
+    beforeAll(async () => {
+      this.folder = mkdtempSync(join(tmpdir(), `pawl-${basename(source)}-`));
+      const filter = (path: string) => !BUILT.includes(basename(path));
+      cpSync(join(root, source), this.folder, { recursive: true, filter });
+      const manifest = JSON.parse(this.read('package.json'));
+      manifest.dependencies.pawl = `file:${inject('tarball')}`;
+      writeFileSync(join(this.folder, 'package.json'), JSON.stringify(manifest));
+      await this.run('npm install --prefer-offline');
+      await this.run('npm run build --if-present');
+    }, INSTALL_LIMIT_MS);
+    afterAll(() => rmSync(this.folder, { recursive: true, force: true }));
+  }
+
+  read(file: string): string {
+    return readFileSync(join(this.folder, file), 'utf8');
+  }
+
+  /** Runs a shell command in the project. @returns its standard output, and its standard error */
+  async run(command: string, env: Environment = {}): Promise<{ stdout: string; stderr: string }> {
+    const options = { cwd: this.folder, env: environment(env), timeout: INSTALL_LIMIT_MS };
+    return promisify(execFile)('sh', ['-c', command], options).catch((error) => {
+      throw new Error(`${error.message}${error.stdout}`);
+    });
+  }
+
+  /** Starts a replica that does not listen. It is killed when the test ends. */
+  spawn(env: Environment = {}, command = 'npm start'): Replica {
+    const replica = new Replica(command, this.folder, env);
+    onTestFinished(() => replica.kill());
+    return replica;
+  }
+
+  /** Starts a replica, and waits until it listens on the free port that it gets in `PORT`. */
+  async start(env: Environment = {}, command = 'npm start'): Promise<Replica> {
+    const port = await freePort();
+    const replica = this.spawn({ ...env, PORT: `${port}` }, command);
+    await replica.until(() => listens(port), `a listener on port ${port}`);
+    return replica;
+  }
+
+  /** Makes a database on the shared Postgres server, with the tables of the project's `schema.sql`. */
+  async database(): Promise<{ url: string; rows(query: string): Promise<Record<string, unknown>[]> }> {
+    const database = new PostgresDatabase();
+    await database.create();
+    const client = new Client({ connectionString: database.url });
+    await client.connect();
+    onTestFinished(() => client.end());
+    await client.query(this.read('schema.sql'));
+    return { url: database.url, rows: async (query) => (await client.query(query)).rows };
+  }
+}
+
+/** A running command, with all its child processes. */
+export class Replica {
+  readonly url: string;
+  /** Its standard output and standard error so far. */
+  output = '';
+  readonly #child: ChildProcess;
+  readonly #ended: Promise<void>;
+  #hasEnded = false;
+
+  constructor(command: string, cwd: string, env: Environment) {
+    this.url = `http://127.0.0.1:${env.PORT}`;
+    this.#child = spawn('sh', ['-c', command], { cwd, env: environment(env), detached: true });
+    for (const stream of [this.#child.stdout, this.#child.stderr]) {
+      stream?.on('data', (text) => {
+        this.output += text;
+      });
+    }
+    this.#ended = new Promise((resolve) => this.#child.once('close', resolve)).then(() => {
+      this.#hasEnded = true;
+    });
+  }
+
+  /** Sends a POST request. @returns the status and the JSON of the answer */
+  async post(path: string, body?: object): Promise<{ status: number; body: unknown }> {
+    const headers = { 'content-type': 'application/json', connection: 'close' };
+    const response = await fetch(this.url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    const isJson = response.headers.get('content-type')?.includes('json');
+    return { status: response.status, body: isJson ? JSON.parse(text) : `${text}\n${this.output}` };
+  }
+
+  /** Waits until the output has this text. */
+  says(text: string): Promise<void> {
+    return this.until(() => this.output.includes(text), `"${text}"`);
+  }
+
+  async until(isReady: () => boolean | Promise<boolean>, what: string): Promise<void> {
+    const isOver = async () => this.#hasEnded || (await isReady());
+    await expect.poll(isOver, { interval: 20, timeout: 60_000 }).toBe(true).catch(ignore);
+    if (!(await isReady())) throw new Error(`Waited in vain for ${what}. The output:\n${this.output}`);
+  }
+
+  pause(): void {
+    this.#signal('SIGSTOP');
+  }
+
+  resume(): void {
+    this.#signal('SIGCONT');
+  }
+
+  /** Sends the signal, and waits until all processes have ended. */
+  kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#signal(signal);
+    return this.#ended;
+  }
+
+  #signal(signal: NodeJS.Signals): void {
+    try {
+      if (!this.#hasEnded) process.kill(-Number(this.#child.pid), signal);
+    } catch (error) {
+      if (error.code !== 'ESRCH') throw error;
+    }
+  }
+}
+
+function listens(port: number): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1');
+  return new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
+  }).finally(() => socket.destroy());
+}
+
+function ignore(): void {}
