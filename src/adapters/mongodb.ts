@@ -15,6 +15,7 @@ export interface MongoSession {
 export interface MongoCollection {
   find(filter: object, options: object): { toArray(): Promise<MongoDocument[]> };
   updateOne(filter: object, update: object, options: object): Promise<{ matchedCount: unknown }>;
+  updateMany(filter: object, update: object, options: object): Promise<unknown>;
   deleteMany(filter: object, options: object): Promise<{ deletedCount: unknown }>;
 }
 

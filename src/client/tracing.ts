@@ -45,6 +45,7 @@ export class Tracing {
     const owner = withTrace(settings.owner, traceparent);
     const links: Promise<void>[] = [];
     const onQueued = () => {
+      settings.onQueued?.();
       quietly(() => span.setAttribute('pawl.queued', true));
       links.push(...names.map((name) => this.#linkHolders(span, name)));
     };

@@ -189,8 +189,11 @@ export class OnceRunningError extends FenceError {
   readonly code = 'PAWL_ONCE_RUNNING';
   override readonly retryable = true;
 
-  constructor(key: string) {
-    super(key, `"${key}" is running in another call. Try again later to get its result.`);
+  constructor(
+    key: string,
+    message = `"${key}" is running in another call. Try again later to get its result.`,
+  ) {
+    super(key, message);
   }
 }
 
@@ -201,29 +204,30 @@ export class OnceUnfinishedError extends FenceError {
   /** The id of the earlier call. If its effect did not happen, pass this id to `store.forget(key, run)`. */
   readonly run: string;
 
-  constructor(key: string, run: string) {
+  constructor(key: string, run: string, message?: string) {
     super(
       key,
-      `"${key}" was started by run ${run}, which crashed or took longer than runMs. It may have happened or not. Find out, then ` +
-        'call store.finish if it happened, or store.forget to allow a new run.',
+      message ??
+        `"${key}" was started by run ${run}, which crashed or took longer than runMs. It may have happened or not. Find out, then ` +
+          'call store.finish if it happened, or store.forget to allow a new run.',
     );
     this.run = run;
   }
 }
 
 /**
- * The effect of `once` happened, but its result could not be recorded. `cause` says why. Later calls treat the effect as
- * unfinished.
+ * The effect of `once` happened, but its result could not be recorded. `cause` says why. If the store failed, later calls treat
+ * the effect as unfinished. If the result has no JSON, they get this error too.
  */
 export class OnceUnrecordedError extends FenceError {
   static override readonly name: string = 'OnceUnrecordedError';
   readonly code = 'PAWL_ONCE_UNRECORDED';
   override readonly outcome = 'indefinite';
-  /** What the effect returned. */
+  /** What the effect returned. Only the call that ran it has this. */
   readonly value: unknown;
 
   constructor(key: string, value: unknown, cause: unknown) {
-    super(key, `"${key}" was done, but its record was not written: ${messageOf(cause)}`, { cause });
+    super(key, `"${key}" was done, but its result was not recorded: ${messageOf(cause)}`, { cause });
     this.value = value;
   }
 }

@@ -137,7 +137,7 @@ describe('the table of records in SQLite', () => {
     await store.finish('expired', '1', -1);
     expect(store.unfinished()).toEqual([{ key: 'given up', run: 'run of given up' }]);
     store.deleteExpired();
-    const keys = db.prepare('SELECT key FROM pawl_once ORDER BY key').all();
+    const keys = db.prepare('SELECT key FROM pawl_once WHERE runs > 0 ORDER BY key').all();
     expect(keys).toEqual([{ key: 'given up' }, { key: 'kept' }, { key: 'under way' }]);
     db.close();
   });

@@ -177,11 +177,43 @@ describe('an effect', () => {
       };
     };
     await expect(once(store, 'k', effect, options)).rejects.toMatchObject({
-      code: 'PAWL_FENCE_USAGE',
+      code: 'PAWL_ONCE_UNRECORDED',
       message: expect.stringContaining('not today'),
     });
-    expect(await once(store, 'k', () => 5, options)).toBeUndefined();
+    await expect(once(store, 'k', effect, options)).rejects.toThrow('was done');
     expect(times).toBe(1);
+  });
+
+  it('whose value JSON would change in silence gives the value itself', async () => {
+    const store = memoryOnceStore(new SimulatedTime().clock());
+    class Hidden {
+      #id = 1;
+      get id() {
+        return this.#id;
+      }
+    }
+    const values = [new Response('sent'), new Set([1]), [Number.NaN], () => 1, new Hidden(), new Error('no')];
+    for (const [i, value] of values.entries())
+      expect(await once(store, `${i}`, () => value, options)).toBe(value);
+  });
+
+  it('that never started, because the answer of the store was lost, can start later', async () => {
+    const store = memoryOnceStore(new SimulatedTime().clock());
+    const begin = async (...args) => {
+      store.begin(...args);
+      throw new Error('lost');
+    };
+    await expect(once({ ...store, begin }, 'k', () => 1, options)).rejects.toThrow('lost');
+    expect(await once(store, 'k', () => 2, options)).toBe(2);
+  });
+
+  it('starts only if the store has said so, and only if it is a function', async () => {
+    const store = memoryOnceStore(new SimulatedTime().clock());
+    const usage = { code: 'PAWL_FENCE_USAGE' };
+    for (const wrong of [{}, ...[undefined, null, {}].map((answer) => ({ ...store, begin: () => answer }))])
+      await expect(once(wrong, 'k', () => expect.unreachable(), options)).rejects.toMatchObject(usage);
+    await expect(once(store, 'k', Promise.resolve(1), options)).rejects.toMatchObject(usage);
+    expect(await once(store, 'k', () => 2, options)).toBe(2);
   });
 
   it('whose record failed says what it came to, whatever the store threw', async () => {

@@ -141,9 +141,28 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
       effects += 1;
       return 5n;
     };
-    await expect(once(store, 'a', odd, REPEAT)).rejects.toThrow(coded('PAWL_FENCE_USAGE'));
-    expect(await once<unknown>(store, 'a', odd, REPEAT)).toBeUndefined();
+    const unrecorded = { code: 'PAWL_ONCE_UNRECORDED', outcome: 'indefinite' };
+    await expect(once(store, 'a', odd, REPEAT)).rejects.toMatchObject({ ...unrecorded, value: 5n });
+    await expect(once(store, 'a', odd, REPEAT)).rejects.toMatchObject(unrecorded);
     expect(effects).toBe(1);
+  });
+
+  it('a result of which JSON drops a part reaches the first call whole', async () => {
+    const result = { id: 1, headers: new Map([['a', 'b']]) };
+    expect(await once(store, 'a', () => result, REFUSE)).toBe(result);
+    expect(await once(store, 'a', effect, REFUSE)).toEqual({ id: 1, headers: {} });
+  });
+
+  it('finished records can be deleted by age, and unfinished ones stay', async () => {
+    await once(store, 'for ever', effect, REFUSE);
+    await once(store, 'for an hour', effect, { ...REFUSE, keepMs: 3_600_000 });
+    await store.begin('crashed', '@1', { runMs: 1, takeOver: false });
+    expect(await store.deleteOlderThan(3_600_000)).toBe(0);
+    await sleep(20);
+    expect(await store.deleteOlderThan(10)).toBe(2);
+    expect(await once(store, 'for ever', effect, REFUSE)).toEqual({ number: 3 });
+    expect(await store.unfinished()).toEqual([{ key: 'crashed', run: '@1' }]);
+    await expect(async () => store.deleteOlderThan('1 day')).rejects.toThrow(coded('PAWL_FENCE_USAGE'));
   });
 
   it('after a crash between effect and record, "repeat" does it again and says so', async () => {
@@ -323,7 +342,7 @@ describe('once', () => {
     store.deleteExpired();
     expect(
       db
-        .prepare('SELECT key FROM pawl_once ORDER BY key')
+        .prepare('SELECT key FROM pawl_once WHERE runs > 0 ORDER BY key')
         .all()
         .map((row) => row.key),
     ).toEqual(['begun', 'for ever']);

@@ -1,4 +1,4 @@
-import type { OnceStore, UnfinishedRun } from './store.ts';
+import { checkAge, type OnceStore, type UnfinishedRun } from './store.ts';
 
 /** Stores idempotency keys and their results in memory. */
 export interface MemoryOnceStore extends OnceStore {
@@ -6,6 +6,13 @@ export interface MemoryOnceStore extends OnceStore {
   unfinished(): UnfinishedRun[];
   /** Deletes the records whose `keepMs` has passed. Call this regularly. */
   deleteExpired(): void;
+  /**
+   * Deletes the records of the effects that finished `ageMs` ago or earlier, whatever their `keepMs`. These effects can then run
+   * again. Unfinished runs stay.
+   *
+   * @returns the number of deleted records
+   */
+  deleteOlderThan(ageMs: number): number;
 }
 
 interface Entry {
@@ -13,6 +20,7 @@ interface Entry {
   readonly done: boolean;
   readonly value: string;
   readonly untilMs: number;
+  readonly doneMs?: number;
 }
 
 /**
@@ -43,7 +51,7 @@ export function memoryOnceStore(clock: { monotonicMs(): number }): MemoryOnceSto
       const entry = entries.get(key);
       if (entry?.done) return entry.value;
       const untilMs = clock.monotonicMs() + (keepMs ?? Number.POSITIVE_INFINITY);
-      entries.set(key, { run: entry?.run ?? '', done: true, value, untilMs });
+      entries.set(key, { run: entry?.run ?? '', done: true, value, untilMs, doneMs: clock.monotonicMs() });
       return value;
     },
     forget(key, run) {
@@ -57,6 +65,13 @@ export function memoryOnceStore(clock: { monotonicMs(): number }): MemoryOnceSto
       [...entries].flatMap(([key, entry]) => (!entry.done && isOver(entry) ? [{ key, run: entry.run }] : [])),
     deleteExpired() {
       for (const [key, entry] of entries) if (entry.done && isOver(entry)) entries.delete(key);
+    },
+    deleteOlderThan(ageMs) {
+      checkAge(ageMs);
+      const { size } = entries;
+      for (const [key, { doneMs }] of entries)
+        if (doneMs !== undefined && doneMs <= clock.monotonicMs() - ageMs) entries.delete(key);
+      return size - entries.size;
     },
   };
 }

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { handleOf } from '../../adapters/list.ts';
 import {
   isCollectionName,
@@ -6,19 +7,16 @@ import {
   type MongoDocument,
 } from '../../adapters/mongodb.ts';
 import { FenceUsageError } from '../errors.ts';
-import { checkLayout, LAYOUT } from '../layout.ts';
+import { checkLayout, FORMAT } from '../layout.ts';
 import { READING } from '../mongodb/tokens.ts';
 import type { MongodbClient } from '../mongodb/types.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import type { OnceStore, UnfinishedRun } from './store.ts';
+import { MarkerWatch } from './marker.ts';
+import { unproven } from './sql.ts';
+import { checkAge, type DatabaseOnceStore } from './store.ts';
 
 /** Stores idempotency keys and their results in MongoDB. */
-export interface MongodbOnceStore extends OnceStore {
-  /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
-  unfinished(): Promise<UnfinishedRun[]>;
-  /** Deletes the records whose `keepMs` has passed. Call this regularly. */
-  deleteExpired(): Promise<void>;
-}
+export interface MongodbOnceStore extends DatabaseOnceStore {}
 
 /** Options of `mongodbOnceStore`. */
 export interface MongodbOnceOptions {
@@ -29,10 +27,13 @@ export interface MongodbOnceOptions {
 }
 
 /*
- * A record is `{ _id: key, run, repeat, done, value, untilMs }`. While the effect runs, `untilMs` is the time after which it counts as
- * crashed. Later, it is the time until which the result is kept. The document with the `_id` 0 has `layout`.
+ * A record is `{ _id: key, run, repeat, done, value, untilMs, doneMs }`. While the effect runs, `untilMs` is the time after which it counts as
+ * crashed. Later, it is the time until which the result is kept. The document with the `_id` 0 has `layout`, and
+ * is the marker of `marker.ts`.
  */
 
+/** Revision 2 has `doneMs` and `marker`. */
+const LAYOUT = `${FORMAT}.2`;
 const NOW_MS = { $toDouble: '$$NOW' };
 /** Also true for a new document, because a missing field is lower than any number. */
 const IS_OVER = { $lte: ['$untilMs', NOW_MS] };
@@ -64,7 +65,7 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
 
   /** Creates or changes one document. @returns the document afterwards, and `over` */
   const upsert = async (place: MongoDatabase, _id: string | 0, update: object): Promise<MongoDocument> => {
-    const fields = { layout: 1, run: 1, repeat: 1, done: 1, value: 1, over: IS_OVER };
+    const fields = { layout: 1, marker: 1, run: 1, repeat: 1, done: 1, value: 1, over: IS_OVER };
     const command = {
       findAndModify: collection,
       query: { _id },
@@ -74,26 +75,37 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
       new: true,
       ...WRITING,
     };
-    return (await place.command(command, READING)).value as MongoDocument;
+    const document = (await place.command(command, READING))?.value as MongoDocument | undefined;
+    if (document?._id === undefined) throw unproven(collection);
+    return document;
   };
+  const counted = (count: unknown): number => {
+    if (count === undefined || count === null) throw unproven(collection);
+    return Number(count);
+  };
+  const markers = new MarkerWatch(collection);
   let isChecked = false;
-  const open = async (): Promise<MongoDatabase> => {
+  const check = async (place: MongoDatabase): Promise<void> => {
+    const [found] = await place.collection(collection).find({ _id: 0 }, READING).toArray();
+    const { layout, marker = '' } =
+      found ?? (await upsert(place, 0, { $setOnInsert: { layout: LAYOUT, marker: randomUUID() } }));
+    checkLayout(collection, layout, `The document 0 of the collection ${collection}`);
+    markers.see(String(marker));
+    isChecked = true;
+  };
+  const open = async (checksAgain = false): Promise<MongoDatabase> => {
     const found = await handle.connect();
     const place = database === undefined ? found?.db : found?.client.db(database);
     if (place === undefined)
       throw new FenceUsageError(collection, 'Mongoose is not connected. Call its connect first.');
-    if (!isChecked) {
-      const { layout } = await upsert(place, 0, { $setOnInsert: { layout: LAYOUT } });
-      checkLayout(collection, layout, `The document 0 of the collection ${collection}`);
-      isChecked = true;
-    }
+    if (checksAgain || !isChecked) await check(place);
     return place;
   };
   const records = async () => (await open()).collection(collection);
-  const replaceIf = async (key: string, condition: object, record: object) =>
-    upsert(await open(), key, [
-      { $replaceWith: { $cond: [condition, { _id: '$_id', ...record }, '$$ROOT'] } },
-    ]);
+  const remove = async (filter: object) =>
+    counted((await (await records()).deleteMany(filter, WRITING))?.deletedCount);
+  const replaceIf = (place: MongoDatabase, key: string, condition: object, record: object) =>
+    upsert(place, key, [{ $replaceWith: { $cond: [condition, { _id: '$_id', ...record }, '$$ROOT'] } }]);
 
   return {
     async begin(key, run, { runMs, takeOver }) {
@@ -105,23 +117,27 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
         done: false,
         untilMs: { $add: [NOW_MS, runMs] },
       };
-      const record = await replaceIf(key, mayBegin, begun);
+      const record = await replaceIf(await open(true), key, mayBegin, begun);
       if (record.done) return { state: 'done', value: String(record.value) };
       if (record.run === run) return { state: 'begun', repeat: record.repeat === true };
       return record.over ? { state: 'unfinished', run: String(record.run) } : { state: 'running' };
     },
     async finish(key, value, keepMs = Number.POSITIVE_INFINITY) {
-      const done = { done: true, value: { $literal: value }, untilMs: { $add: [NOW_MS, keepMs] } };
-      return String((await replaceIf(key, { $not: '$done' }, done)).value);
+      const done = {
+        done: true,
+        value: { $literal: value },
+        untilMs: { $add: [NOW_MS, keepMs] },
+        doneMs: NOW_MS,
+      };
+      return String((await replaceIf(await open(), key, { $not: '$done' }, done)).value);
     },
     async forget(key, run) {
-      await (await records()).deleteMany({ _id: key, run, done: false }, WRITING);
+      await remove({ _id: key, run, done: false });
     },
     async giveUp(key, run) {
-      await (await records()).updateOne(
-        { _id: key, run, done: false },
-        [{ $set: { untilMs: NOW_MS } }],
-        WRITING,
+      const ended = [{ $set: { untilMs: NOW_MS } }];
+      counted(
+        (await (await records()).updateOne({ _id: key, run, done: false }, ended, WRITING))?.matchedCount,
       );
     },
     async unfinished() {
@@ -130,7 +146,20 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
       return found.map(({ _id, run }) => ({ key: String(_id), run: String(run) }));
     },
     async deleteExpired() {
-      await (await records()).deleteMany({ done: true, $expr: IS_OVER }, WRITING);
+      await remove({ done: true, $expr: IS_OVER });
+    },
+    async deleteOlderThan(ageMs) {
+      checkAge(ageMs);
+      await (await records()).updateMany(
+        { done: true, doneMs: { $exists: false } },
+        [{ $set: { doneMs: NOW_MS } }],
+        WRITING,
+      );
+      return remove({
+        done: true,
+        doneMs: { $exists: true },
+        $expr: { $lte: ['$doneMs', { $subtract: [NOW_MS, ageMs] }] },
+      });
     },
   };
 }

@@ -1,29 +1,54 @@
+import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce } from '../../caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { despiteDeadlocks, mysqlHandle } from '../mysql/client.ts';
-import { firstText, hex } from '../sql.ts';
-import { checkOnceTable, checkOutsideTransaction, type OnceRow, stateOf } from './sql.ts';
-import type { OnceStore, UnfinishedRun } from './store.ts';
+import { ownWrite } from '../own-write.ts';
+import { hex } from '../sql.ts';
+import { MarkerWatch } from './marker.ts';
+import {
+  ANSWER,
+  answerIn,
+  checkOutsideTransaction,
+  DEFAULT_TABLE,
+  lacksRights,
+  MOST_TRIES,
+  type OnceRow,
+  REVISION,
+  stateOf,
+  tableOf,
+  unproven,
+  warnOfTransaction,
+} from './sql.ts';
+import { checkAge, type DatabaseOnceStore } from './store.ts';
 
 /** Stores idempotency keys and their results in MySQL. */
-export interface MysqlOnceStore extends OnceStore {
-  /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
-  unfinished(): Promise<UnfinishedRun[]>;
-  /** Deletes the records whose `keepMs` has passed. Call this regularly. */
-  deleteExpired(): Promise<void>;
-}
+export interface MysqlOnceStore extends DatabaseOnceStore {}
+
+/* With MariaDB's EMPTY_STRING_IS_NULL, `''` is NULL. So an empty text is `X''` in all statements. */
 
 /** The time in ms since 1970, whatever the connection's time zone. */
 const NOW = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000`;
+const ENDED = `CONCAT('@', ${NOW})`;
 /** InnoDB's longest key, in bytes. */
 const LONGEST_KEY = 3072;
+const NO_SUCH_TABLE = 1146;
+/** Error numbers: the account lacks a right. */
+const NOT_ALLOWED = [1044, 1142];
+
+/** One statement that prepares the records of `once` in MySQL. It is safe to run again, also on the table of a release. */
+export function mysqlOnceSql(table = DEFAULT_TABLE): string {
+  return `CREATE TABLE IF NOT EXISTS ${table}
+  (id VARBINARY(${LONGEST_KEY}) PRIMARY KEY, run BLOB NOT NULL, done INT NOT NULL, value LONGBLOB NOT NULL, until_ms BIGINT)
+  ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment(REVISION)}'
+  SELECT X'' AS id, CAST(${NOW} AS BINARY) AS run, 1 AS done, X'' AS value;`;
+}
 
 /**
  * Creates a store for `once` in a table of MySQL or MariaDB. The first use creates the table. All times come from the clock of the
- * database. A key has at most 3072 bytes.
+ * database. A key has at most 3072 bytes. Each write commits itself, also with `autocommit = 0`.
  *
  * Pass a pool, an ORM, or a connection without an open transaction. If a transaction rolled back, the record would be lost,
  * although the effect has happened.
@@ -33,69 +58,127 @@ const LONGEST_KEY = 3072;
  */
 export function mysqlOnceStore(
   db: MysqlDriver | OrmClient,
-  { table = 'pawl_once' }: { readonly table?: string } = {},
+  options: { readonly table?: string } = {},
 ): MysqlOnceStore {
-  checkOnceTable(table);
+  const table = tableOf(options);
   const client = mysqlHandle(table, db);
   checkOutsideTransaction(table, client);
-  const prepare = preparingOnce(() => makeTable(client, table));
-
-  const change = async (text: string): Promise<number> => {
-    await prepare();
-    return despiteDeadlocks(() => client.change(text));
-  };
-  /** Reads bytes as one column of hexadecimal text, which no library or character set changes. */
-  const select = async (columns: readonly string[], where: string): Promise<string[][]> => {
-    await prepare();
-    const texts = columns.map((column) => `HEX(CAST(${column} AS BINARY))`);
-    const rows = await client.rows(`SELECT CONCAT_WS(' ', ${texts}) AS fields FROM ${table} WHERE ${where}`);
-    return rows.map((row) =>
-      (firstText(table, [row]) ?? '').split(' ').map((digits) => Buffer.from(digits, 'hex').toString()),
+  const markers = new MarkerWatch(table);
+  /** Reads run in a transaction too. Without `autocommit`, they would leave a snapshot open on a connection of the pool. */
+  const committed = <T>(step: (db: SqlStatements) => Promise<T>) =>
+    despiteDeadlocks(() =>
+      ownWrite(table, client, (inside, isOwn) => {
+        if (!isOwn) warnOfTransaction(table);
+        return step(inside);
+      }),
     );
+  let revision = 0;
+  /** `IF NOT EXISTS` alone would need the right to create, even if the table exists. */
+  const makeTable = async () => {
+    const comment = await committed((inside) => commentOf(inside, table));
+    revision = comment === undefined ? REVISION : checkFormat(table, comment);
+    if (comment === undefined) await despiteDeadlocks(() => client.change(mysqlOnceSql(table)));
   };
-  const look = async (key: string): Promise<OnceRow | undefined> => {
-    const [row] = await select(['run', 'done', 'value', `(until_ms <= ${NOW}) IS TRUE`], `id = ${idOf(key)}`);
-    const [run = '', done, value = '', over] = row ?? [];
-    return row && { run, done: Number(done), value, over: Number(over) };
+  let prepare = preparingOnce(makeTable);
+  const onTable = async <T>(step: (db: SqlStatements) => Promise<T>, mayRepair = true): Promise<T> => {
+    const prepared = prepare;
+    try {
+      await prepared();
+      return await committed(step);
+    } catch (error) {
+      const { errno, message } = databaseError(error);
+      if (NOT_ALLOWED.includes(errno)) throw lacksRights(table, message, error);
+      if (errno !== NO_SUCH_TABLE || !mayRepair) throw error;
+      if (prepare === prepared) prepare = preparingOnce(makeTable);
+      return onTable(step, false);
+    }
   };
+  const change = (text: string) => onTable((inside) => inside.change(text));
+
+  /** Reads bytes as one column of hexadecimal text, which no library or character set changes. A last row proves the answer. */
+  const select = async (columns: readonly string[], where: string): Promise<string[][]> => {
+    const texts = columns.map((column) => `HEX(CAST(${column} AS BINARY))`).join(", ' ', ");
+    const text = `SELECT CONCAT('${ANSWER}', ${texts}) AS fields FROM ${table} WHERE ${where} UNION ALL SELECT '${ANSWER}end'`;
+    const rows = await onTable((inside) => inside.rows(text));
+    const answers = Array.isArray(rows) ? rows.map((row) => answerIn(table, [row])) : [];
+    if (!answers.includes('end')) throw unproven(table);
+    return answers
+      .filter((answer) => answer !== 'end')
+      .sort()
+      .map((answer) => answer.split(' ').map((digits) => Buffer.from(digits, 'hex').toString()));
+  };
+  const look = async (key: string): Promise<{ row: OnceRow | undefined; marker: string | undefined }> => {
+    const columns = ['id', 'run', 'done', 'value', `(until_ms <= ${NOW}) IS TRUE`];
+    const rows = await select(columns, `id IN (X'', ${idOf(key)})`);
+    const found = rows.find(([id]) => id !== '');
+    const [, run = '', done, value = '', over] = found ?? [];
+    const row = found && { run, done: Number(done), value, over: Number(over) };
+    return { row, marker: rows.find(([id]) => id === '')?.[1] };
+  };
+  /** Writes until no row matches `where` any more. */
+  const clear = async (statement: string, where: string): Promise<number> => {
+    let changed = 0;
+    for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+      changed += Number(await change(`${statement} WHERE ${where}`));
+      if ((await select(['COUNT(*)'], where))[0]?.[0] === '0') return changed;
+    }
+    throw unproven(table);
+  };
+  const nowMs = async () => Number((await select([`COUNT(*) + ${NOW}`], 'FALSE'))[0]?.[0]);
   const ofRun = (key: string, run: string) => `id = ${idOf(key)} AND run = X'${hex(run)}' AND done = 0`;
 
   return {
-    // Libraries hide what an upsert did, so each case has a statement of its own.
+    // Libraries hide what an upsert did, and a connection can be replaced before its commit. So a read follows each write.
     async begin(key, run, options) {
-      const started = `run = X'${hex(run)}', done = 0, value = '', until_ms = ${NOW} + ${Number(options.runMs)}`;
-      for (;;) {
-        if ((await change(`INSERT IGNORE INTO ${table} SET id = ${idOf(key)}, ${started}`)) > 0)
-          return { state: 'begun', repeat: false };
-        const row = await look(key);
+      const started = `run = X'${hex(run)}', done = 0, value = X'', until_ms = ${NOW} + ${Number(options.runMs)}`;
+      let earlier: OnceRow | undefined;
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        await change(
+          earlier === undefined
+            ? `INSERT INTO ${table} SET id = ${idOf(key)}, ${started} ON DUPLICATE KEY UPDATE done = done`
+            : `UPDATE ${table} SET ${started} WHERE id = ${idOf(key)} AND done = ${earlier.done} AND until_ms <= ${NOW}`,
+        );
+        const { row, marker } = await look(key);
+        if (marker !== undefined) markers.see(marker);
+        else {
+          if (revision >= REVISION || markers.hasSeenOne) markers.warn();
+          await change(`INSERT IGNORE INTO ${table} SET id = X'', run = ${NOW}, done = 1, value = X''`);
+        }
+        if (row?.run === run && row.done === 0) return { state: 'begun', repeat: earlier?.done === 0 };
         const found = stateOf(row, options);
         if (found !== undefined) return found;
-        if (row === undefined) continue;
-        const isOver = `id = ${idOf(key)} AND done = ${row.done} AND until_ms <= ${NOW}`;
-        if ((await change(`UPDATE ${table} SET ${started} WHERE ${isOver}`)) > 0)
-          return { state: 'begun', repeat: row.done === 0 };
+        earlier = row;
       }
+      throw unproven(table);
     },
     async finish(key, value, keepMs) {
       const until = keepMs === undefined ? 'NULL' : `${NOW} + ${Number(keepMs)}`;
-      await change(`INSERT INTO ${table} (id, run, done, value, until_ms) VALUES (${idOf(key)}, '', 1, X'${hex(value)}', ${until})
-        ON DUPLICATE KEY UPDATE value = IF(done, value, VALUES(value)), until_ms = IF(done, until_ms, ${until}), done = 1`);
-      const row = await look(key);
-      // With a very short `keepMs`, the record can be gone already.
-      return row?.done === 1 ? (row.value ?? '') : value;
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        await change(`INSERT INTO ${table} (id, run, done, value, until_ms) VALUES (${idOf(key)}, ${ENDED}, 1, X'${hex(value)}', ${until})
+          ON DUPLICATE KEY UPDATE run = IF(done, run, ${ENDED}), value = IF(done, value, VALUES(value)), until_ms = IF(done, until_ms, ${until}), done = 1`);
+        const { row } = await look(key);
+        if (row?.done === 1) return row.value ?? '';
+      }
+      throw unproven(table);
     },
     async forget(key, run) {
-      await change(`DELETE FROM ${table} WHERE ${ofRun(key, run)}`);
+      await clear(`DELETE FROM ${table}`, ofRun(key, run));
     },
     async giveUp(key, run) {
-      await change(`UPDATE ${table} SET until_ms = ${NOW} WHERE ${ofRun(key, run)}`);
+      await clear(`UPDATE ${table} SET until_ms = 0`, `${ofRun(key, run)} AND until_ms > 0`);
     },
     async unfinished() {
-      const rows = await select(['id', 'run'], `done = 0 AND until_ms <= ${NOW} ORDER BY id`);
+      const rows = await select(['id', 'run'], `done = 0 AND until_ms <= ${NOW}`);
       return rows.map(([key = '', run = '']) => ({ key, run }));
     },
     async deleteExpired() {
-      await change(`DELETE FROM ${table} WHERE done = 1 AND until_ms <= ${NOW}`);
+      await clear(`DELETE FROM ${table}`, `done = 1 AND until_ms <= ${await nowMs()}`);
+    },
+    async deleteOlderThan(ageMs) {
+      checkAge(ageMs);
+      await change(`UPDATE ${table} SET run = ${ENDED} WHERE done = 1 AND id <> X'' AND run NOT LIKE '@%'`);
+      const endedMs = `CASE WHEN done = 1 AND run LIKE '@%' THEN CAST(SUBSTRING(run, 2) AS SIGNED) END`;
+      return clear(`DELETE FROM ${table}`, `${endedMs} <= ${(await nowMs()) - ageMs}`);
     },
   };
 }
@@ -106,18 +189,11 @@ function idOf(key: string): string {
   throw new FenceUsageError(key, `A key can have at most ${LONGEST_KEY} bytes in MySQL.`);
 }
 
-/** `IF NOT EXISTS` alone would need the right to create, even if the table exists. */
-async function makeTable(client: SqlStatements, table: string): Promise<void> {
+/** @returns `undefined` if the table does not exist */
+async function commentOf(client: SqlStatements, table: string): Promise<string | undefined> {
   const [name, database] = table.split('.').reverse();
-  const look = `SELECT CAST(table_comment AS CHAR) AS comment FROM information_schema.tables
+  const look = `SELECT CONCAT_WS(' ', '${ANSWER.trim()}', COUNT(*), MAX(CAST(table_comment AS CHAR))) AS state FROM information_schema.tables
     WHERE table_schema = ${database === undefined ? 'DATABASE()' : `'${database}'`} AND table_name = '${name}'`;
-  const comment = firstText(table, await client.rows(look));
-  if (comment !== undefined) {
-    checkFormat(table, comment);
-    return;
-  }
-  const create = `CREATE TABLE IF NOT EXISTS ${table}
-    (id VARBINARY(${LONGEST_KEY}) PRIMARY KEY, run BLOB NOT NULL, done INT NOT NULL, value LONGBLOB NOT NULL, until_ms BIGINT)
-    ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment()}'`;
-  await despiteDeadlocks(() => client.change(create));
+  const state = answerIn(table, await client.rows(look));
+  return state === '0' ? undefined : state;
 }

@@ -1,9 +1,13 @@
 import { randomUUID } from 'node:crypto';
-import { isError } from '../../builtins.ts';
+import { has } from '../../adapters/adapter.ts';
+import { warnOnce } from '../../warnings.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import type { OnceStore } from './store.ts';
+import { fromStored, isPartial, LOST, toStored } from './result.ts';
+import type { BeginOptions, OnceState, OnceStore } from './store.ts';
+
+export const DEFAULT_RUN_MS = 60_000;
 
 /** Options of `once`. */
 export interface OnceOptions {
@@ -42,10 +46,11 @@ export interface OnceRun {
  *
  * @param key names the effect, not the attempt. Take the name from the task ("invoice 42, reminder 2"), never from the time or a
  *   random number.
- * @param effect does the work. Its result is stored as JSON, and later calls with the same key return this result.
+ * @param effect does the work. Its result is stored as JSON, and later calls with the same key return this result. If JSON drops a
+ *   part of it, as of a `Response` or a `Map`, only this call gets the result itself, and Pawl warns.
  * @throws OnceRunningError if another call with this key is running; OnceUnfinishedError if an earlier call crashed, with
- *   `onCrash: 'refuse'`; OnceUnrecordedError if the effect happened, but the store failed; FenceUsageError if an option or the
- *   result is invalid; errors of the effect. After an error of the effect, the next call behaves as after a crash, unless
+ *   `onCrash: 'refuse'`; OnceUnrecordedError if the effect happened, but the store failed or the result has no JSON;
+ *   FenceUsageError if an argument is invalid; errors of the effect. After an error of the effect, the next call behaves as after a crash, unless
  *   `didNothing` returned true.
  */
 export async function once<T>(
@@ -54,18 +59,24 @@ export async function once<T>(
   effect: (run: OnceRun) => T | Promise<T>,
   options: OnceOptions,
 ): Promise<T> {
-  const { onCrash, runMs = 60_000, keepMs, didNothing } = readOnceOptions(key, options);
+  const { onCrash, runMs = DEFAULT_RUN_MS, keepMs, didNothing } = readOnceOptions(key, options);
+  if (!has(store, 'begin', 'finish'))
+    throw new FenceUsageError(key, 'once needs a store first, such as postgresOnceStore(pool).');
+  if (typeof effect !== 'function')
+    throw new FenceUsageError(key, 'The effect must be a function, such as () => send(mail).');
   const run = randomUUID();
-  const found = await store.begin(key, run, { runMs, takeOver: onCrash === 'repeat' });
-  switch (found.state) {
+  const found = await begin(store, key, run, { runMs, takeOver: onCrash === 'repeat' });
+  switch (found?.state) {
     case 'done':
-      return parse(found.value);
+      return recordedResult(key, found.value);
     case 'running':
       throw new OnceRunningError(key);
     case 'unfinished':
       throw new OnceUnfinishedError(key, found.run);
     case 'begun':
       break;
+    default:
+      throw new FenceUsageError(key, `The store has not said whether "${key}" may begin, so it was not run.`);
   }
 
   let value: T;
@@ -79,20 +90,45 @@ export async function once<T>(
     await attempt(() => (isSafe ? store.forget(key, run) : store.giveUp(key, run)));
     throw error;
   }
-  const { text, problem } = toJson(value);
+  const { text, problem } = toStored(value);
   let recorded: string;
   try {
     recorded = await store.finish(key, text, keepMs);
+    if (typeof recorded !== 'string') throw new Error('the store has not confirmed it');
   } catch (error) {
     throw new OnceUnrecordedError(key, value, error);
   }
-  if (problem !== undefined) {
-    throw new FenceUsageError(
-      key,
-      `"${key}" was done, but its result is not valid JSON, so it was not stored: ${problem}.`,
-    );
+  if (recorded !== text || !isPartial(text)) return recordedResult(key, recorded);
+  if (text === LOST) throw new OnceUnrecordedError(key, value, `it has no JSON (${problem}). ${RETURN_JSON}`);
+  warnOfPartial();
+  return value;
+}
+
+async function begin(store: OnceStore, key: string, run: string, options: BeginOptions): Promise<OnceState> {
+  const begun = store.begin(key, run, options);
+  try {
+    return await begun;
+  } catch (error) {
+    // If only the answer was lost, the record would refuse an effect that never started. After a take-over, it must stay.
+    if (!options.takeOver) void attempt(() => store.forget(key, run));
+    throw error;
   }
-  return parse(recorded);
+}
+
+const RETURN_JSON = 'Let the effect return plain data, such as an id, or nothing.';
+
+/** @throws OnceUnrecordedError */
+function recordedResult<T>(key: string, text: string): T {
+  if (text === LOST) throw new OnceUnrecordedError(key, undefined, `it had no JSON. ${RETURN_JSON}`);
+  if (isPartial(text)) warnOfPartial();
+  return fromStored(text);
+}
+
+function warnOfPartial(): void {
+  warnOnce(
+    'PAWL_ONCE_PARTIAL_RESULT',
+    `JSON cannot hold all of a result of once, such as a Response, a Map or NaN. Later calls with its key get only the rest. ${RETURN_JSON}`,
+  );
 }
 
 /** Whether `didNothing` returned true. If `didNothing` throws an error, the effect may have happened. */
@@ -102,19 +138,6 @@ function saysSo(didNothing: OnceOptions['didNothing'], error: unknown): boolean 
   } catch {
     return false;
   }
-}
-
-/** Converts the result of an effect to JSON. `undefined` does not exist in JSON, so it becomes an empty text. */
-function toJson(value: unknown): { text: string; problem?: string } {
-  try {
-    return { text: JSON.stringify(value) ?? '' };
-  } catch (error) {
-    return { text: '', problem: isError(error) ? error.message : String(error) };
-  }
-}
-
-function parse<T>(text: string): T {
-  return (text === '' ? undefined : JSON.parse(text)) as T;
 }
 
 async function attempt(act: () => void | Promise<void>): Promise<void> {
@@ -132,6 +155,11 @@ function readOnceOptions(key: string, options: OnceOptions): OnceOptions {
   if (options.onCrash !== 'repeat' && options.onCrash !== 'refuse') {
     throw new FenceUsageError(key, 'onCrash must be "repeat" (at least once) or "refuse" (at most once).');
   }
+  if (options.didNothing !== undefined && typeof options.didNothing !== 'function')
+    warnOnce(
+      'PAWL_IGNORED_OPTION',
+      'once ignores didNothing, because it is no function. Pass (error) => boolean.',
+    );
   if (isMs(options.runMs) && isMs(options.keepMs)) return options;
   throw new FenceUsageError(key, 'runMs and keepMs must be whole numbers of ms, at least 1.');
 }

@@ -1,14 +1,24 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
-import type { SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce } from '../../caches.ts';
 import { FenceUsageError } from '../errors.ts';
-import { checkFormat, formatComment } from '../format.ts';
 import { postgresHandle } from '../postgres/client.ts';
-import { firstText } from '../sql.ts';
-import { checkOutsideTransaction, type OnceRow, onceStatements, stateOf } from './sql.ts';
-import type { OnceStore, UnfinishedRun } from './store.ts';
+import { MarkerWatch } from './marker.ts';
+import { postgresStatements, prepareTable } from './postgres-table.ts';
+import {
+  ANSWER,
+  answerIn,
+  checkOutsideTransaction,
+  lacksRights,
+  MOST_TRIES,
+  type OnceRow,
+  stateOf,
+  tableOf,
+  unproven,
+  warnOfTransaction,
+} from './sql.ts';
+import { checkAge, type DatabaseOnceStore, type UnfinishedRun } from './store.ts';
 
 /** A pool or client of `pg`. */
 export interface OncePostgresDatabase {
@@ -16,37 +26,68 @@ export interface OncePostgresDatabase {
 }
 
 /** Stores idempotency keys and their results in Postgres. */
-export interface PostgresOnceStore extends OnceStore {
-  /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
-  unfinished(): Promise<UnfinishedRun[]>;
-  /** Deletes the records whose `keepMs` has passed. Call this regularly. */
-  deleteExpired(): Promise<void>;
-}
+export interface PostgresOnceStore extends DatabaseOnceStore {}
 
-/** The error codes of Postgres if another connection creates the same table at the same time. */
-const MADE_BY_ANOTHER = new Set(['23505', '42710', '42P07']);
+const NO_SUCH_TABLE = '42P01';
+const NOT_ALLOWED = '42501';
+/** A statement can succeed at the next try: it has met another connection's table or row. */
+const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']);
+/** Makes the commit of the statement wait for the disk, and for the synchronous standbys. */
+const DURABLY = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END`;
 
 /**
  * Creates a store for `once` in a Postgres table. The first use creates the table. All times come from the clock of the database.
+ * Each write waits for the disk, also with `synchronous_commit = off`.
  *
  * Pass a pool, an ORM, or a client without an open transaction. If a transaction rolled back, the record would be lost, although the
  * effect has happened.
  *
- * @param options `table`: the name of the table, with or without a schema. Default: `pawl_once`.
+ * @param options `table`: the name of the table, with or without a schema. Default: `pawl_once`. In the schema `public`, that is a
+ *   view of the table `pawl_once.pawl_once`, which schema tools leave alone.
  * @throws FenceUsageError if the name of the table is invalid, or `db` is no client of Postgres
  */
 export function postgresOnceStore(
   db: OncePostgresDatabase | PostgresJs | OrmClient,
-  { table = 'pawl_once' }: { readonly table?: string } = {},
+  options: { readonly table?: string } = {},
 ): PostgresOnceStore {
-  const sql = onceStatements(table, '(extract(epoch from clock_timestamp()) * 1000)::bigint');
+  const table = tableOf(options);
+  const sql = postgresStatements(table);
   const client = postgresHandle(table, db);
   checkOutsideTransaction(table, client);
-  const prepare = preparingOnce(() => makeTable(client, table, sql.create));
-  const rows = async <Row>(text: string, ...values: unknown[]): Promise<Row[]> => {
-    await prepare();
-    return (await client.rows(text, values)) as Row[];
+  const markers = new MarkerWatch(table);
+  const preparing = () =>
+    preparingOnce(async () => {
+      if (await prepareTable(client, table)) markers.warn();
+    });
+  let prepare = preparing();
+
+  /** Runs a statement inside one that always has an answer: `summary` of the statement's rows, and the id of the marker. */
+  const ask = async <T>(text: string, values: unknown[], summary: string): Promise<[T, string | null]> => {
+    const whole = `WITH found AS (${text})
+      SELECT concat('${ANSWER}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY})) AS state`;
+    for (let tries = 1; ; tries += 1) {
+      const prepared = prepare;
+      try {
+        await prepared();
+        return JSON.parse(answerIn(table, await client.rows(whole, values)));
+      } catch (error) {
+        const { code, message } = databaseError(error);
+        if (code === NOT_ALLOWED) throw lacksRights(table, message, error);
+        if (tries === MOST_TRIES || (code !== NO_SUCH_TABLE && !CONFLICTS.has(code))) throw error;
+        if (code === NO_SUCH_TABLE && prepare === prepared) prepare = preparing();
+      }
+    }
   };
+  const rows = <Row>(text: string, ...values: unknown[]) =>
+    ask<Row[]>(text, values, "coalesce(json_agg(found), '[]')");
+  const change = async (text: string, ...values: unknown[]) =>
+    (await ask<number>(`${text} RETURNING 1`, values, 'count(*)'))[0];
+  const look = async (key: string) => (await rows<OnceRow>(sql.look, key))[0][0];
+  const isInTransaction = async () => {
+    const text = `SELECT concat('${ANSWER}', txid_current_if_assigned()) AS state`;
+    return client.inTransaction === undefined && answerIn(table, await client.rows(text)) !== '';
+  };
+
   return {
     async begin(key, run, options) {
       if (key.includes('\0')) {
@@ -55,46 +96,48 @@ export function postgresOnceStore(
           'A key must not contain a NUL character, since Postgres cannot store it.',
         );
       }
-      for (;;) {
-        const values = [key, run, options.runMs, options.takeOver ? 1 : 0];
-        const [begun] = await rows<{ runs: number }>(sql.begin, ...values);
-        if (begun !== undefined) return { state: 'begun', repeat: begun.runs > 1 };
-        const [row] = await rows<OnceRow>(sql.look, key);
-        const found = stateOf(row, options);
+      const values = [key, run, options.runMs, options.takeOver ? 1 : 0];
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        const [[begun], marker] = await rows<{ runs: number }>(sql.begin, ...values);
+        if (marker === null) {
+          // The records may only have lost their view.
+          prepare = preparing();
+          await change(sql.mark);
+          continue;
+        }
+        markers.see(marker);
+        if (begun !== undefined) {
+          if (await isInTransaction()) warnOfTransaction(table);
+          return { state: 'begun', repeat: begun.runs > 1 };
+        }
+        const found = stateOf(await look(key), options);
         if (found !== undefined) return found;
       }
+      throw unproven(table);
     },
     async finish(key, value, keepMs) {
-      const [finished] = await rows<{ value: string | null }>(sql.finish, key, value, keepMs ?? null);
-      const [row] = finished === undefined ? await rows<OnceRow>(sql.look, key) : [finished];
-      return row?.value ?? '';
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        const [[finished]] = await rows<{ value: string }>(sql.finish, key, value, keepMs ?? null);
+        if (finished !== undefined) return finished.value;
+        const row = await look(key);
+        if (row?.done === 1) return row.value ?? '';
+      }
+      throw unproven(table);
     },
     async forget(key, run) {
-      await rows(sql.forget, key, run);
+      await change(sql.forget, key, run);
     },
     async giveUp(key, run) {
-      await rows(sql.giveUp, key, run);
+      await change(sql.giveUp, key, run);
     },
-    unfinished: () => rows<UnfinishedRun>(sql.unfinished),
+    unfinished: async () => (await rows<UnfinishedRun>(sql.unfinished))[0],
     async deleteExpired() {
-      await rows(sql.deleteExpired);
+      await change(sql.deleteExpired);
+    },
+    async deleteOlderThan(ageMs) {
+      checkAge(ageMs);
+      await change(sql.date);
+      return change(sql.deleteOlder, ageMs);
     },
   };
-}
-
-/** `IF NOT EXISTS` alone would need the right to create, even if the table exists. */
-async function makeTable(client: SqlStatements, table: string, create: string): Promise<void> {
-  const look = `SELECT coalesce(obj_description(oid, 'pg_class'), '') AS comment FROM pg_class WHERE oid = to_regclass('${table}')`;
-  const comment = firstText(table, await client.rows(look));
-  if (comment !== undefined) {
-    checkFormat(table, comment);
-    return;
-  }
-  try {
-    await client.change(
-      `DO $pawl$ BEGIN ${create}; COMMENT ON TABLE ${table} IS '${formatComment()}'; END $pawl$`,
-    );
-  } catch (error) {
-    if (!MADE_BY_ANOTHER.has(databaseError(error).code)) throw error;
-  }
 }

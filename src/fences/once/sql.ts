@@ -1,57 +1,31 @@
-import type { SqlHandle } from '../../adapters/sql.ts';
+import type { Row, SqlHandle } from '../../adapters/sql.ts';
+import { unknownOption } from '../../option-names.ts';
+import { warnOnce } from '../../warnings.ts';
 import { FenceUsageError } from '../errors.ts';
-import { formatComment } from '../format.ts';
-import { QUALIFIED_NAME } from '../sql.ts';
+import { QUALIFIED_NAME, textsOf } from '../sql.ts';
 import type { BeginOptions, OnceState } from './store.ts';
 
-/** SQL statements with a `?` for each parameter. */
-export interface OnceStatements {
-  readonly create: string;
-  /** Parameters: key, run, runMs, takeOver (1 or 0). Returns the column `runs`, or no row if the effect may not start. */
-  readonly begin: string;
-  /** Parameter: key. Returns the columns of {@link OnceRow}. */
-  readonly look: string;
-  /** Parameters: key, value, keepMs (NULL: for ever). Returns the column `value`, or no row if there already was a result. */
-  readonly finish: string;
-  /** Parameters: key, run. */
-  readonly forget: string;
-  /** Parameters: key, run. */
-  readonly giveUp: string;
-  readonly unfinished: string;
-  readonly deleteExpired: string;
-}
-
-/**
- * The SQL statements for SQLite and Postgres. The column `until` has a time in ms since 1970. While the effect runs, it is the
- * time after which the effect counts as crashed. Later, it is the time until which the result is kept.
- *
- * @param now an SQL expression for the present time, in ms since 1970
+/*
+ * A row has a time in ms since 1970, `until`. While the effect runs, it is the time after which the effect counts as crashed.
+ * Later, it is the time until which the result is kept. The column `run` of a finished record has `@` and the time of its end. The
+ * row with the empty key is the marker of `marker.ts`, and has its id in `run`.
  */
-export function onceStatements(table: string, now: string): OnceStatements {
-  checkOnceTable(table);
-  const alias = 'old';
-  return {
-    create: `CREATE TABLE IF NOT EXISTS ${table}
-      (key TEXT PRIMARY KEY, run TEXT NOT NULL, runs INTEGER NOT NULL, done INTEGER NOT NULL, value TEXT, until BIGINT /* ${formatComment()} */)`,
-    begin: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, until) VALUES (?, ?, 1, 0, ${now} + ?)
-      ON CONFLICT (key) DO UPDATE SET run = excluded.run, until = excluded.until, done = 0, value = NULL,
-        runs = CASE WHEN ${alias}.done = 1 THEN 1 ELSE ${alias}.runs + 1 END
-      WHERE ${alias}.until <= ${now} AND (${alias}.done = 1 OR ? = 1)
-      RETURNING runs`,
-    look: `SELECT run, done, value, CASE WHEN until <= ${now} THEN 1 ELSE 0 END AS over FROM ${table} WHERE key = ?`,
-    finish: `INSERT INTO ${table} AS ${alias} (key, run, runs, done, value, until) VALUES (?, '', 1, 1, ?, ${now} + ?)
-      ON CONFLICT (key) DO UPDATE SET done = 1, value = excluded.value, until = excluded.until WHERE ${alias}.done = 0
-      RETURNING value`,
-    forget: `DELETE FROM ${table} WHERE key = ? AND run = ? AND done = 0`,
-    giveUp: `UPDATE ${table} SET until = ${now} WHERE key = ? AND run = ? AND done = 0`,
-    unfinished: `SELECT key, run FROM ${table} WHERE done = 0 AND until <= ${now} ORDER BY key`,
-    deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= ${now}`,
-  };
-}
 
-/** @throws FenceUsageError */
-export function checkOnceTable(table: unknown): void {
-  if (typeof table === 'string' && QUALIFIED_NAME.test(table)) return;
+export const DEFAULT_TABLE = 'pawl_once';
+/** A table of revision 1 was created with its marker. */
+export const REVISION = 1;
+/** How often a step may find that another has changed the record meanwhile. Then the answers are not to be trusted. */
+export const MOST_TRIES = 20;
+
+/** Reads the options of a store. @throws FenceUsageError */
+export function tableOf(options: { readonly table?: string }): string {
+  const { table = DEFAULT_TABLE } = options;
+  const unknown = typeof options === 'object' ? unknownOption(options, { table: 1 }) : undefined;
+  if (unknown !== undefined || typeof options !== 'object') {
+    const advice = unknown?.advice ?? 'The options must be an object, such as { table }';
+    warnOnce('PAWL_IGNORED_OPTION', `The store of once uses the table ${table}. ${advice}`);
+  }
+  if (typeof table === 'string' && QUALIFIED_NAME.test(table)) return table;
   throw new FenceUsageError(String(table), 'The table of records must be a name of letters, digits and "_".');
 }
 
@@ -64,7 +38,15 @@ export function checkOutsideTransaction(table: string, client: SqlHandle): void 
   );
 }
 
-/** A row that the statement `look` returns. */
+export function warnOfTransaction(table: string): void {
+  warnOnce(
+    'PAWL_ONCE_IN_TRANSACTION',
+    `once has written to ${table} inside a transaction that your program has open. After a rollback or a crash, the effect can run again. ` +
+      'Give the store a pool, or a connection of its own.',
+  );
+}
+
+/** A record, as the database describes it. */
 export interface OnceRow {
   readonly run: string;
   readonly done: number | bigint;
@@ -82,4 +64,41 @@ export function stateOf(row: OnceRow | undefined, { takeOver }: BeginOptions): O
   if (Number(row.done) === 1) return over ? undefined : { state: 'done', value: row.value ?? '' };
   if (!over) return { state: 'running' };
   return takeOver ? undefined : { state: 'unfinished', run: row.run };
+}
+
+/** Begins each answer. With it, no plugin takes the text for JSON, a number or a date. */
+export const ANSWER = 'pawl ';
+
+/**
+ * Reads the answer to a statement that always gives one row with one text.
+ *
+ * @returns the text after {@link ANSWER}
+ * @throws FenceUsageError for any other answer
+ */
+export function answerIn(table: string, rows: readonly Row[]): string {
+  let text: string | undefined;
+  try {
+    [text] = textsOf(table, rows);
+  } catch (cause) {
+    throw unproven(table, cause);
+  }
+  if (text?.startsWith(ANSWER)) return text.slice(ANSWER.length);
+  throw unproven(table);
+}
+
+export function unproven(table: string, cause?: unknown): FenceUsageError {
+  return new FenceUsageError(
+    table,
+    `The database has not confirmed what once asked of ${table}. Pass a client that sends each statement to the primary, and returns its rows unchanged.`,
+    { cause, outcome: 'indefinite' },
+  );
+}
+
+export function lacksRights(table: string, said: string, cause: unknown): FenceUsageError {
+  return new FenceUsageError(
+    table,
+    `The account may not create or use ${table}, which has the records of once (${said}). Run "pawl migrate" with an account that may. ` +
+      `Then grant SELECT, INSERT, UPDATE and DELETE on ${table}.`,
+    { cause },
+  );
 }

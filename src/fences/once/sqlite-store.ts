@@ -1,6 +1,21 @@
-import { checkTableFormat, pragma, type SqliteDatabase } from '../sqlite/client.ts';
-import { type OnceRow, onceStatements, stateOf } from './sql.ts';
-import type { OnceStore, UnfinishedRun } from './store.ts';
+import type { Row } from '../../adapters/sql.ts';
+import { isError } from '../../builtins.ts';
+import { checkFormat } from '../format.ts';
+import { firstText } from '../sql.ts';
+import { atomically, definitionOf, inTransaction, pragma, type SqliteDatabase } from '../sqlite/client.ts';
+import { MarkerWatch } from './marker.ts';
+import {
+  DEFAULT_TABLE,
+  MOST_TRIES,
+  type OnceRow,
+  REVISION,
+  stateOf,
+  tableOf,
+  unproven,
+  warnOfTransaction,
+} from './sql.ts';
+import { type OnceStatements, onceStatements } from './statements.ts';
+import { checkAge, type OnceStore, type UnfinishedRun } from './store.ts';
 
 /** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3`. */
 export interface OnceSqliteDatabase {
@@ -18,11 +33,31 @@ export interface SqliteOnceStore extends OnceStore {
   unfinished(): UnfinishedRun[];
   /** Deletes the records whose `keepMs` has passed. Call this regularly. */
   deleteExpired(): void;
+  /**
+   * Deletes the records of the effects that finished `ageMs` ago or earlier, whatever their `keepMs`. These effects can then run
+   * again. Unfinished runs stay. The age of a record of an earlier release counts from the first call of this method.
+   *
+   * @returns the number of deleted records
+   */
+  deleteOlderThan(ageMs: number): number;
+}
+
+/** The level of `PRAGMA synchronous` at which a commit survives a power loss, in every mode of the journal. */
+const EXTRA = 3;
+
+function sqliteStatements(table: string): OnceStatements {
+  return onceStatements(table, "CAST(unixepoch('subsec') * 1000 AS INTEGER)", 'hex(randomblob(16))');
+}
+
+/** A script that prepares the records of `once` in SQLite. It is safe to run again, also on the table of a release. */
+export function sqliteOnceSql(table = DEFAULT_TABLE): string {
+  const { create, mark } = sqliteStatements(table);
+  return `${create};\n${mark};`;
 }
 
 /**
  * Creates a store for `once` in an SQLite table, and creates the table. If the connection has no busy timeout, this sets a
- * timeout of 5 s.
+ * timeout of 5 s. Each write waits for the disk, whatever `PRAGMA synchronous` says.
  *
  * Do not call `once` inside a transaction. After a rollback, the record would be lost, although the effect has happened. All
  * times come from the clock of the machine. If this clock jumps forward, a running effect can count as crashed too early.
@@ -32,37 +67,85 @@ export interface SqliteOnceStore extends OnceStore {
  */
 export function sqliteOnceStore(
   db: OnceSqliteDatabase,
-  { table = 'pawl_once' }: { readonly table?: string } = {},
+  options: { readonly table?: string } = {},
 ): SqliteOnceStore {
-  const sql = onceStatements(table, "CAST(unixepoch('subsec') * 1000 AS INTEGER)");
+  const table = tableOf(options);
+  const sql = sqliteStatements(table);
+  const database = db as SqliteDatabase;
+  const markers = new MarkerWatch(table);
+  const markerId = () => (db.prepare(`SELECT ${sql.marker} AS id`).get() as { id: string | null }).id;
+  const prepare = () => {
+    const definition = firstText(table, db.prepare(definitionOf(table)).all() as Row[]);
+    const create = () => db.exec(sqliteOnceSql(table));
+    if (definition !== undefined) {
+      if (checkFormat(table, definition) >= REVISION && markerId() === null) markers.warn();
+    } else if (inTransaction(database)) create();
+    else atomically(database, create);
+  };
   // If another process is writing, SQLite must wait. Otherwise the result of a finished effect could not be recorded.
   if (pragma(db, 'busy_timeout') === 0) db.exec('PRAGMA busy_timeout = 5000');
-  db.exec(sql.create);
-  checkTableFormat(db as SqliteDatabase, table);
-  const begin = db.prepare(sql.begin);
-  const look = db.prepare(sql.look);
-  const finish = db.prepare(sql.finish);
-  const forget = db.prepare(sql.forget);
-  const giveUp = db.prepare(sql.giveUp);
-  const unfinished = db.prepare(sql.unfinished);
-  const deleteExpired = db.prepare(sql.deleteExpired);
+  prepare();
+
+  // `get` would not report an error of the commit. `all` does.
+  const rows = <Found>(text: string, ...values: (string | number | null)[]) => {
+    try {
+      return db.prepare(text).all(...values) as Found[];
+    } catch (error) {
+      if (!isError(error) || !error.message.includes('no such table')) throw error;
+      prepare();
+      return db.prepare(text).all(...values) as Found[];
+    }
+  };
+  const write: typeof rows = (text, ...values) => {
+    if (inTransaction(database)) {
+      warnOfTransaction(table);
+      return rows(text, ...values);
+    }
+    const setting = `${table.includes('.') ? table.split('.')[0] : 'main'}.synchronous`;
+    const level = pragma(db, setting);
+    db.exec(`PRAGMA ${setting} = ${EXTRA}`);
+    try {
+      return rows(text, ...values);
+    } finally {
+      db.exec(`PRAGMA ${setting} = ${level}`);
+    }
+  };
+  const change = (text: string, ...values: (string | number)[]) =>
+    write(`${text} RETURNING 1`, ...values).length;
+
   return {
     begin(key, run, options) {
-      for (;;) {
-        // `get` would not report an error of the commit. `all` does.
-        const [begun] = begin.all(key, run, options.runMs, options.takeOver ? 1 : 0) as { runs: number }[];
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        const [begun] = write<{ runs: number }>(sql.begin, key, run, options.runMs, options.takeOver ? 1 : 0);
+        const marker = markerId();
+        if (marker !== null) markers.see(marker);
         if (begun !== undefined) return { state: 'begun', repeat: begun.runs > 1 };
-        const found = stateOf(look.get(key) as OnceRow | undefined, options);
+        if (marker === null) {
+          prepare();
+          change(sql.mark);
+        }
+        const found = stateOf(rows<OnceRow>(sql.look, key)[0], options);
         if (found !== undefined) return found;
       }
+      throw unproven(table);
     },
     finish(key, value, keepMs) {
-      const row = finish.all(key, value, keepMs ?? null)[0] ?? look.get(key);
-      return (row as { value: string | null } | undefined)?.value ?? '';
+      for (let tries = 0; tries < MOST_TRIES; tries += 1) {
+        const [finished] = write<{ value: string }>(sql.finish, key, value, keepMs ?? null);
+        if (finished !== undefined) return finished.value;
+        const [row] = rows<OnceRow>(sql.look, key);
+        if (Number(row?.done) === 1) return row?.value ?? '';
+      }
+      throw unproven(table);
     },
-    forget: (key, run) => void forget.run(key, run),
-    giveUp: (key, run) => void giveUp.run(key, run),
-    unfinished: () => (unfinished.all() as UnfinishedRun[]).map(({ key, run }) => ({ key, run })),
-    deleteExpired: () => void deleteExpired.run(),
+    forget: (key, run) => void change(sql.forget, key, run),
+    giveUp: (key, run) => void change(sql.giveUp, key, run),
+    unfinished: () => rows<UnfinishedRun>(sql.unfinished).map(({ key, run }) => ({ key, run })),
+    deleteExpired: () => void change(sql.deleteExpired),
+    deleteOlderThan(ageMs) {
+      checkAge(ageMs);
+      change(sql.date);
+      return change(sql.deleteOlder, ageMs);
+    },
   };
 }

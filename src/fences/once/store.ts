@@ -1,3 +1,5 @@
+import { FenceUsageError } from '../errors.ts';
+
 /**
  * Stores which effects have started, and the results of finished effects. A run is one execution of an effect, and has an id.
  * Each method is one atomic step, even if several processes use the store.
@@ -26,6 +28,21 @@ export interface OnceStore {
   giveUp(key: string, run: string): void | Promise<void>;
 }
 
+/** A store in a database server. */
+export interface DatabaseOnceStore extends OnceStore {
+  /** Effects that started, but did not finish within `runMs`. They may have happened or not. */
+  unfinished(): Promise<UnfinishedRun[]>;
+  /** Deletes the records whose `keepMs` has passed. Call this regularly. */
+  deleteExpired(): Promise<void>;
+  /**
+   * Deletes the records of the effects that finished `ageMs` ago or earlier, whatever their `keepMs`. These effects can then run
+   * again. Unfinished runs stay. The age of a record of an earlier release counts from the first call of this method.
+   *
+   * @returns the number of deleted records
+   */
+  deleteOlderThan(ageMs: number): Promise<number>;
+}
+
 /** Options of `OnceStore.begin`. */
 export interface BeginOptions {
   /** The longest time that the run may take, in ms. After this time, the run counts as crashed. */
@@ -49,4 +66,13 @@ export type OnceState =
 export interface UnfinishedRun {
   readonly key: string;
   readonly run: string;
+}
+
+/** @throws FenceUsageError */
+export function checkAge(ageMs: number): void {
+  if (Number.isSafeInteger(ageMs) && ageMs >= 0) return;
+  throw new FenceUsageError(
+    'once',
+    `The age must be a whole number of ms, at least 0, but was ${String(ageMs)}.`,
+  );
 }

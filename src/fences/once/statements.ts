@@ -1,0 +1,62 @@
+import { formatComment } from '../format.ts';
+import { REVISION } from './sql.ts';
+
+/** SQL statements with a `?` for each parameter. */
+export interface OnceStatements {
+  readonly create: string;
+  /** An expression for the id of the marker. NULL if there is none. */
+  readonly marker: string;
+  /** Adds the marker, unless it exists. */
+  readonly mark: string;
+  /**
+   * Parameters: key, run, runMs, takeOver (1 or 0). Returns the column `runs`, or no row if the effect may not start or the marker
+   * is missing.
+   */
+  readonly begin: string;
+  /** Parameter: key. Returns the columns of `OnceRow`. */
+  readonly look: string;
+  /** Parameters: key, value, keepMs (NULL: for ever). Returns the column `value`, or no row if there already was a result. */
+  readonly finish: string;
+  /** Parameters: key, run. */
+  readonly forget: string;
+  /** Parameters: key, run. */
+  readonly giveUp: string;
+  readonly unfinished: string;
+  readonly deleteExpired: string;
+  /** Gives the present time to the records that an earlier release has finished. */
+  readonly date: string;
+  /** Parameter: the age in ms. */
+  readonly deleteOlder: string;
+}
+
+/**
+ * The SQL statements for SQLite and Postgres.
+ *
+ * @param now an SQL expression for the present time, in ms since 1970
+ * @param randomId an SQL expression for a random text
+ */
+export function onceStatements(table: string, now: string, randomId: string): OnceStatements {
+  const marker = `(SELECT run FROM ${table} WHERE key = '')`;
+  const endedMs = `CASE WHEN run LIKE '@%' THEN CAST(substr(run, 2) AS BIGINT) END`;
+  return {
+    create: `CREATE TABLE IF NOT EXISTS ${table}
+  (key TEXT PRIMARY KEY, run TEXT NOT NULL, runs INTEGER NOT NULL, done INTEGER NOT NULL, value TEXT, until BIGINT /* ${formatComment(REVISION)} */)`,
+    marker,
+    mark: `INSERT INTO ${table} (key, run, runs, done) VALUES ('', ${randomId}, 0, 1) ON CONFLICT (key) DO NOTHING`,
+    begin: `INSERT INTO ${table} AS record (key, run, runs, done, until) SELECT ?, ?, 1, 0, ${now} + ? WHERE ${marker} IS NOT NULL
+      ON CONFLICT (key) DO UPDATE SET run = excluded.run, until = excluded.until, done = 0, value = NULL,
+        runs = CASE WHEN record.done = 1 THEN 1 ELSE record.runs + 1 END
+      WHERE record.until <= ${now} AND (record.done = 1 OR ? = 1)
+      RETURNING runs`,
+    look: `SELECT run, done, value, CASE WHEN until <= ${now} THEN 1 ELSE 0 END AS over FROM ${table} WHERE key = ?`,
+    finish: `INSERT INTO ${table} AS record (key, run, runs, done, value, until) VALUES (?, '@' || ${now}, 1, 1, ?, ${now} + ?)
+      ON CONFLICT (key) DO UPDATE SET done = 1, run = excluded.run, value = excluded.value, until = excluded.until WHERE record.done = 0
+      RETURNING value`,
+    forget: `DELETE FROM ${table} WHERE key = ? AND run = ? AND done = 0`,
+    giveUp: `UPDATE ${table} SET until = ${now} WHERE key = ? AND run = ? AND done = 0`,
+    unfinished: `SELECT key, run FROM ${table} WHERE done = 0 AND until <= ${now} ORDER BY key`,
+    deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= ${now}`,
+    date: `UPDATE ${table} SET run = '@' || ${now} WHERE done = 1 AND key <> '' AND run NOT LIKE '@%'`,
+    deleteOlder: `DELETE FROM ${table} WHERE CASE WHEN done = 1 THEN ${endedMs} END <= ${now} - ?`,
+  };
+}

@@ -1,0 +1,297 @@
+import { randomUUID } from 'node:crypto';
+import { DatabaseSync } from 'node:sqlite';
+import { MongoClient } from 'mongodb';
+import { createConnection, createPool } from 'mysql2/promise';
+import pg from 'pg';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import * as present from '../../src/fences/once/index.ts';
+import { mysqlOnceSql } from '../../src/fences/once/mysql-store.ts';
+import { postgresOnceSql } from '../../src/fences/once/postgres-table.ts';
+import { sqliteOnceSql } from '../../src/fences/once/sqlite-store.ts';
+import { warnOnce } from '../../src/warnings.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { haveMariadb, MariadbServer } from './mariadb-server.ts';
+import { haveMongodb, MongodbServer } from './mongodb-server.ts';
+
+const warnings = new Set();
+/** Pawl gives each warning once, but remembers only the last 1,000. */
+function forgetWarnings() {
+  for (let i = 0; i < 1000; i += 1) warnOnce('OTHER', randomUUID());
+  warnings.clear();
+}
+beforeEach(() => {
+  const spy = vi
+    .spyOn(process, 'emitWarning')
+    .mockImplementation((_text, options) => void warnings.add(options?.code));
+  onTestFinished(() => spy.mockRestore());
+  forgetWarnings();
+});
+
+const { mongodbOnceStore, mysqlOnceStore, postgresOnceStore, sqliteOnceStore } = present;
+const previous = await PREVIOUS.load('pawl/fences/once');
+const pay = (store, value, key = 'order 7', { once } = present) =>
+  once(store, key, () => value, { onCrash: 'refuse' });
+const GONE = 'PAWL_ONCE_RECORDS_GONE';
+
+const mariadb = new MariadbServer();
+const mongodb = new MongodbServer();
+beforeAll(() => Promise.all([haveMariadb() && mariadb.start(), haveMongodb() && mongodb.start()]), 90_000);
+afterAll(() => Promise.all([mariadb.stop(), mongodb.stop()]));
+
+function closing(client) {
+  onTestFinished(() => (client.end ?? client.close).call(client));
+  return client;
+}
+
+async function inPostgres() {
+  const database = new PostgresDatabase();
+  await database.create();
+  const connect = (settings) => closing(new pg.Pool({ connectionString: database.url, ...settings }));
+  const pool = connect();
+  return {
+    pool,
+    connect,
+    name: database.name,
+    open: (release = present) => release.postgresOnceStore(pool),
+    empty: () => pool.query('TRUNCATE pawl_once.pawl_once'),
+    drop: () => pool.query('DROP TABLE pawl_once.pawl_once CASCADE'),
+    migrate: () => pool.query(postgresOnceSql()),
+  };
+}
+
+async function inMariadb() {
+  const pool = closing(createPool(mariadb.address));
+  await pool.query('DROP TABLE IF EXISTS pawl_once');
+  return {
+    pool,
+    open: (release = present) => release.mysqlOnceStore(pool),
+    empty: () => pool.query('TRUNCATE pawl_once'),
+    drop: () => pool.query('DROP TABLE pawl_once'),
+    migrate: () => pool.query(mysqlOnceSql()),
+  };
+}
+
+function inSqlite() {
+  const db = closing(new DatabaseSync(':memory:'));
+  return {
+    db,
+    open: (release = present) => release.sqliteOnceStore(db),
+    empty: () => db.exec('DELETE FROM pawl_once'),
+    drop: () => db.exec('DROP TABLE pawl_once'),
+    migrate: () => db.exec(sqliteOnceSql()),
+  };
+}
+
+async function inMongodb() {
+  const client = closing(new MongoClient(mongodb.address));
+  const records = client.db().collection('pawl_once');
+  await records.deleteMany({});
+  return {
+    open: (release = present) => release.mongodbOnceStore(client),
+    empty: () => records.deleteMany({}),
+    drop: () => records.drop(),
+    migrate: () => mongodbOnceStore(client).unfinished(),
+  };
+}
+
+describe.each([
+  ['Postgres', havePostgres(), inPostgres],
+  ['MariaDB', haveMariadb(), inMariadb],
+  ['SQLite', true, inSqlite],
+  ['MongoDB', haveMongodb(), inMongodb],
+])('the records of once in %s', (name, available, make) => {
+  beforeEach(({ skip }) => available || skip());
+
+  it.each(['empty', 'drop'])('work again after "%s", and each running client warns', async (harm) => {
+    const place = await make();
+    const stores = [place.open(), place.open()];
+    expect(await Promise.all(stores.map((store, i) => pay(store, 1, `${i}`)))).toEqual([1, 1]);
+    expect([...warnings]).toEqual([]);
+    await place[harm]();
+    for (const store of stores) {
+      expect(await pay(store, 2, '0')).toBe(2);
+      expect([...warnings]).toEqual([GONE]);
+      forgetWarnings();
+    }
+  });
+
+  it.skipIf(name === 'MongoDB')('make a new client warn if they were emptied', async () => {
+    const { open, empty } = await make();
+    await pay(open(), 1);
+    await empty();
+    expect(await pay(open(), 2)).toBe(2);
+    expect([...warnings]).toEqual([GONE]);
+  });
+
+  it.each(['the release', 'a migration'])(
+    'U3: are shared with the previous release, if %s made the table',
+    async (maker) => {
+      const { open, migrate } = await make();
+      if (maker === 'a migration') await migrate();
+      const old = open(previous);
+      await pay(old, 'old', 'a', previous);
+      const store = open();
+      expect([await pay(store, 'new', 'a'), await pay(store, 'new', 'b')]).toEqual(['old', 'new']);
+      await migrate();
+      for (const each of [old, open(previous)]) expect(await pay(each, 'old', 'b', previous)).toBe('new');
+      await pay(store, 5n, 'no JSON').catch(() => {});
+      expect(await pay(old, 'again', 'no JSON', previous)).toBeNull();
+      await old.deleteExpired();
+      expect(await old.unfinished()).toEqual([]);
+      expect(await store.deleteOlderThan(60_000)).toBe(0);
+      expect(await store.deleteOlderThan(0)).toBe(3);
+      await pay(store, 1);
+      expect([...warnings]).toEqual([]);
+    },
+  );
+});
+
+describe.skipIf(!havePostgres())('once in Postgres', () => {
+  it('keeps its records if a schema tool drops all that is in public', async () => {
+    const { pool, open } = await inPostgres();
+    await pay(open(previous), 1, 'order 7', previous);
+    const running = open();
+    await running.unfinished();
+    expect((await pool.query("SELECT FROM pg_tables WHERE schemaname = 'public'")).rowCount).toBe(0);
+    for (const store of [running, open()]) {
+      await pool.query('DROP VIEW pawl_once');
+      expect(await pay(store, 2)).toBe(1);
+    }
+    await pool.query('DROP VIEW pawl_once');
+    await pay(open(previous), 3, 'order 8', previous);
+    expect([await pay(running, 4), await pay(running, 4, 'order 8')]).toEqual([1, 3]);
+    expect([...warnings]).toEqual([]);
+  });
+
+  it('keeps the records of two search paths apart', async () => {
+    const { pool, connect, open } = await inPostgres();
+    await pool.query('CREATE SCHEMA tenant');
+    await pay(open(), 1);
+    expect(await pay(postgresOnceStore(connect({ options: '-c search_path=tenant' })), 2)).toBe(2);
+    expect([...warnings]).toEqual([]);
+  });
+
+  it('says which rights it lacks, and keeps those that the table of a release had', async () => {
+    const { pool, connect, open, migrate, name } = await inPostgres();
+    await pool.query(`CREATE ROLE ${name}; REVOKE CREATE ON SCHEMA public FROM PUBLIC`);
+    const store = postgresOnceStore(connect({ options: `-c role=${name}` }));
+    await expect(pay(store, 1)).rejects.toThrow(/pawl migrate.*grant SELECT/);
+    await pay(open(previous), 1, 'order 7', previous);
+    await pool.query(`GRANT SELECT, INSERT, UPDATE, DELETE ON pawl_once TO ${name}`);
+    expect(await pay(store, 2)).toBe(1);
+    await migrate();
+    expect([await pay(store, 2), await pay(store, 2, 'order 8')]).toEqual([1, 2]);
+  });
+
+  it('commits durably with synchronous_commit = off, and leaves the setting alone', async () => {
+    const { pool, connect, migrate } = await inPostgres();
+    await migrate();
+    await pool.query(`CREATE TABLE seen (setting text);
+      CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (current_setting(''synchronous_commit'')); RETURN NULL; END';
+      CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON pawl_once.pawl_once INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`);
+    const hasty = connect({ max: 1, options: '-c synchronous_commit=off' });
+    await pay(postgresOnceStore(hasty), 1);
+    expect((await pool.query('TABLE seen')).rows).toEqual([{ setting: 'on' }, { setting: 'on' }]);
+    expect((await hasty.query('SHOW synchronous_commit')).rows).toEqual([{ synchronous_commit: 'off' }]);
+  });
+
+  it('lets one of many begin at the level serializable', async () => {
+    const { connect } = await inPostgres();
+    const store = postgresOnceStore(connect({ options: '-c default_transaction_isolation=serializable' }));
+    const runs = [1, 2, 3, 4, 5, 6].map((run) =>
+      store.begin('k', `${run}`, { runMs: 60_000, takeOver: false }),
+    );
+    expect((await Promise.all(runs)).filter(({ state }) => state === 'begun')).toHaveLength(1);
+  });
+
+  it('warns inside a transaction, and commits nothing', async () => {
+    const { pool, open } = await inPostgres();
+    const client = await pool.connect();
+    await pay(postgresOnceStore(client), 1, 'outside');
+    expect([...warnings]).toEqual([]);
+    await client.query('BEGIN');
+    await pay(postgresOnceStore(client), 1);
+    await client.query('ROLLBACK').finally(() => client.release());
+    expect([...warnings]).toEqual(['PAWL_ONCE_IN_TRANSACTION']);
+    expect(await pay(open(), 2)).toBe(2);
+  });
+});
+
+describe.skipIf(!haveMariadb())('once in MariaDB', () => {
+  it.each(['autocommit = 0', 'autocommit = 0, completion_type = 1', "sql_mode = 'EMPTY_STRING_IS_NULL'"])(
+    'commits its records with %s',
+    async (setting) => {
+      const { open } = await inMariadb();
+      const pool = createPool(mariadb.address).on('connection', (each) => each.query(`SET ${setting}`));
+      const connection = await createConnection(mariadb.address);
+      await connection.query(`SET ${setting}`);
+      for (const [key, client] of Object.entries({ pool, connection })) {
+        await pay(mysqlOnceStore(client), undefined, key).finally(() => client.end());
+        expect(await pay(open(), 2, key)).toBeUndefined();
+      }
+      expect([...warnings]).toEqual([]);
+    },
+  );
+
+  it('does not trust a commit that the server never got', async () => {
+    const { open, migrate } = await inMariadb();
+    await migrate();
+    const connection = closing(await createConnection(mariadb.address));
+    let commits = 0;
+    const query = connection.query.bind(connection);
+    // As after a reconnection: the transaction is gone, and COMMIT succeeds.
+    connection.query = (text, values) =>
+      query(/^COMMIT/.test(text) && ++commits === 2 ? 'ROLLBACK' : text, values);
+    const others = () => pay(open(), 2).catch(({ code }) => code);
+    expect(await present.once(mysqlOnceStore(connection), 'order 7', others, { onCrash: 'refuse' })).toBe(
+      'PAWL_ONCE_RUNNING',
+    );
+  });
+
+  it('says which rights it lacks', async () => {
+    const { pool } = await inMariadb();
+    await pool.query('CREATE DATABASE shop');
+    await pool.query("CREATE USER 'app'@'127.0.0.1'");
+    const app = closing(createPool(mariadb.address.replace('root', 'app')));
+    await expect(pay(mysqlOnceStore(app, { table: 'shop.pawl_once' }), 1)).rejects.toThrow(
+      /pawl migrate.*grant SELECT/,
+    );
+  });
+});
+
+describe('once in SQLite', () => {
+  it('waits for the disk with synchronous = OFF, and leaves the setting alone', async () => {
+    const { db, open } = inSqlite();
+    const store = open();
+    db.exec(`PRAGMA synchronous = OFF; CREATE TABLE seen (level);
+      CREATE TRIGGER note AFTER INSERT ON pawl_once BEGIN INSERT INTO seen SELECT * FROM pragma_synchronous; END`);
+    await pay(store, 1);
+    expect(db.prepare('SELECT level FROM seen').all()).toEqual([{ level: 3 }]);
+    expect(db.prepare('PRAGMA synchronous').get()).toEqual({ synchronous: 0 });
+  });
+
+  it('warns inside a transaction, and of an option that does not exist', async () => {
+    const { db } = inSqlite();
+    db.exec('BEGIN');
+    await pay(sqliteOnceStore(db, { tableName: 'mine' }), 1);
+    db.exec('ROLLBACK');
+    expect([...warnings]).toEqual(['PAWL_IGNORED_OPTION', 'PAWL_ONCE_IN_TRANSACTION']);
+  });
+});
+
+it.each([[undefined], [null], [[]], [[{}]], [[{ state: null }]]])(
+  'no effect starts if a client answers %j',
+  async (rows) => {
+    const stores = [
+      postgresOnceStore({ query: async () => ({ rows, rowCount: 1 }) }),
+      mysqlOnceStore({ query: async () => [rows] }),
+    ];
+    for (const store of stores) {
+      const done = present.once(store, 'k', () => expect.unreachable(), { onCrash: 'repeat' });
+      await expect(done).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+      await expect(store.finish('k', '1', undefined)).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+    }
+  },
+);
