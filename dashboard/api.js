@@ -15,14 +15,16 @@
  * @property {number | null} leftMs
  *
  * @typedef {object} Trouble
- * @property {'late' | 'lost' | 'queue'} kind `late`: the holder has not renewed its lease in time. `lost`: a holder lost the
+ * @property {'behind' | 'late' | 'lost' | 'queue'} kind `behind`: a fence refused the holder, because the store is behind it.
+ * `late`: the holder has not renewed its lease in time. `lost`: a holder lost the
  * lock. `queue`: many programs wait, or one waits for a long time.
  * @property {string} token
  * @property {Owner} owner
  * @property {number} leftMs only for `late`
  * @property {number} ttlMs only for `late`
  * @property {number} slot only for `lost`
- * @property {number} atMs only for `lost`
+ * @property {string} highest only for `behind`: the token of the fence
+ * @property {number} atMs only for `lost` and `behind`
  * @property {string | null} by only for `lost`
  * @property {string | null} reason only for `lost`
  * @property {number | null} refusedAtMs only for `lost`: when a late write was refused
@@ -58,6 +60,7 @@
  * @property {number} inUse
  * @property {number} waiting
  * @property {boolean} complete
+ * @property {string} [storeProblem] why the store grants no lock
  * @property {readonly Warning[]} warnings
  * @property {readonly { id: string, job: Job }[]} jobWarnings
  * @property {number} moreWarnings

@@ -46,6 +46,7 @@ export function takenAway({ owner, by, reason }, ...when) {
  */
 export function explain(trouble, lock, nowMs, locks = 1) {
   const { kind, ttlMs, leftMs, waiting, sinceMs } = trouble;
+  if (kind === 'behind') return explainBehind(trouble);
   const owner = locks === 1 ? trouble.owner : processOf(trouble.owner);
   if (kind === 'lost') return explainLoss({ ...trouble, owner }, lock, locks);
   if (kind === 'queue') {
@@ -59,6 +60,27 @@ export function explain(trouble, lock, nowMs, locks = 1) {
     danger(locks === 1 ? 'This lock' : 'These locks', ' may be lost in ', left(untilMs), '.'),
     element('p', {}, who(owner), ' has not renewed its lease for ', age(untilMs - ttlMs), '.'),
     element('p', {}, `Check ${process ?? 'it'}: it may be paused, overloaded or without network.`),
+  ];
+}
+
+/** @param {Trouble} trouble */
+function explainBehind({ token, highest, atMs }) {
+  return [
+    danger('Writes are refused: the lock store is behind a fence.'),
+    element(
+      'p',
+      {},
+      `The fence has token ${highest}, and refused the holder's token ${token} `,
+      age(atMs),
+      ' ago. This follows a restore, a move, or a copy of the data.',
+    ),
+    element(
+      'p',
+      {},
+      'To cure all resources, run ',
+      element('code', {}, 'pawl token-floor --db STORE --from FENCED_DATABASE'),
+      '.',
+    ),
   ];
 }
 
@@ -131,6 +153,7 @@ export function danger(...text) {
  * @returns {(Node | string)[]}
  */
 export function inShort({ kind, owner, atMs, by }) {
+  if (kind === 'behind') return ['refused: the store is behind a fence'];
   if (kind === 'late') return ['not renewed in time'];
   if (kind === 'queue') return ['long wait'];
   const name = element('bdi', {}, nameText(owner));

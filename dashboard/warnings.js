@@ -4,7 +4,7 @@ import { linkTo } from './address.js';
 import { byId, element, say, show } from './dom.js';
 import { explainJob, hasFailed } from './jobs.js';
 import { lockLink } from './lock-table.js';
-import { explain, WARNED_FOR } from './sentences.js';
+import { danger, explain, WARNED_FOR } from './sentences.js';
 import { countText, printable } from './text.js';
 
 /** @import { Overview, Warning } from './api.js' */
@@ -29,8 +29,9 @@ export function showWarnings(seen) {
     ),
   ];
   const open = all.filter(({ dataset }) => Number(localStorage.getItem(KEY + dataset.key)) < Date.now());
-  const count = open.length + seen.moreWarnings;
   const dismissed = all.length - open.length;
+  if (seen.storeProblem !== undefined) open.unshift(storeWarning(seen.storeProblem));
+  const count = open.length + seen.moreWarnings;
   byId('attention', HTMLElement).classList.toggle('calm', count === 0);
   const calm = dismissed === 0 ? 'Nothing needs attention' : 'No new warnings';
   say(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
@@ -69,6 +70,25 @@ export function onWarningClick(target) {
   showWarnings(shown);
   // The button is gone, and a keyboard user must not lose their place.
   byId('attention-title', HTMLElement).focus({ preventScroll: true });
+}
+
+/**
+ * This warning cannot be dismissed. It ends when the store works again.
+ *
+ * @param {string} problem
+ */
+function storeWarning(problem) {
+  return element(
+    'li',
+    { class: 'failed', 'data-key': 'store' },
+    element('span', { class: 'subject' }, 'The store'),
+    element(
+      'div',
+      {},
+      danger('Nobody gets a lock: the store does not accept writes.'),
+      element('p', {}, printable(problem)),
+    ),
+  );
 }
 
 /**

@@ -62,6 +62,21 @@ groups:
           summary: No Pawl server can read the store.
           description: The alerts about locks and jobs cannot fire. The dashboard shows the error.
 
+      - alert: PawlStoreRefusesWrites
+        expr: max by (job, store) (pawl_store_writable) == 0 and max by (job, store) (pawl_store_up) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The store can be read, but grants no lock.
+          description: It may be full or read-only. The dashboard shows the error.
+
+      - alert: PawlStoreBehindFence
+        expr: max by (job, store) (pawl_store_behind_locks) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Locks whose writes are refused, because the store is behind a fence: {{ $value }}."
+          description: This follows a restore, a move, or a copy of the data. Run "pawl token-floor --db STORE --from FENCED_DATABASE".
+
       - alert: PawlLockHeldTooLong
         expr: max by (job, store) (pawl_store_longest_hold_seconds) > 3600
         for: 2m

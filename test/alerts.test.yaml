@@ -99,3 +99,33 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+
+  - name: PawlStoreRefusesWrites fires once, and ends
+    interval: 1m
+    input_series:
+      - { series: 'pawl_store_writable{job="pawl", instance="a"}', values: 0x10 1x10 }
+      - { series: 'pawl_store_writable{job="pawl", instance="b"}', values: 0x10 1x10 }
+      - { series: 'pawl_store_up{job="pawl", instance="a"}', values: 1x21 }
+      - { series: 'pawl_store_up{job="pawl", instance="b"}', values: 1x21 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlStoreRefusesWrites"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
+  - name: PawlStoreBehindFence fires once, and ends
+    interval: 1m
+    input_series:
+      - { series: 'pawl_store_behind_locks{job="pawl", instance="a"}', values: 2x10 0x10 }
+      - { series: 'pawl_store_behind_locks{job="pawl", instance="b"}', values: 2x10 0x10 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlStoreBehindFence"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []

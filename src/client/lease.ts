@@ -120,7 +120,10 @@ abstract class Held implements AsyncDisposable {
    * @throws as {@link Lease.transaction}; FenceUsageError outside a transaction
    */
   fence<D extends OpenTransaction>(tx: D, place?: TokenPlace<D>): Promise<void> {
-    return fenceTransaction(tx, () => this.checksForWrite(), place, this.request.context.runInPostgres);
+    const { runInPostgres, refusedWrites } = this.request.context;
+    return fenceTransaction(tx, () => this.checksForWrite(), place, runInPostgres).catch(
+      refusedWrites.rethrow,
+    );
   }
 
   /**
@@ -211,7 +214,8 @@ export class Lease extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    return (await fencedTransaction(db, this.checksForWrite(), work, place)) as TransactionResult<D, T>;
+    const done = fencedTransaction(db, this.checksForWrite(), work, place);
+    return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {
@@ -221,7 +225,7 @@ export class Lease extends Held {
 
   /** Called by a fence that refuses the token of this lease. */
   protected [ON_REFUSED](error: StaleTokenError): void {
-    this.request.context.refusedWrites.report(this.request.first, error);
+    this.request.context.refusedWrites.report(this.request.first, error, this.request.isHeld);
   }
 
   /**
@@ -236,7 +240,7 @@ export class Lease extends Held {
   async writeFile(path: string, data: FileData | FileChange): Promise<void> {
     this.checkMayWrite();
     const { fileFence } = await import('../fences/files/index.ts');
-    await fileFence(path).write(this, data);
+    await fileFence(path).write(this, data).catch(this.request.context.refusedWrites.rethrow);
   }
 
   /**
@@ -287,7 +291,8 @@ export class LeaseSet extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    return (await fencedTransaction(db, this.checksForWrite(), work, place)) as TransactionResult<D, T>;
+    const done = fencedTransaction(db, this.checksForWrite(), work, place);
+    return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {
@@ -295,7 +300,8 @@ export class LeaseSet extends Held {
     const { remainingMs } = this;
     const checks = this.request.grants
       .map((grant): Check => {
-        const onRefused = (error: StaleTokenError) => this.request.context.refusedWrites.report(grant, error);
+        const onRefused = (error: StaleTokenError) =>
+          this.request.context.refusedWrites.report(grant, error, this.request.isHeld);
         const bearer = { token: grant.token, remainingMs, [ON_REFUSED]: onRefused };
         return { resource: grant.name, bearer };
       })

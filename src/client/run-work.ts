@@ -50,6 +50,8 @@ export async function runToEnd<T>(
     const failure = 'error' in result ? result : { error: request.signal.reason };
     beforeRelease(verdict(workEnd, standing, demand).isDone ? undefined : failure);
   }
+  const explained = 'error' in result ? request.context.refusedWrites.explained(result.error) : undefined;
+  if (explained !== undefined) await explained;
   if (await releaseFindsLoss(request, lease)) standing = 'lost';
   const { gives } = verdict(workEnd, standing, demand);
   if ('error' in result) return { gives: gives === 'again' ? gives : 'error', error: result.error };

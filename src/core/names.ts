@@ -55,6 +55,7 @@ export const LOCK_PREFIX = 'lock/';
 export const BREAK_PREFIX = 'break/';
 export const LOST_PREFIX = 'lost/';
 export const REFUSED_PREFIX = 'refused/';
+export const BEHIND_PREFIX = 'behind/';
 export const JOB_PREFIX = 'job/';
 
 /** The key of a lock's record. The record says who holds the lock and how many requests wait. */
@@ -88,6 +89,11 @@ export function refusedPrefix(name: string): string {
 /** The key of the note that a late write of this grant was refused. */
 export function refusedKey(name: string, token: Token, slot: number): string {
   return `${refusedPrefix(name)}${newestFirst(token)}-${slot}`;
+}
+
+/** The key of the note that a fence refused the holder of this lock, because the store is behind that fence. */
+export function behindKey(name: string): string {
+  return BEHIND_PREFIX + encodeName(name);
 }
 
 /** If somebody takes the lock away by force, there is a record whose key begins with this text. The newest grant comes first. */

@@ -174,9 +174,14 @@ export async function endedOf(engine: Engine, holders: readonly Holder[]): Promi
     checks.push({ conditions: [], alive, puts: [], deletes: [], messages: [] });
   }
   if (checks.length === 0) return new Set();
-  // If the store refuses writes, show the locks anyway, as if all sessions were alive.
-  const results = await engine.commit(checks).catch(() => []);
-  return new Set(results.flatMap((result) => (result.kind === 'sessionsEnded' ? result.sessions : [])));
+  try {
+    const results = await engine.commit(checks);
+    return new Set(results.flatMap((result) => (result.kind === 'sessionsEnded' ? result.sessions : [])));
+  } catch {
+    // The store refuses writes. If it cannot tell the times either, show the locks as if all sessions were alive.
+    const leftMs = await engine.timesLeft?.([...sessions]).catch(() => undefined);
+    return new Set(leftMs === undefined ? [] : [...sessions].filter((id) => !leftMs.has(id)));
+  }
 }
 
 /** Returns the forced release with the highest token. Its former holder may still ask why it lost the lock. */

@@ -29,6 +29,7 @@ import { RefusalHistory } from './refusals.ts';
 import { Renewals } from './renewals.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
+import { readTroubles } from './troubles.ts';
 import { WaitingRoom } from './waiting-room.ts';
 
 export interface LockNodeOptions {
@@ -193,8 +194,9 @@ export class LockNode implements LockService {
       case 'resetJob':
         return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
       case 'noteRefusal':
-        await this.#refusals.note(call, this.#clock.wallMs());
-        return null;
+        return this.#refusals.note(call, this.#clock.wallMs());
+      case 'troubles':
+        return readTroubles(engine, call.names, this.#clock.wallMs());
       case 'inspect':
         return inspectLock(engine, call.name, this.#clock.wallMs());
       case 'list': {

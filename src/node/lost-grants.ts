@@ -88,8 +88,15 @@ export async function keepNewest(
 ): Promise<void> {
   const dated = (await listAll(engine, prefix)).map((entry) => ({ key: entry.key, atMs: timeOf(entry) }));
   const old = dated.sort((a, b) => b.atMs - a.atMs).slice(MOST_LOST);
-  for (let from = 0; from < old.length; from += DELETED_AT_ONCE) {
-    const deletes = old.slice(from, from + DELETED_AT_ONCE).map(({ key }) => key);
+  await deleteAll(
+    engine,
+    old.map(({ key }) => key),
+  );
+}
+
+export async function deleteAll(engine: Engine, keys: readonly string[]): Promise<void> {
+  for (let from = 0; from < keys.length; from += DELETED_AT_ONCE) {
+    const deletes = keys.slice(from, from + DELETED_AT_ONCE);
     await engine.commit([{ conditions: [], alive: [], puts: [], deletes, messages: [] }]);
   }
 }

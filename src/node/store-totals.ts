@@ -4,6 +4,7 @@ import type { Engine } from '../engines/engine.ts';
 import { endedOf } from './inspection.ts';
 import { allJobs, hasFailed } from './jobs.ts';
 import { type Loss, readLosses } from './lost-grants.ts';
+import { type BehindNote, readBehindNotes } from './refusals.ts';
 import { firstInLine, lockPages } from './survey.ts';
 
 /** The state of a whole store in a few numbers. */
@@ -15,6 +16,7 @@ export interface StoreTotals {
   readonly longestHoldMs: number;
   readonly longestWaitMs: number;
   readonly losses: readonly Loss[];
+  readonly behind: readonly BehindNote[];
   readonly jobs: number;
   readonly failedJobs: number;
   readonly overdueJobs: number;
@@ -46,6 +48,7 @@ export async function readTotals(engine: Engine, clock: Clock): Promise<StoreTot
     longestHoldMs: nowMs - heldSinceMs,
     longestWaitMs: nowMs - waitingSinceMs,
     losses: await readLosses(engine),
+    behind: await readBehindNotes(engine),
     jobs: jobs.length,
     failedJobs: jobs.filter(hasFailed).length,
     overdueJobs: jobs.filter(({ overdue }) => overdue).length,

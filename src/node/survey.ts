@@ -2,7 +2,15 @@ import { type Clock, turn } from '../clock.ts';
 import { IDLE } from '../core/draft.ts';
 import { withoutExpired } from '../core/holders.ts';
 import type { JobState } from '../core/jobs.ts';
-import { LOCK_PREFIX, lockKey, lostPrefix, nameOfKey, refusedPrefix, waitPrefix } from '../core/names.ts';
+import {
+  behindKey,
+  LOCK_PREFIX,
+  lockKey,
+  lostPrefix,
+  nameOfKey,
+  refusedPrefix,
+  waitPrefix,
+} from '../core/names.ts';
 import {
   decodeLock,
   decodeWaiter,
@@ -17,6 +25,7 @@ import { endedOf, holderState, WAITERS_SHOWN } from './inspection.ts';
 import { allJobs } from './jobs.ts';
 import { type Loss, lossesOf, readLosses } from './lost-grants.ts';
 import { inHalves, PAGE } from './reading.ts';
+import { type BehindNote, decodeBehind, readBehindNotes } from './refusals.ts';
 
 /** The maximum number of locks that {@link surveyStore} reads. */
 export const MOST_SURVEYED = 20_000;
@@ -51,6 +60,7 @@ export interface Survey {
   /** False if the store has more than {@link MOST_SURVEYED} locks. Then `locks` has only the first ones, sorted by name. */
   readonly complete: boolean;
   readonly losses: readonly Loss[];
+  readonly behind: readonly BehindNote[];
   readonly jobs: readonly JobState[];
 }
 
@@ -59,6 +69,7 @@ export interface CloseLook {
   readonly lock: SurveyedLock;
   readonly waiters: readonly { readonly mode: Mode; readonly owner: Owner; readonly sinceMs: number }[];
   readonly lost: readonly Loss[];
+  readonly behind: BehindNote | undefined;
 }
 
 /** Yields the locks in use, page by page. Pauses between two pages, so that the process can also answer other requests. */
@@ -95,31 +106,37 @@ export async function surveyStore(engine: Engine, clock: Clock): Promise<Survey>
     locks,
     complete,
     losses: await readLosses(engine),
+    behind: await readBehindNotes(engine),
     jobs: await allJobs(engine, clock.wallMs()),
   };
 }
 
-/** Reads the details of one lock. The lock need not be in use. */
-export async function lookClosely(engine: Engine, name: string): Promise<CloseLook> {
-  const key = lockKey(name);
+/** Reads the details of these locks. They need not be in use. */
+export async function lookClosely(engine: Engine, names: readonly string[]): Promise<CloseLook[]> {
   const { entries, ranges } = await engine.read({
-    keys: [key],
-    ranges: [
+    keys: [...names.map(lockKey), ...names.map(behindKey)],
+    ranges: names.flatMap((name) => [
       { prefix: waitPrefix(name), limit: WAITERS_SHOWN },
       { prefix: lostPrefix(name), limit: LOST_READ },
       { prefix: refusedPrefix(name), limit: LOST_READ },
-    ],
+    ]),
   });
-  const entry = entries.get(key);
-  const record = entry === undefined ? IDLE : decodeLock(key, entry.value, entry.version);
-  const waiters = (ranges[0] ?? []).map((each) => decodeWaiter(each.key, each.value));
-  const lost = lossesOf(ranges[1] ?? [], ranges[2] ?? []);
-  const leases = await leasesOf(engine, [[name, record]]);
-  return {
-    lock: toSurveyed(name, record, leases, waiters[0]?.sinceMs ?? null),
-    waiters: waiters.map(({ mode, owner, sinceMs }) => ({ mode, owner, sinceMs })),
-    lost,
-  };
+  const records = names.map((name): [string, LockRecord] => {
+    const entry = entries.get(lockKey(name));
+    return [name, entry === undefined ? IDLE : decodeLock(entry.key, entry.value, entry.version)];
+  });
+  const leases = await leasesOf(engine, records);
+  return records.map(([name, record], i) => {
+    const [queue = [], lost = [], refused = []] = ranges.slice(3 * i);
+    const waiters = queue.map((each) => decodeWaiter(each.key, each.value));
+    const behind = entries.get(behindKey(name));
+    return {
+      lock: toSurveyed(name, record, leases, waiters[0]?.sinceMs ?? null),
+      waiters: waiters.map(({ mode, owner, sinceMs }) => ({ mode, owner, sinceMs })),
+      lost: lossesOf(lost, refused),
+      behind: behind && decodeBehind(behind),
+    };
+  });
 }
 
 interface Leases {

@@ -5,6 +5,7 @@ import { LONGEST_PAGE, MOST_LOCKS } from './arguments.ts';
 import * as k from './codecs.ts';
 import { jobState, result, tick, time } from './jobs.ts';
 import type { HolderState, LockState } from './lock-state.ts';
+import { trouble } from './troubles.ts';
 
 export const mode = k.oneOf('exclusive', 'shared');
 const whole = k.integer(0);
@@ -204,8 +205,16 @@ export const CALLS = {
   ),
   /** Replaces the last done tick of a job. Unlike the other calls, a repeat has a second effect. */
   resetJob: call({ name: k.name, doneTickMs }, resetJobAnswer),
-  /** Notes that a late write of this grant was refused. The dashboard shows it. */
-  noteRefusal: call({ name: k.name, token: k.token, slot: whole }, k.nothing),
+  /**
+   * Notes that a write of this grant was refused. The dashboard shows it. If `highest`, the token of the fence, is given and the
+   * grant is still held, the answer is `behind` if the store has not reached that token, and otherwise `held`.
+   */
+  noteRefusal: call(
+    { name: k.name, token: k.token, slot: whole, highest: k.optional(k.token) },
+    k.nullable(k.oneOf('behind', 'held')),
+  ),
+  /** Returns for each of these locks why an operator should look at it, the worst reason first. */
+  troubles: call({ names: k.list(k.name, 1, LONGEST_PAGE) }, k.list(k.list(trouble))),
   /** Returns the state of a lock. */
   inspect: call({ name: k.name }, lockState),
   /**

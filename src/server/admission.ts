@@ -18,6 +18,7 @@ const READS: ReadonlySet<Method> = new Set([
   'breakHold',
   'resetJob',
   'noteRefusal',
+  'troubles',
 ]);
 /** In a connection's share of a turn, one call of {@link READS} counts as this many messages. */
 const READ_COST = 16;

@@ -195,6 +195,9 @@ export class CallHandler {
       case 'inspect':
         principal.require('read', call.name);
         return call;
+      case 'troubles':
+        for (const name of call.names) principal.require('read', name);
+        return call;
       case 'list':
       case 'jobs':
         principal.requireAll('read', call.prefix);

@@ -8,6 +8,7 @@ import { Overview } from './overview/overview.ts';
 import { RecentEvents } from './overview/recent-events.ts';
 import { SessionTable } from './session-table.ts';
 import { addStoreGauges } from './store-metrics.ts';
+import { StoreProbe } from './store-probe.ts';
 import { Tracing } from './tracing.ts';
 
 type Needed = Pick<CheckedOptions, 'engine' | 'clock' | 'limits' | 'log'>;
@@ -39,7 +40,8 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
   const sessions = new SessionTable(node, clock, limits);
   metrics.addGauge('pawl_queue_depth', 'Waiting acquires on this server.', () => sessions.queueDepth);
   metrics.addGauge('pawl_sessions', 'Sessions on this server.', () => sessions.size);
-  const readStore = addStoreGauges(metrics, engine, clock);
+  const probe = new StoreProbe(engine, clock, metrics, limits.readyMs);
+  const readStore = addStoreGauges(metrics, engine, clock, probe);
   const tracing = tracer === undefined ? undefined : new Tracing(tracer, clock, log);
   return {
     clock,
@@ -52,7 +54,8 @@ export function serverContext({ engine, clock, limits, log, authenticator, sign,
     sessions,
     handler: new CallHandler({ node, sessions, clock, metrics, log, tracing, events, exported }),
     admission: new AdmissionControl(limits),
-    overview: new Overview(engine, clock, events, metrics),
+    overview: new Overview(engine, clock, events, metrics, probe),
+    probe,
     /** `undefined` if the server has no authentication. Then everybody may do everything. */
     authenticator,
     /** Stops the node, which runs the lock algorithm. The engine stays open. */

@@ -59,7 +59,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
   const ws = await loadWs();
   const { engine, clock, host, port, log, graceMs } = checked;
   const context = serverContext(checked);
-  const health = new Health(engine, context);
+  const health = new Health(context);
   const polls = new LongPolls(engine, context);
   const fixedLeases = new FixedLeases(engine, context, polls);
   const watches = new Watches(context);

@@ -1,9 +1,10 @@
 import { type Clock, within } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { readTotals, type StoreTotals } from '../node/store-totals.ts';
+import { RECENT_MS } from '../node/troubles.ts';
 import type { ServerMetrics } from './metrics.ts';
-import { RECENT_MS } from './overview/troubles.ts';
 import { sharedRead } from './shared-read.ts';
+import type { StoreProbe } from './store-probe.ts';
 
 /** How long a scrape waits for a read of the store, in ms. After that, it gets the result of the read before. */
 const WAIT_MS = 2000;
@@ -15,14 +16,25 @@ const REUSE_TIMES = 20;
  *
  * @returns brings the gauges up to date. Never rejects.
  */
-export function addStoreGauges(metrics: ServerMetrics, engine: Engine, clock: Clock): () => Promise<void> {
+export function addStoreGauges(
+  metrics: ServerMetrics,
+  engine: Engine,
+  clock: Clock,
+  probe: StoreProbe,
+): () => Promise<void> {
   let up: number | undefined;
   let last: (StoreTotals & { readonly atMs: number }) | undefined;
   const gauge = (name: string, help: string, read: (totals: NonNullable<typeof last>) => number) =>
     metrics.addGauge(name, help, () => last && read(last));
-  const recent = ({ losses }: StoreTotals) => losses.filter(({ atMs }) => clock.wallMs() - atMs < RECENT_MS);
+  const isRecent = ({ atMs }: { readonly atMs: number }) => clock.wallMs() - atMs < RECENT_MS;
+  const recent = ({ losses }: StoreTotals) => losses.filter(isRecent);
 
   metrics.addGauge('pawl_store_up', 'Whether the last read of the whole store succeeded: 1 or 0.', () => up);
+  metrics.addGauge(
+    'pawl_store_writable',
+    'Whether the store accepted the session and the write of the last probe: 1 or 0.',
+    () => probe.last && Number(probe.last.problem === undefined),
+  );
   gauge(
     'pawl_store_age_seconds',
     'Time since the read of the whole store began.',
@@ -50,6 +62,11 @@ export function addStoreGauges(metrics: ServerMetrics, engine: Engine, clock: Cl
     'Leases of pawl_store_lost_leases whose late write was refused.',
     (totals) => recent(totals).filter(({ refusedAtMs }) => refusedAtMs !== null).length,
   );
+  gauge(
+    'pawl_store_behind_locks',
+    'Locks whose holder was refused in the last 15 minutes, because the store is behind a fence.',
+    ({ behind }) => behind.filter(isRecent).length,
+  );
   gauge('pawl_store_jobs', 'Jobs in the store that have a recorded run.', ({ jobs }) => jobs);
   gauge(
     'pawl_store_jobs_failed',
@@ -74,10 +91,8 @@ export function addStoreGauges(metrics: ServerMetrics, engine: Engine, clock: Cl
     }
   });
   return async () => {
-    await within(
-      clock,
-      WAIT_MS,
-      read().catch(() => {}),
-    );
+    // A large store is read rarely. A failed probe shows that the last result may no longer be true.
+    if (probe.last?.problem !== undefined) read.expire();
+    await within(clock, WAIT_MS, Promise.all([probe.problem(), read().catch(() => {})]));
   };
 }

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import { MOST_LOST } from '../../src/node/lost-grants.ts';
+import { troublesOf } from '../../src/node/troubles.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { Activity, quantileMs } from '../../src/server/overview/activity.ts';
 import type { LockPage, OverviewPage } from '../../src/server/overview/answers.ts';
-import { troublesOf } from '../../src/server/overview/troubles.ts';
 import { SimulatedClock, SimulatedTime } from '../../src/testing/index.ts';
 import { ask, client, running, until } from './setup.ts';
 

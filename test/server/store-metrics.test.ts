@@ -3,7 +3,8 @@ import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memor
 import { LockNode } from '../../src/node/lock-node.ts';
 import { readTotals } from '../../src/node/store-totals.ts';
 import { MOST_SURVEYED } from '../../src/node/survey.ts';
-import { SimulatedTime } from '../../src/testing/index.ts';
+import { sharedRead } from '../../src/server/shared-read.ts';
+import { SimulatedClock, SimulatedTime } from '../../src/testing/index.ts';
 import { acquireMessage, ask, client, greeted, running, until } from './setup.ts';
 
 async function scrape(url: string): Promise<Record<string, number>> {
@@ -93,21 +94,50 @@ describe('the metrics of the store', () => {
     const { url } = (await running({ engine: memoryEngine({ faults }) })).server;
     faults.unreachable = true;
     const down = await scrape(url);
-    expect(down).toMatchObject({ store_up: 0, store_errors_total: 1, grants_total: 0 });
+    expect(down).toMatchObject({ store_up: 0, store_writable: 0, store_errors_total: 2, grants_total: 0 });
     expect(down).not.toHaveProperty('store_locks_held');
     for (const path of ['/readyz', '/v1/overview', '/v1/timeline?lock=x', '/v1/locks/x'])
       await ask(url, 'GET', path);
     faults.unreachable = false;
-    expect(await scrape(url)).toMatchObject({ store_up: 1, store_locks_held: 0, store_errors_total: 5 });
+    await soon(url).toMatchObject({ store_up: 1, store_writable: 1, store_locks_held: 0 });
+    expect((await scrape(url)).store_errors_total).toBeGreaterThanOrEqual(5);
+  });
+
+  it('show a store that can be read but grants nothing, and the dashboard gets the cause', async () => {
+    const { server, engine } = await running();
+    const commit = vi.spyOn(engine, 'commit').mockRejectedValue(new Error('the disk is full'));
+    expect(await scrape(server.url)).toMatchObject({ store_up: 1, store_writable: 0 });
+    expect((await ask(server.url, 'GET', '/v1/overview')).body.storeProblem).toBe('the disk is full');
+    commit.mockRestore();
+    await soon(server.url).toMatchObject({ store_up: 1, store_writable: 1 });
+    expect((await ask(server.url, 'GET', '/v1/overview')).body).not.toHaveProperty('storeProblem');
   });
 
   it('are read once for all scrapes, and a store that hangs does not stop a scrape', async () => {
     const { server, engine } = await running();
-    const list = vi.spyOn(engine, 'list').mockReturnValue(new Promise(() => {}));
+    const list = vi.fn(() => new Promise(() => {}));
+    const others = engine.list.bind(engine);
+    vi.spyOn(engine, 'list').mockImplementation((...args) =>
+      args[0] === 'lock/' ? list() : others(...args),
+    );
     for (const each of await Promise.all([1, 2, 3].map(() => scrape(server.url))))
       expect(each.grants_total).toBe(0);
     expect(list).toHaveBeenCalledTimes(1);
   });
+});
+
+it('a slow read is used for long only if the reads before it were slow too', async () => {
+  const clock = new SimulatedClock();
+  let reads = 0;
+  const read = sharedRead(clock, 10, async () => {
+    await clock.advance(2000);
+    return ++reads;
+  });
+  const later = async (afterMs: number) => clock.advance(afterMs).then(read);
+  expect([await later(0), await later(600), await later(600)]).toEqual([1, 2, 3]);
+  expect([await later(600), await later(20_000)]).toEqual([3, 4]);
+  read.expire();
+  expect(await later(0)).toBe(5);
 });
 
 it('a repeated acquire or cancel is counted once', async () => {

@@ -38,6 +38,21 @@ export async function connectToServer(
   options: ConnectToServerOptions,
 ): Promise<Pawl> {
   checkOptions(options, { token: 1, tls: 1, tracer: 1, meter: 1, clock: 1 });
+  const { clock = systemClock, tracer, meter } = options;
+  const service = await serviceAt(urls, options);
+  try {
+    return new Pawl(service, { clock, tracer, meter });
+  } catch (error) {
+    await service.close();
+    throw error;
+  }
+}
+
+/** Like {@link connectToServer}, for a caller that sends calls itself. */
+export async function serviceAt(
+  urls: readonly string[],
+  options: ConnectToServerOptions,
+): Promise<RemoteService> {
   const list = urls.flatMap(socketUrls);
   if (list.length === 0) throw new InvalidArgumentError('where', EXPECTED, urls);
   const { tls, clock = systemClock } = options;
@@ -53,8 +68,7 @@ export async function connectToServer(
   const service = new RemoteService({ urls: list, dialer, clock });
   try {
     const greeted = await within(clock, CONNECT_LIMIT_MS, service.ready());
-    if (greeted !== undefined)
-      return new Pawl(service, { clock, tracer: options.tracer, meter: options.meter });
+    if (greeted !== undefined) return service;
     const { lastFailure: cause } = service;
     const why = isPawlError(cause) ? ` ${cause.message}` : '';
     throw new EngineUnavailableError(

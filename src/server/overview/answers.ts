@@ -9,28 +9,15 @@ import {
   number,
   object,
   oneOf,
+  optional,
   text,
   token,
   type ValueOf,
-  variants,
 } from '../../protocol/codecs.ts';
 import { jobState } from '../../protocol/jobs.ts';
+import { lostGrant, trouble } from '../../protocol/troubles.ts';
 
 /** The answers for the dashboard. Other programs can get them by HTTP too. Times are in ms since the epoch. */
-
-const lostGrant = {
-  token,
-  slot: number,
-  owner: labels,
-  sinceMs: number,
-  atMs: number,
-  by: described('Who broke the lock; null if the session ended.', nullable(text)),
-  reason: nullable(text),
-  refusedAtMs: described(
-    'When a late write of this grant was refused; null if none is known.',
-    nullable(number),
-  ),
-};
 
 const lease = named(
   'Lease',
@@ -51,21 +38,7 @@ const surveyedLock = {
   waitingSinceMs: described('Since when the first in line waits.', nullable(number)),
 };
 
-const trouble = named(
-  'Trouble',
-  variants('kind', {
-    /**
-     * The holder has not renewed its lease for more than half of the TTL. Normally, a client renews after a third of the TTL.
-     * After half of the TTL without a renewal, it stops its work.
-     */
-    late: { token, owner: labels, leftMs: number, ttlMs: number },
-    lost: lostGrant,
-    queue: { waiting: number, sinceMs: nullable(number) },
-  }),
-);
 const troubles = list(trouble);
-/** A reason why an operator should look at a lock, such as a long queue. */
-export type Trouble = ValueOf<typeof trouble>;
 
 const row = named(
   'LockRow',
@@ -99,6 +72,10 @@ export const overviewPage = named(
     inUse: number,
     waiting: number,
     complete: described('False if there are too many locks to read all of them.', flag),
+    storeProblem: described(
+      'Why the store grants no lock, as the last probe of this server found. Missing if it does.',
+      optional(text),
+    ),
     needAttention: number,
     attention: list(row),
     warnings: described(

@@ -4,28 +4,37 @@ import type { JobState } from '../../core/jobs.ts';
 import type { Engine } from '../../engines/engine.ts';
 import { hasFailed } from '../../node/jobs.ts';
 import type { Loss } from '../../node/lost-grants.ts';
+import type { BehindNote } from '../../node/refusals.ts';
 import {
+  type CloseLook,
   type HeldLease,
   lookClosely,
   type Survey,
   type SurveyedLock,
   surveyStore,
 } from '../../node/survey.ts';
+import {
+  behindTrouble,
+  gravityOf,
+  isLate,
+  MOST_TROUBLES,
+  RECENT_MS,
+  troublesIn,
+  troublesOf,
+} from '../../node/troubles.ts';
 import type { ServerMetrics } from '../metrics.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { sharedRead } from '../shared-read.ts';
+import type { StoreProbe } from '../store-probe.ts';
 import type { JobsPage, LockPage, LockRow, OverviewPage } from './answers.ts';
 import type { RecentEvents } from './recent-events.ts';
 import { eventsOf, MOST_EVENTS } from './timeline.ts';
-import { gravityOf, isLate, RECENT_MS, troublesOf } from './troubles.ts';
 import { holderName, type Judged, jobWarningId, warningsOf } from './warnings.ts';
 
 /** Surveys take at most one part in this many of the server's time. */
 const REUSE_TIMES = 10;
 /** The maximum number of warnings about locks, and about jobs. */
 const WARNINGS = 50;
-/** The maximum number of problems to list for one lock. */
-const TROUBLES = 3;
 /** The maximum number of locks in `attention`, the list of locks with problems. */
 const ATTENTION = 5;
 /** The maximum number of holders to show for one lock. */
@@ -48,9 +57,11 @@ export class Overview {
   readonly #clock: Clock;
   readonly #events: RecentEvents;
   readonly #metrics: ServerMetrics;
+  readonly #probe: StoreProbe;
   readonly #survey: () => Promise<Survey>;
 
-  constructor(engine: Engine, clock: Clock, events: RecentEvents, metrics: ServerMetrics) {
+  constructor(engine: Engine, clock: Clock, events: RecentEvents, metrics: ServerMetrics, probe: StoreProbe) {
+    this.#probe = probe;
     this.#engine = engine;
     this.#clock = clock;
     this.#events = events;
@@ -68,10 +79,10 @@ export class Overview {
     const nowMs = this.#clock.wallMs();
     const agoMs = this.#clock.monotonicMs() - survey.atMs;
     const locks = survey.locks.filter(({ name }) => principal.may('read', name));
-    const losses = survey.losses.filter(
-      ({ name, atMs }) => nowMs - atMs < RECENT_MS && principal.may('read', name),
-    );
-    const judged = judge(locks, losses, nowMs, agoMs);
+    const isShown = ({ name, atMs }: Loss | BehindNote) =>
+      nowMs - atMs < RECENT_MS && principal.may('read', name);
+    const losses = survey.losses.filter(isShown);
+    const judged = judge(locks, losses, survey.behind.filter(isShown), nowMs, agoMs);
     // The free locks that one dead holder has left must not push the locks in use off the first page.
     const found = judged
       .filter((each) => search === '' || contains(each, search.toLowerCase()))
@@ -80,7 +91,7 @@ export class Overview {
       ...lock,
       held: lock.holders.length,
       holders: lock.holders.slice(0, HOLDERS).map((holder) => aged(holder, agoMs)),
-      troubles: troubles.slice(0, TROUBLES),
+      troubles: troubles.slice(0, MOST_TROUBLES),
       mayBreak: principal.may('break', lock.name),
     });
     const troubled = judged.filter(({ troubles }) => troubles.length > 0);
@@ -91,6 +102,7 @@ export class Overview {
       inUse: locks.length,
       waiting: locks.reduce((sum, lock) => sum + lock.waiting, 0),
       complete: survey.complete,
+      storeProblem: this.#probe.last?.problem,
       needAttention: troubled.length,
       attention: troubled.slice(0, ATTENTION).map(toRow),
       warnings: warnings
@@ -108,12 +120,12 @@ export class Overview {
   async lock(principal: Principal, name: string): Promise<LockPage> {
     principal.checkTime(this.#clock);
     principal.require('read', name);
-    const look = await this.#counted(lookClosely(this.#engine, name));
+    const [look] = (await this.#counted(lookClosely(this.#engine, [name]))) as [CloseLook];
     const nowMs = this.#clock.wallMs();
     return {
       ...look,
       nowMs,
-      troubles: troublesOf(look.lock, look.lost, nowMs).slice(0, TROUBLES),
+      troubles: troublesIn(look, nowMs),
       mayBreak: principal.may('break', name),
       you: principal === ANYBODY ? null : principal.name,
       events: eventsOf(look, this.#events.of(name, MOST_EVENTS), nowMs - this.#clock.monotonicMs()),
@@ -145,24 +157,33 @@ function isIdle({ lock }: Judged): boolean {
 
 /**
  * Sorts locks: first by their worst problem, then by the length of their queue. Also adds locks that nobody uses now, if a holder
- * has lost them recently.
+ * has lost them or was refused recently.
  */
 function judge(
   locks: readonly SurveyedLock[],
   losses: readonly Loss[],
+  behind: readonly BehindNote[],
   nowMs: number,
   agoMs: number,
 ): Judged[] {
   const lostOf = groupBy(losses, ({ name }) => name);
-  const judged = locks.map((lock) => {
-    const lost = lostOf.get(lock.name) ?? [];
-    lostOf.delete(lock.name);
-    return { lock, troubles: troublesOf(lock, lost, nowMs, agoMs) };
-  });
-  for (const [name, lost] of lostOf) {
-    const lock = { name, permits: null, holders: [], waiting: 0, waitingSinceMs: null };
-    judged.push({ lock, troubles: troublesOf(lock, lost, nowMs) });
-  }
+  const behindOf = new Map(behind.map((note) => [note.name, note]));
+  const idle = new Set([...lostOf.keys(), ...behindOf.keys()]);
+  for (const { name } of locks) idle.delete(name);
+  const free = [...idle].map((name) => ({
+    name,
+    permits: null,
+    holders: [],
+    waiting: 0,
+    waitingSinceMs: null,
+  }));
+  const judged = [...locks, ...free].map((lock) => ({
+    lock,
+    troubles: [
+      ...behindTrouble(lock, behindOf.get(lock.name)),
+      ...troublesOf(lock, lostOf.get(lock.name) ?? [], nowMs, agoMs),
+    ],
+  }));
   return judged.sort(
     (a, b) => gravityOf(b.troubles) - gravityOf(a.troubles) || crowd(b.lock) - crowd(a.lock),
   );

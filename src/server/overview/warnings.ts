@@ -3,9 +3,9 @@ import { groupBy } from '../../builtins.ts';
 import type { JobState } from '../../core/jobs.ts';
 import type { Owner } from '../../core/records.ts';
 import type { SurveyedLock } from '../../node/survey.ts';
+import { gravityOf } from '../../node/troubles.ts';
 import { TRACEPARENT } from '../../protocol/tracer.ts';
-import type { Trouble } from './answers.ts';
-import { gravityOf } from './troubles.ts';
+import type { Trouble } from '../../protocol/troubles.ts';
 
 /** A lock, and why it needs attention. */
 export interface Judged {
@@ -42,7 +42,7 @@ export function warningsOf(judged: readonly Judged[]): Warning[] {
     .map(([cause, group]) => {
       const newest = group.reduce((a, b) => (momentOf(b) > momentOf(a) ? b : a));
       const { lock, trouble } = tellingOf(group, newest);
-      const search = trouble.kind === 'queue' ? '' : holderName(trouble.owner);
+      const search = 'owner' in trouble ? holderName(trouble.owner) : '';
       const locks = new Set(group.map((each) => each.lock.name)).size;
       return { id: idOf(cause, momentOf(newest)), lock, trouble, locks, search };
     })
@@ -55,6 +55,7 @@ export function jobWarningId({ name, lastRun, overdue }: JobState): string {
 }
 
 function causeOf({ lock, trouble }: Case): string {
+  if (trouble.kind === 'behind') return trouble.kind;
   const holder = trouble.kind === 'queue' ? '' : holderName(trouble.owner);
   const force = trouble.kind === 'lost' ? [trouble.by, trouble.reason] : [];
   // Holders without labels cannot be told apart.

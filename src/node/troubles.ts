@@ -1,14 +1,41 @@
-import type { Loss } from '../../node/lost-grants.ts';
-import type { SurveyedLock } from '../../node/survey.ts';
-import type { Trouble } from './answers.ts';
+import type { Engine } from '../engines/engine.ts';
+import type { Trouble } from '../protocol/troubles.ts';
+import type { Loss } from './lost-grants.ts';
+import { inHalves } from './reading.ts';
+import type { BehindNote } from './refusals.ts';
+import { type CloseLook, lookClosely, type SurveyedLock } from './survey.ts';
 
-/** How long a lock needs attention after a holder has lost it, in ms. A text in the dashboard also names this time. */
+/** How long a lock needs attention after a holder has lost it or was refused, in ms. A text in the dashboard also names this time. */
 export const RECENT_MS = 15 * 60_000;
 /** A lock needs attention if its first waiter has waited for `LONG_WAIT_MS`, or if `LONG_QUEUE` requests wait. */
 const LONG_WAIT_MS = 60_000;
 const LONG_QUEUE = 100;
 
-const GRAVITY = { late: 3, lost: 2, queue: 1 };
+/** The maximum number of troubles to list for one lock. */
+export const MOST_TROUBLES = 3;
+
+const GRAVITY = { behind: 4, late: 3, lost: 2, queue: 1 };
+
+/** Reads the troubles of each of these locks. */
+export async function readTroubles(
+  engine: Engine,
+  names: readonly string[],
+  wallMs: number,
+): Promise<Trouble[][]> {
+  const looks = await inHalves(names, (some) => lookClosely(engine, some));
+  return looks.map((look) => troublesIn(look, wallMs));
+}
+
+/** The worst troubles of one lock. Here a store that is behind counts until it is cured, however long ago the refusal was. */
+export function troublesIn({ lock, lost, behind }: CloseLook, wallMs: number): Trouble[] {
+  return [...behindTrouble(lock, behind), ...troublesOf(lock, lost, wallMs)].slice(0, MOST_TROUBLES);
+}
+
+/** No trouble if the token of a holder shows that the store has passed the fence since. */
+export function behindTrouble({ holders }: SurveyedLock, note: BehindNote | undefined): Trouble[] {
+  if (note === undefined || holders.some(({ token }) => token > note.highest)) return [];
+  return [{ kind: 'behind', token: note.token, highest: note.highest, atMs: note.atMs }];
+}
 
 /**
  * Lists the reasons why an operator should look at a lock.

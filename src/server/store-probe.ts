@@ -1,0 +1,80 @@
+import { isError } from '../builtins.ts';
+import { type Clock, within } from '../clock.ts';
+import type { Engine } from '../engines/engine.ts';
+import { EngineUnavailableError } from '../errors.ts';
+import { newSessionId } from '../node/session-ids.ts';
+import type { ServerMetrics } from './metrics.ts';
+
+/** How long the result of a probe is used again, in ms. */
+const GOOD_FOR_MS = 500;
+/** The TTL of the session of a probe, in ms, beyond the time that the probe may take. */
+const PROBE_TTL_MS = 10_000;
+
+/** The key of a test entry. The server writes and deletes this entry to check that the store accepts writes. */
+const PROBE_KEY = 'ready/probe';
+const NOTHING = { conditions: [], alive: [], puts: [], deletes: [], messages: [] };
+
+/** Finds out whether the store would grant a lock. A store that is full or read-only can still be read. */
+export class StoreProbe {
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #metrics: ServerMetrics;
+  readonly #limitMs: number;
+  #asking: Promise<string | undefined> | undefined;
+  /** What the last probe found; `undefined` before the first. */
+  last: { readonly problem: string | undefined } | undefined;
+
+  /** @param limitMs how long the store may take */
+  constructor(engine: Engine, clock: Clock, metrics: ServerMetrics, limitMs: number) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#metrics = metrics;
+    this.#limitMs = limitMs;
+  }
+
+  /** @returns why the store does not accept writes; `undefined` if it accepts them. Never rejects. */
+  problem(): Promise<string | undefined> {
+    this.#asking ??= this.#ask().then((problem) => {
+      this.last = { problem };
+      return problem;
+    });
+    return this.#asking;
+  }
+
+  async #ask(): Promise<string | undefined> {
+    const clock = this.#clock;
+    const forget = () => {
+      this.#asking = undefined;
+    };
+    clock.setTimer(GOOD_FOR_MS, forget, { keepProcess: false });
+    try {
+      const answer = await within(clock, this.#limitMs, this.#probe());
+      if (answer !== undefined) return undefined;
+      throw new EngineUnavailableError(
+        `the engine has not answered within ${this.#limitMs} ms`,
+        'indefinite',
+      );
+    } catch (error) {
+      this.#metrics.noteFailure(error, clock.monotonicMs());
+      return isError(error) ? error.message : 'the engine failed';
+    }
+  }
+
+  /** Does what the first acquire of a client does. A commit alone is not enough: a full etcd accepts it, but opens no session. */
+  async #probe(): Promise<void> {
+    const engine = this.#engine;
+    const ttlMs = Math.max(engine.guarantees.minTtlMs, this.#limitMs + PROBE_TTL_MS);
+    const session = newSessionId(ttlMs);
+    await engine.openSession(session, ttlMs);
+    try {
+      const [written] = await engine.commit([
+        { ...NOTHING, alive: [session], puts: [{ key: PROBE_KEY, value: '' }] },
+        { ...NOTHING, deletes: [PROBE_KEY] },
+      ]);
+      if (written?.kind !== 'committed') throw new Error('the engine has lost a new session');
+    } finally {
+      // If this fails, the session expires.
+      engine.endSession(session).catch(() => {});
+    }
+  }
+}
