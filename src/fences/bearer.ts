@@ -228,6 +228,8 @@ function isOfLock({ lock, mode, slot }: Sequencer, resource: string): boolean {
 export interface Check {
   readonly resource: string;
   readonly bearer: Bearer;
+  /** Aborts when the lease's `maxHoldMs` is over. Then the transaction must roll back, and throw the reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** They must be sorted by resource. Otherwise two transactions could deadlock. */
