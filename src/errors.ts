@@ -220,12 +220,13 @@ export class OutcomeUnknownError extends PawlError {
 }
 
 /**
- * The lease ended although its holder did not release it. It expired, it was broken, or the client's session ended.
+ * The lease ended although its holder did not release it. It expired, it was broken, its `maxHoldMs` was over, or the client's
+ * session ended.
  */
 export class LeaseLostError extends PawlError {
   static override readonly name: string = 'LeaseLostError';
   readonly code = 'PAWL_LEASE_LOST';
-  /** `indefinite` if the work under the lock finished: then its writes may be stored. */
+  /** `indefinite` if the work under the lock finished, or was cut off by `maxHoldMs`: then its writes may be stored. */
   override readonly outcome: ErrorOutcome;
   /** True if a write of the lease was refused, so nothing was written. */
   override readonly retryable: boolean;
@@ -240,7 +241,12 @@ export class LeaseLostError extends PawlError {
     lock: string,
     token: bigint,
     reason: string,
-    options: ErrorOptions & { finished?: boolean; value?: unknown; retryable?: boolean } = {},
+    options: ErrorOptions & {
+      finished?: boolean;
+      value?: unknown;
+      retryable?: boolean;
+      outcome?: ErrorOutcome;
+    } = {},
   ) {
     const { finished = false, retryable = false } = options;
     const work = finished ? ' The work finished, and its writes may be stored.' : '';
@@ -248,7 +254,7 @@ export class LeaseLostError extends PawlError {
       `The lease on "${lock}" (token ${token}) was lost: ${reason}.${work} Another client may hold the lock now.`,
       options,
     );
-    this.outcome = finished ? 'indefinite' : 'definite';
+    this.outcome = options.outcome ?? (finished ? 'indefinite' : 'definite');
     this.retryable = retryable;
     this.lock = lock;
     this.token = token;
@@ -307,7 +313,9 @@ export class ReentrantAcquireError extends PawlError {
   readonly lock: string;
 
   constructor(lock: string, advice = 'pass { reentrant: true } to share that lease') {
-    super(`The surrounding withLock holds "${lock}", so this would wait for itself. To avoid it, ${advice}.`);
+    super(
+      `The surrounding withLock holds "${lock}", so this call could never get it. To avoid it, ${advice}.`,
+    );
     this.lock = lock;
   }
 }

@@ -42,6 +42,12 @@ export const LOCK_COMMANDS = {
         meaning: 'how long to wait for the lock; 0 tries once',
         otherwise: 'no limit; 0 for a job',
       },
+      'max-hold': {
+        type: 'duration',
+        value: 'TIME',
+        meaning: 'end the command and pass the lock on after this time',
+        otherwise: 'no limit',
+      },
       tick: {
         type: 'time',
         value: 'DATE',

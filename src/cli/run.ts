@@ -1,6 +1,7 @@
 import type { JobInterval } from '../client/job-schedule.ts';
-import type { Lease } from '../client/lease.ts';
+import { type Lease, requestOf } from '../client/lease.ts';
 import type { TickResult } from '../client/once-per.ts';
+import { verdict } from '../client/verdict.ts';
 import { tickText } from '../core/ticks.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { environmentOfNested } from './nested-run.ts';
@@ -46,11 +47,22 @@ const SHOWN_COMMAND = 200;
  */
 export async function runUnderLock({ options, positionals, command }: Parsed<'run'>): Promise<number> {
   const [lock = ''] = positionals;
-  const { ttl: ttlMs, wait: waitMs, shared, 'overdue-after': overdueAfterMs } = options;
+  const {
+    ttl: ttlMs,
+    wait: waitMs,
+    'max-hold': maxHoldMs,
+    shared,
+    'overdue-after': overdueAfterMs,
+  } = options;
   const tick = tickOfOptions(options);
   const signals = new SignalRelay();
   const stopWatching = watchNpmShell(() => signals.take('SIGTERM'));
-  const runWith = async (lease: Lease): Promise<void> => {
+  let running: Promise<void> | undefined;
+  const runWith = (lease: Lease): Promise<void> => {
+    running = runCommand(lease);
+    return running;
+  };
+  const runCommand = async (lease: Lease): Promise<void> => {
     lease.signal.throwIfAborted();
     // The signal came together with the lock. A command that starts now would not get it from a Windows console.
     if (signals.received !== undefined) throw new CommandFailed(exitCodeOfSignal(signals.received));
@@ -67,15 +79,17 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     const exitCode = await group.exited;
     // The command has ended, but processes that it started may still run. End them before the lock is released.
     await group.end(SHORT_GRACE_MS);
-    const { aborted, reason } = lease.signal;
-    if (aborted) print(`${paintError('pawl:')} ${reason.message} The command was ended.\n`, process.stderr);
-    if (aborted || exitCode !== 0) throw new CommandFailed(aborted ? EXIT.lost : exitCode);
+    if (verdict('returned', requestOf(lease).standing, 'whole').gives === 'loss') {
+      print(`${paintError('pawl:')} ${lease.signal.reason.message} The command was ended.\n`, process.stderr);
+      throw new CommandFailed(EXIT.lost);
+    }
+    if (exitCode !== 0) throw new CommandFailed(exitCode);
   };
   try {
     return await withinWait(options, { signal: signals.whileWaiting, waitMs }, (pawl, wait) =>
       waitAloud(pawl, lock, wait, async (signal) => {
         const owner = { command: shownCommand(command) };
-        const settings = { ttlMs, waitMs: wait.waitMs, owner, signal };
+        const settings = { ttlMs, waitMs: wait.waitMs, maxHoldMs, owner, signal };
         if (tick === undefined) {
           await pawl.withLock(lock, { ...settings, mode: shared ? 'shared' : 'exclusive' }, runWith);
           return EXIT.ok;
@@ -89,7 +103,9 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
         return result.because === 'done' ? EXIT.ok : EXIT.notAcquired;
       }),
     );
-  } catch (error) {
+  } catch (thrown) {
+    // At --max-hold, the client does not wait for the command. This process must, to end it.
+    const error = (await running?.catch((own: unknown) => own)) ?? thrown;
     if (error instanceof CommandFailed) return error.exitCode;
     // A signal ended the wait for the lock.
     if (signals.received !== undefined) return exitCodeOfSignal(signals.received);

@@ -1,17 +1,19 @@
 import { loggable } from '../as-json.ts';
+import type { Clock } from '../clock.ts';
 import type { Owner } from '../core/records.ts';
-import { AcquireAbortedError, isPawlError, type PawlError } from '../errors.ts';
+import { AcquireAbortedError, AcquireTimeoutError, isPawlError, type PawlError } from '../errors.ts';
 import type { LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
+import { warnOnce } from '../warnings.ts';
 import type { Lease } from './lease.ts';
 import type { AcquireSettings } from './options.ts';
 import type { Ending } from './run-work.ts';
 
 /**
  * Options of `elect`. If `signal` aborts while the client waits, the wait ends. If `signal` aborts while the client leads, the
- * signal of its lease aborts too.
+ * signal of its lease aborts too. `waitMs` limits each wait for the lead, and must be above 0.
  */
-export type ElectSettings = Omit<AcquireSettings, 'waitMs' | 'mode' | 'requestId'>;
+export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId'>;
 
 export interface Term<T> {
   readonly lease: Lease;
@@ -22,6 +24,7 @@ export interface Term<T> {
 }
 
 export interface Campaign<T> {
+  readonly clock: Clock;
   acquire(settings: AcquireSettings): Promise<Term<T>>;
   /** Reports a failure after which the client tries again to become leader. */
   failed(error: unknown): void;
@@ -42,6 +45,7 @@ export interface Leader {
  */
 export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Awaited<T>> {
   const { signal } = settings;
+  warnOfIgnored(settings);
   for (;;) {
     const { lease, stop, lead } = await standForElection(campaign, settings);
     const onAbort = () => stop(abortOf(lease, signal));
@@ -71,16 +75,31 @@ function abortOf({ name }: Lease, signal: AbortSignal | undefined): AcquireAbort
   return new AcquireAbortedError(name, signal?.reason);
 }
 
+function warnOfIgnored({ mode = 'exclusive', requestId, waitMs }: AcquireSettings): void {
+  const ignored = {
+    mode: mode !== 'exclusive',
+    requestId: requestId !== undefined,
+    'waitMs: 0': waitMs === 0,
+  };
+  for (const [option, isSet] of Object.entries(ignored))
+    if (isSet)
+      warnOnce('PAWL_IGNORED_OPTION', `elect ignores ${option}, and waits to be the only leader. Remove it.`);
+}
+
 async function standForElection<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Term<T>> {
-  // Removes options of `acquire` that a caller may pass by mistake. With a shared lock, there could be several leaders.
-  const alone = { ...settings, mode: 'exclusive', waitMs: undefined, requestId: undefined } as const;
+  // With a shared lock, there could be several leaders.
+  const alone = { ...settings, mode: 'exclusive', requestId: undefined } as const;
+  let waitMs = settings.waitMs || undefined;
+  const untilMs = campaign.clock.monotonicMs() + (waitMs ?? Number.POSITIVE_INFINITY);
   for (;;) {
     try {
-      return await campaign.acquire(alone);
+      return await campaign.acquire({ ...alone, waitMs });
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      const isOver = error instanceof AcquireTimeoutError || campaign.clock.monotonicMs() >= untilMs;
+      if (isOver || !isPassing(error)) throw error;
       campaign.failed(error);
       await campaign.pause(settings.signal);
+      waitMs &&= Math.max(1, Math.ceil(untilMs - campaign.clock.monotonicMs()));
     }
   }
 }

@@ -1,8 +1,10 @@
 import { loggable } from '../as-json.ts';
 import { isError } from '../builtins.ts';
+import { describe } from '../errors/describe.ts';
 import type { LeaseLostError, PawlError } from '../errors.ts';
 import type { StaleTokenError } from '../fences/errors.ts';
 import type { Token } from '../token.ts';
+import { warnOnce } from '../warnings.ts';
 
 /** Events of a client. Do not use the names of locks as labels of metrics, because there can be too many names. */
 export interface PawlEvents {
@@ -42,11 +44,28 @@ export interface PawlEvents {
 export type PawlEventName = keyof PawlEvents;
 type Listener<E extends PawlEventName> = (event: PawlEvents[E]) => void;
 
+const EVENTS: Readonly<Record<PawlEventName, 1>> = {
+  acquired: 1,
+  queued: 1,
+  renewFailed: 1,
+  campaignFailed: 1,
+  closeFailed: 1,
+  atRisk: 1,
+  lost: 1,
+  writeRefused: 1,
+  orphaned: 1,
+  released: 1,
+};
+
 /** Calls the listeners of events. An error in one listener becomes a warning, and the other listeners are still called. */
 export class Announcer {
   readonly #listeners = new Map<PawlEventName, Set<Listener<never>>>();
 
   on<E extends PawlEventName>(name: E, listener: Listener<E>): () => void {
+    if (!Object.hasOwn(EVENTS, name)) {
+      const said = `pawl.on has no event ${describe(name)}, so this listener is never called.`;
+      warnOnce('PAWL_IGNORED_OPTION', `${said} The events are ${Object.keys(EVENTS).join(', ')}.`);
+    }
     const listeners = this.#listeners.get(name) ?? new Set();
     this.#listeners.set(name, listeners);
     listeners.add(listener);

@@ -12,13 +12,16 @@ const handover = k.object({
   session: k.session,
   request: k.name,
   ttlMs: k.duration(1),
+  /** What was left of the limit on the hold, and the delay that follows it. */
+  maxHoldMs: k.optional(k.duration(1)),
+  lockDelayMs: k.optional(k.duration()),
 });
 export type Handover = k.ValueOf<typeof handover>;
 
 /** The number is the format of the text. */
 const HEAD = 'pawl1.';
 /** Counts the additions that older code can ignore. */
-const REVISION = 1;
+const REVISION = 2;
 
 /**
  * Exports a lease, so that another process can take it over. The lease moves to a new session that nobody renews.
@@ -28,14 +31,33 @@ const REVISION = 1;
  */
 export async function handOver(lease: LockRequest): Promise<string> {
   lease.assertHeld();
+  if (lease.grants.length > 1)
+    throw new InvalidArgumentError(
+      'the exported lease',
+      'one that was acquired alone',
+      lease.names.join(', '),
+    );
   const { service, clock } = lease.context;
   const { ttlMs } = lease.session;
   const session = await answerOf(clock, () => service.ask({ method: 'openSession', ttlMs }));
   // Tells the server that this client does not use the new session.
   service.listen(session, () => {})();
+  const { holdLeftMs, settings } = lease;
+  const limit = Number.isFinite(holdLeftMs) && {
+    maxHoldMs: Math.max(1, Math.ceil(holdLeftMs)),
+    lockDelayMs: settings.lockDelayMs,
+  };
   await lease.leave({ kind: 'export', toSession: session });
   const { name, token } = lease.successors[0] ?? lease.first;
-  return writeHandover({ name, token, permit: lease.isPermit, session, request: lease.id.request, ttlMs });
+  return writeHandover({
+    name,
+    token,
+    permit: lease.isPermit,
+    session,
+    request: lease.id.request,
+    ttlMs,
+    ...limit,
+  });
 }
 
 export function writeHandover(lease: Handover): string {

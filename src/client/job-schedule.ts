@@ -1,14 +1,17 @@
+import type { JobState } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import { tickText, unitOf } from '../core/ticks.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { checkDuration, LONGEST_INTERVAL_MS } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
+import { warnOnce } from '../warnings.ts';
 
 /** The schedule of a job whose scheduler does not pass the scheduled time. */
 export interface JobInterval {
   /**
    * The shortest gap between two scheduled times, in ms. Calls are for the same tick if they are less than half of this apart,
-   * each by the clock of its own replica.
+   * each by the clock of its own replica. So all replicas must call at the same times, as with cron. `setInterval` counts from
+   * each replica's start, and the job then runs up to twice in an interval.
    */
   readonly everyMs: number;
 }
@@ -34,9 +37,43 @@ export function checkInterval(parameter: 'everyMs' | 'overdueAfterMs', ms: unkno
   checkDuration(parameter, ms, 1, LONGEST_INTERVAL_MS);
 }
 
-/** Warns once for each job whose tick looks like the present time, because each replica would run such a job. */
+/** How many of its first runs a replica compares with the run before. Each costs a read. */
+const RUNS_COMPARED = 10;
+/** A gap between two runs is short if it is below this part of `everyMs`. */
+const SHORT_GAP = 0.8;
+/** A busy process can make one gap short by this much, in ms. */
+const JITTER_MS = 5000;
+
+/** Warns that the replicas of a job with `everyMs` call at different times. @param sign what shows it */
+export function warnOfUnalignedCalls(job: string, sign: string): void {
+  warnOnce(
+    'PAWL_TICKS_NOT_ALIGNED',
+    `The job ${JSON.stringify(job)} ${sign}. setInterval and @Interval count from each replica's start, so the job can run twice in everyMs. Call it from cron or @Cron, or pass as its tick the present time, rounded down to a multiple of the interval.`,
+  );
+}
+
+/** Warns once for each job whose ticks differ between replicas, so that it runs too often. */
 export class TickWarnings {
   readonly #warned = new Set<string>();
+  readonly #gaps = new Map<string, { runs: number; short: number }>();
+
+  /** Call this when a run with `everyMs` begins. @param look reads the job, which still shows the run before */
+  checkGap(job: string, atMs: number, everyMs: number, look: () => Promise<JobState | undefined>): void {
+    const gaps = this.#gaps.get(job) ?? { runs: 0, short: 0 };
+    this.#gaps.set(job, gaps);
+    gaps.runs += 1;
+    if (gaps.runs > RUNS_COMPARED) return;
+    const compare = (state: JobState | undefined) => {
+      const gapMs = atMs - (state?.lastRun?.tickMs ?? 0);
+      // Below half of the interval, it is the same tick.
+      if (gapMs < everyMs / 2 || gapMs >= everyMs * SHORT_GAP) return;
+      gaps.short += 1;
+      if (gaps.short > 1 || everyMs - gapMs > JITTER_MS)
+        warnOfUnalignedCalls(job, `runs more often than its everyMs of ${everyMs} ms`);
+    };
+    // The client may have no right to read, and the job must run all the same.
+    look().then(compare, () => {});
+  }
 
   check(job: string, atMs: number, nowMs: number): void {
     const isReading = unitOf(atMs) === 'ms' && atMs % ROUND_MS !== 0 && Math.abs(nowMs - atMs) < JUST_NOW_MS;

@@ -68,6 +68,7 @@ export class LeaseKeeper {
         if (isStale) continue;
         throw error;
       }
+      if (settings.maxHoldMs !== undefined) request.limitHold(settings.maxHoldMs);
       if (announcer.hears('acquired')) {
         const waitedMs = clock.monotonicMs() - startedAtMs;
         for (const grant of request.grants)
@@ -79,7 +80,8 @@ export class LeaseKeeper {
 
   async resume(exported: unknown): Promise<LockRequest> {
     const handover = readHandover(exported);
-    const settings = checkSettings({ ttlMs: handover.ttlMs }, this.#context.service.guarantees);
+    const { ttlMs, maxHoldMs, lockDelayMs } = handover;
+    const settings = checkSettings({ ttlMs, lockDelayMs }, this.#context.service.guarantees);
     const permit = handover.permit ?? (await isSemaphore(this.#context, handover.name));
     const session = await this.#session(
       settings,
@@ -88,6 +90,7 @@ export class LeaseKeeper {
     );
     const request = new Resumption(this.#context, session, { ...handover, permit }, settings);
     await request.start();
+    if (maxHoldMs !== undefined) request.limitHold(maxHoldMs);
     this.#context.service.ask({ method: 'closeSession', session: handover.session }).catch(leaveToExpiry);
     return request;
   }

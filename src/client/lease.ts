@@ -16,25 +16,70 @@ import {
   type Work,
   type WorkResult,
 } from '../fences/transaction.ts';
+import type { GrantedLock } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
+import { untilCutOff } from './cut-off-work.ts';
 import { handOver } from './handover.ts';
 import type { LeaseState, LockRequest } from './request.ts';
+import { firstOf, type Grants } from './request-state.ts';
 
-/** The request behind a lease. Not for users. */
+/** Reads what users do not see of a lease. Only the class itself can, so it sets this function. */
+let insideOf: (held: Held) => { request: LockRequest; fenced: boolean; checks: () => Checks };
+
+/** The request behind a lease. */
 export function requestOf(lease: Lease | LeaseSet): LockRequest {
-  // biome-ignore lint/complexity/useLiteralKeys: only this form may read a protected member
-  return lease['request'];
+  return insideOf(lease).request;
+}
+
+/** The tokens that a fence must check for a write of these leases. */
+export function checksOf(leases: LeaseSet): Checks {
+  return insideOf(leases).checks();
+}
+
+/** The lease on one lock of the same request. A lease that is for this lock already stays the same object. */
+export function leaseOn(lease: Lease, name: string): Lease {
+  const { request, fenced } = insideOf(lease);
+  return lease.name === name ? lease : new Lease(request, fenced, [name]);
+}
+
+/** The lease on these locks of the same request. */
+export function leaseSetOn(lease: Lease, locks: readonly { readonly name: string }[]): LeaseSet {
+  const { request, fenced } = insideOf(lease);
+  const names = locks.map(({ name }) => name);
+  return new LeaseSet(request, fenced, names);
 }
 
 /** Common parts of {@link Lease} and {@link LeaseSet}. */
 abstract class Held implements AsyncDisposable {
   protected readonly request: LockRequest;
   readonly #fenced: boolean;
+  readonly #grants: Grants;
 
-  /** @param fenced true if the work may still write after the lease was lost. Then only the resource refuses late writes. */
-  constructor(request: LockRequest, fenced = false) {
+  /**
+   * @param fenced true if the work may still write after the lease was lost. Then only the resource refuses late writes.
+   * @param names the locks of the request that this object stands for. Default: all.
+   */
+  constructor(request: LockRequest, fenced = false, names?: readonly string[]) {
     this.request = request;
     this.#fenced = fenced;
+    this.#grants =
+      names === undefined ? request.grants : request.grants.filter(({ name }) => names.includes(name));
+  }
+
+  static {
+    insideOf = (held) => ({
+      request: held.request,
+      fenced: held.#fenced,
+      checks: () => held.checksForWrite(),
+    });
+  }
+
+  protected get grants(): Grants {
+    return this.#grants;
+  }
+
+  protected get first(): GrantedLock {
+    return firstOf(this.#grants);
   }
 
   /**
@@ -57,9 +102,9 @@ abstract class Held implements AsyncDisposable {
     return state === 'held' || state === 'atRisk';
   }
 
-  /** How long the lease lasts if no renewal succeeds, in ms. 0 if the lease has ended. */
+  /** How long the lease lasts if no renewal succeeds, in ms; at most what is left of `maxHoldMs`. 0 if the lease has ended. */
   get remainingMs(): number {
-    return this.held ? this.request.session.remainingMs : 0;
+    return this.held ? this.request.remainingMs : 0;
   }
 
   /** When the lease ends if no renewal succeeds, in ms since 1970 by this machine's clock. */
@@ -94,15 +139,15 @@ abstract class Held implements AsyncDisposable {
    * Called before each write. If the lease is lost, the next holder may already have read the data, so nothing may be written.
    * The resource cannot refuse the write yet if it has not seen the next holder's token.
    *
-   * @throws LeaseLostError, except with `fenced: true`; NotHeldError after the release
+   * @throws LeaseLostError, except with `fenced: true` before `maxHoldMs`; NotHeldError after the release
    */
   protected checkMayWrite(): void {
     if (this.state !== 'lost') this.assertHeld();
-    else if (!this.#fenced) {
-      const { name, token } = this.request.first;
+    else if (!this.#fenced || this.request.cutOff !== undefined) {
+      const { name, token } = this.first;
       const reason = 'it ended before this write, so nothing was written';
       const error = new LeaseLostError(name, token, reason, { cause: this.request.loss, retryable: true });
-      this.request.context.refusedWrites.report(this.request.first, error);
+      this.request.context.refusedWrites.report(this.first, error);
       throw error;
     }
   }
@@ -152,7 +197,7 @@ abstract class Held implements AsyncDisposable {
  */
 export class Lease extends Held {
   get name(): string {
-    return this.request.first.name;
+    return this.first.name;
   }
 
   /**
@@ -160,12 +205,12 @@ export class Lease extends Held {
    * own sequence of tokens. Holders that share a lock have the same token.
    */
   get token(): Token {
-    return this.request.first.token;
+    return this.first.token;
   }
 
   /** The token with a signature, if grants are signed. A resource that knows the key can refuse all other tokens. */
   get sequencer(): string | undefined {
-    return this.request.first.sequencer;
+    return this.first.sequencer;
   }
 
   /**
@@ -173,11 +218,11 @@ export class Lease extends Held {
    * the tokens of each permit separately.
    */
   get slot(): number {
-    return this.request.first.slot;
+    return this.first.slot;
   }
 
   get mode(): Mode {
-    return this.request.first.mode;
+    return this.first.mode;
   }
 
   override toJSON(): Record<string, unknown> {
@@ -214,18 +259,19 @@ export class Lease extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const done = fencedTransaction(db, this.checksForWrite(), work, place);
+    const checks = this.checksForWrite();
+    const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
     return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {
     this.checkMayWrite();
-    return [{ resource: this.resource, bearer: this }];
+    return [{ resource: this.resource, bearer: this, signal: this.request.cutOffSignal }];
   }
 
   /** Called by a fence that refuses the token of this lease. */
   protected [ON_REFUSED](error: StaleTokenError): void {
-    this.request.context.refusedWrites.report(this.request.first, error, this.request.isHeld);
+    this.request.context.refusedWrites.report(this.first, error, this.request.isHeld);
   }
 
   /**
@@ -273,15 +319,15 @@ export class Lease extends Held {
 export class LeaseSet extends Held {
   /** The fencing token of each lock, by the name of the lock. */
   get tokens(): ReadonlyMap<string, Token> {
-    return new Map(this.request.grants.map(({ name, token }) => [name, token]));
+    return new Map(this.grants.map(({ name, token }) => [name, token]));
   }
 
   get names(): readonly string[] {
-    return this.request.grants.map(({ name }) => name);
+    return [...this.tokens.keys()];
   }
 
   override toJSON(): Record<string, unknown> {
-    const tokens = Object.fromEntries(this.request.grants.map(({ name, token }) => [name, String(token)]));
+    const tokens = Object.fromEntries([...this.tokens].map(([name, token]) => [name, String(token)]));
     return { tokens, ...super.toJSON() };
   }
 
@@ -291,19 +337,20 @@ export class LeaseSet extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const done = fencedTransaction(db, this.checksForWrite(), work, place);
+    const checks = this.checksForWrite();
+    const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
     return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {
     this.checkMayWrite();
     const { remainingMs } = this;
-    const checks = this.request.grants
+    const checks = this.grants
       .map((grant): Check => {
         const onRefused = (error: StaleTokenError) =>
           this.request.context.refusedWrites.report(grant, error, this.request.isHeld);
         const bearer = { token: grant.token, remainingMs, [ON_REFUSED]: onRefused };
-        return { resource: grant.name, bearer };
+        return { resource: grant.name, bearer, signal: this.request.cutOffSignal };
       })
       // All transactions check the tokens in the same order, so that they cannot deadlock.
       .sort((a, b) => (a.resource < b.resource ? -1 : 1));

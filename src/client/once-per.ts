@@ -1,5 +1,5 @@
 import type { Clock } from '../clock.ts';
-import { cutError } from '../core/jobs.ts';
+import { cutError, type JobState } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import {
@@ -40,6 +40,7 @@ export interface JobSettings extends Omit<LockSettings, 'mode' | 'requestId' | '
 export const JOB_OPTIONS: Readonly<Record<keyof JobSettings, 1>> = {
   ttlMs: 1,
   waitMs: 1,
+  maxHoldMs: 1,
   takeOver: 1,
   signal: 1,
   owner: 1,
@@ -72,6 +73,7 @@ export interface Job<T> {
 export interface JobContext {
   readonly clock: Clock;
   readonly acquire: (settings: AcquireSettings, tick: Tick) => Promise<LockRequest>;
+  readonly look: () => Promise<JobState | undefined>;
   readonly scopes: Scopes;
   readonly warnings: TickWarnings;
 }
@@ -108,6 +110,7 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
       );
     throw error;
   }
+  if (everyMs !== undefined) context.warnings.checkGap(name, atMs, everyMs, context.look);
   const beforeRelease: RunSettings['beforeRelease'] = (failure) => {
     request.report =
       failure === undefined

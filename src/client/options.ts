@@ -1,5 +1,5 @@
 import type { AskedLock } from '../core/commands.ts';
-import type { Mode, Owner } from '../core/records.ts';
+import type { Mode, Owner, Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
@@ -37,6 +37,12 @@ export interface AcquireSettings {
   readonly ttlMs?: number | undefined;
   /** How long to wait for the lock, in ms. 0 means one attempt without waiting. Default: no limit. */
   readonly waitMs?: number | undefined;
+  /**
+   * The longest time to hold the lock, in ms from the grant. Then the lease is lost, even if your work hangs: its signal aborts,
+   * its open transaction rolls back, and the lock passes on after `lockDelayMs`. A call that runs a work throws LeaseLostError
+   * at that time, and does not wait for the work. Default: no limit.
+   */
+  readonly maxHoldMs?: number | undefined;
   /** `exclusive` (default): you hold the lock alone. `shared`: several clients can hold the lock, with the same token. */
   readonly mode?: Mode | undefined;
   /** Ends the wait for the lock when this signal aborts. The signal has no effect after the lock was granted. */
@@ -67,6 +73,7 @@ export interface CheckedSettings {
   readonly ttlMs: number;
   /** How long to wait for the lock, in ms. `undefined` means no limit. */
   readonly waitMs: number | undefined;
+  readonly maxHoldMs: number | undefined;
   readonly mode: Mode;
   readonly signal: AbortSignal | undefined;
   readonly requestId: string | undefined;
@@ -77,6 +84,7 @@ export interface CheckedSettings {
 export const ACQUIRE_OPTIONS: Readonly<Record<keyof AcquireSettings, 1>> = {
   ttlMs: 1,
   waitMs: 1,
+  maxHoldMs: 1,
   mode: 1,
   signal: 1,
   requestId: 1,
@@ -101,6 +109,8 @@ export function checkSettings(
   checkDuration('ttlMs', ttlMs, 1);
   checkTtl('ttlMs', ttlMs, engine);
   if (waitMs !== undefined) checkDuration('waitMs', waitMs, 0);
+  const { maxHoldMs } = settings;
+  if (maxHoldMs !== undefined) checkDuration('maxHoldMs', maxHoldMs, 1);
   checkDuration('lockDelayMs', lockDelayMs, 0);
   if (lockDelayMs > 0) checkTtl('lockDelayMs', lockDelayMs, engine);
   checkMode(mode);
@@ -112,6 +122,7 @@ export function checkSettings(
     ttlMs,
     waitMs,
     wait: waitMs !== 0,
+    maxHoldMs,
     mode,
     signal,
     requestId,
@@ -121,33 +132,50 @@ export function checkSettings(
   };
 }
 
-/** One of the locks that `acquireAll` acquires together. */
+/** Checks the lock of a call that takes one. @throws InvalidArgumentError */
+export function askedLock(
+  name: unknown,
+  permits: number | null,
+  { mode }: CheckedSettings,
+  tick?: Tick,
+): AskedLock {
+  if (Array.isArray(name))
+    throw new InvalidArgumentError('name', 'one name (acquireAll and withLock take a list)', name);
+  checkName(name);
+  if (permits !== null && mode === 'shared')
+    throw new InvalidArgumentError('mode', '"exclusive" for a semaphore', mode);
+  return { name, mode, permits, tick };
+}
+
+/** One of the locks that a call acquires together. */
 export interface LockAsk {
   readonly name: string;
   readonly mode?: Mode;
 }
 
+/** The locks that a call acquires together: 1 to 64 names, or objects with a name and a mode. Equal names count once. */
+export type LockList = readonly (string | LockAsk)[];
+
 /**
- * Checks the list of locks for `acquireAll`.
+ * Checks a list of locks, and merges equal names. If their modes differ, the lock is exclusive.
  *
  * @param usual the mode of each lock that has no mode of its own
  * @throws InvalidArgumentError
  */
-export function checkAsks(asks: readonly (string | LockAsk)[], usual: Mode): AskedLock[] {
-  if (!Array.isArray(asks) || asks.length === 0 || asks.length > MOST_LOCKS) {
-    throw new InvalidArgumentError('asks', `a list of 1 to ${MOST_LOCKS} locks`, asks);
-  }
-  const locks = asks.map((ask): AskedLock => {
-    const { name, mode = usual } = typeof ask === 'string' ? { name: ask } : ask;
-    if (typeof ask !== 'string') checkOptions(ask, { name: 1, mode: 1 });
+export function checkAsks(asks: LockList, usual: Mode, parameter = 'asks'): AskedLock[] {
+  if (!Array.isArray(asks)) throw new InvalidArgumentError(parameter, 'a list of locks', asks);
+  const locks = new Map<string, AskedLock>();
+  for (const ask of asks) {
+    const isObject = typeof ask === 'object' && ask !== null;
+    if (isObject) checkOptions(ask, { name: 1, mode: 1 });
+    const { name, mode = usual } = isObject ? ask : { name: ask };
     checkName(name);
     checkMode(mode);
-    return { name, mode, permits: null };
-  });
-  if (new Set(locks.map((lock) => lock.name)).size < locks.length) {
-    throw new InvalidArgumentError('asks', 'a list of different locks', asks);
+    if (locks.get(name)?.mode !== 'exclusive') locks.set(name, { name, mode, permits: null });
   }
-  return locks;
+  if (locks.size > 0 && locks.size <= MOST_LOCKS) return [...locks.values()];
+  const advice = locks.size === 0 ? '' : ' (for more, take one lock that stands for all of them)';
+  throw new InvalidArgumentError(parameter, `1 to ${MOST_LOCKS} different locks${advice}`, locks.size);
 }
 
 /** @throws InvalidArgumentError if `signal` is set and is not an AbortSignal */

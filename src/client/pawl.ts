@@ -7,7 +7,13 @@ import type { JobState } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
 import { InvalidArgumentError, ReentrantAcquireError } from '../errors.ts';
-import type { FencedDatabase, TransactionResult, Work, WorkResult } from '../fences/transaction.ts';
+import type {
+  FencedDatabase,
+  TokenPlace,
+  TransactionResult,
+  Work,
+  WorkResult,
+} from '../fences/transaction.ts';
 import { checkName } from '../protocol/arguments.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
 import { checkTracer } from '../protocol/tracer.ts';
@@ -24,25 +30,41 @@ import { Metering, type PawlMeter } from './metering.ts';
 import { type JobContext, type JobSettings, oncePer, type TickResult } from './once-per.ts';
 import {
   type AcquireSettings,
+  askedLock,
   type CheckedSettings,
   checkAsks,
   checkSettings,
-  type LockAsk,
+  type LockList,
 } from './options.ts';
 import { RefusedWrites } from './refused-writes.ts';
 import type { LockRequest } from './request.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { answerOf } from './retries.ts';
-import { runToEnd, runUnder } from './run-work.ts';
+import { runToEnd } from './run-work.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { type WatchSettings, watch } from './watching.ts';
-import type { LeaseWork, LockSettings } from './with-lock.ts';
-import { isFenced, LOCK_OPTIONS, optionsAndWork, optionsTooLate, runWithin } from './with-lock.ts';
+import type { LeaseWork, LockCall, LockSettings, TryResult } from './with-lock.ts';
+import {
+  checkWork,
+  isFenced,
+  LOCK_OPTIONS,
+  optionsAndWork,
+  transactionArguments,
+  unlessHeld,
+  withOne,
+  withSeveral,
+} from './with-lock.ts';
+
+/** A work for one lock or for a list of locks. */
+type AnyWork<T> = (lease: never) => T;
 
 /** The shortest pause between two attempts to become leader, in ms. The longest pause is twice as long. */
 const CAMPAIGN_PAUSE_MS = 500;
+
+/** What helps a nested call that has no option `reentrant`. */
+const NO_SHARING = 'use the lease that the surrounding work got, or a reentrant withLock';
 
 export interface PawlOptions {
   readonly clock?: Clock;
@@ -120,16 +142,40 @@ export class Pawl implements AsyncDisposable {
    * the nested call uses the lease of the outer call instead. Nested calls run one after another, and the outer call waits for
    * them before it releases the lock. A call that starts after `work` has ended acquires the lock itself.
    *
+   * @param name a name, or a list of locks as for {@link acquireAll}. With a list, `work` gets a {@link LeaseSet}.
    * @param settings as for {@link acquire}. Nested calls must ask for the same permits, and not for `exclusive` in a shared lock.
    * @returns what `work` returns
    * @throws what `work` throws, even if the lease was lost. If `work` succeeded but the lease was lost or the client was
    *   closed before its end: LeaseLostError with `finished: true` and the result as `value`. With `fenced: true`, the result is
-   *   returned instead. If the lock cannot be acquired: the errors of {@link acquire}.
+   *   returned instead. At `maxHoldMs`: always LeaseLostError, at once. If the lock cannot be acquired: the errors of {@link acquire}.
    */
   withLock<T>(name: string, work: LeaseWork<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, settings: LockSettings, work: LeaseWork<T>): Promise<Awaited<T>>;
-  withLock<T>(name: string, first: LockSettings | LeaseWork<T>, second?: LeaseWork<T>): Promise<Awaited<T>> {
+  withLock<T>(names: LockList, work: (leases: LeaseSet) => T): Promise<Awaited<T>>;
+  withLock<T>(names: LockList, settings: LockSettings, work: (leases: LeaseSet) => T): Promise<Awaited<T>>;
+  withLock<T>(name: string | LockList, first: LockSettings | AnyWork<T>, second?: AnyWork<T>) {
     return this.#runUnder(name, null, first, second);
+  }
+
+  /**
+   * Like {@link withLock}, but skips `work` if the lock is not free. It does not wait, unless you set `waitMs`.
+   *
+   * @returns `{ ran: true, value }` with what `work` returns, or `{ ran: false }`
+   * @throws as {@link withLock}. If the store does not answer, that is an error, and not `{ ran: false }`.
+   */
+  tryWithLock<T>(name: string, work: LeaseWork<T>): Promise<TryResult<Awaited<T>>>;
+  tryWithLock<T>(name: string, settings: LockSettings, work: LeaseWork<T>): Promise<TryResult<Awaited<T>>>;
+  tryWithLock<T>(names: LockList, work: (leases: LeaseSet) => T): Promise<TryResult<Awaited<T>>>;
+  tryWithLock<T>(
+    names: LockList,
+    settings: LockSettings,
+    work: (leases: LeaseSet) => T,
+  ): Promise<TryResult<Awaited<T>>>;
+  async tryWithLock<T>(name: string | LockList, first: LockSettings | AnyWork<T>, second?: AnyWork<T>) {
+    const [settings, work] = optionsAndWork<LockSettings, T, never>(first, second);
+    checkWork(work);
+    const { waitMs = 0 } = checkSettings(settings, this.guarantees, LOCK_OPTIONS);
+    return unlessHeld(work, (noted) => this.#runUnder(name, null, { ...settings, waitMs }, noted));
   }
 
   /**
@@ -154,7 +200,8 @@ export class Pawl implements AsyncDisposable {
   ): Promise<TickResult<Awaited<T>>> {
     const acquire: JobContext['acquire'] = (options, run) =>
       this.#requestOne(name, null, checkSettings(options, this.guarantees), run);
-    const context = { clock: this.#clock, scopes: this.#scopes, warnings: this.#tickWarnings, acquire };
+    const look = async () => (await this.#service.ask({ method: 'inspect', name })).job;
+    const context = { clock: this.#clock, scopes: this.#scopes, warnings: this.#tickWarnings, acquire, look };
     const running = oncePer(context, { name, tick, settings, work });
     return this.#metering?.job(running) ?? running;
   }
@@ -182,28 +229,29 @@ export class Pawl implements AsyncDisposable {
   /**
    * Acquires a lock, runs `work` in a database transaction that first checks the token, and releases the lock.
    *
-   * @param settings as for {@link withLock}
-   * @param db and `work`: as for {@link Lease.transaction}
+   * @param name a name or a list, and `settings`: as for {@link withLock}
+   * @param db with `work` and `place`: as for {@link Lease.transaction}
    * @throws as {@link Lease.transaction} and {@link acquire}
    */
   transaction<D extends FencedDatabase, T extends WorkResult<D>>(
-    name: string,
+    name: string | LockList,
     db: D,
     work: Work<D, T>,
+    place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>>;
   transaction<D extends FencedDatabase, T extends WorkResult<D>>(
-    name: string,
+    name: string | LockList,
     settings: LockSettings,
     db: D,
     work: Work<D, T>,
+    place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>>;
-  async transaction(name: string, ...rest: unknown[]): Promise<unknown> {
-    const [settings, db, work] = rest.length > 2 ? rest : [{}, ...rest];
-    if (typeof work === 'object') throw optionsTooLate(work);
-    checkSettings(settings as LockSettings, this.guarantees, LOCK_OPTIONS);
-    isFenced(settings as LockSettings);
-    return this.#runUnder(name, null, { ...(settings as LockSettings), fenced: true }, (lease) =>
-      lease.transaction(db as FencedDatabase, work as () => never),
+  async transaction(name: string | LockList, ...rest: unknown[]): Promise<unknown> {
+    const { settings, db, work, place } = transactionArguments(rest);
+    checkSettings(settings, this.guarantees, LOCK_OPTIONS);
+    isFenced(settings);
+    return this.#runUnder(name, null, { ...settings, fenced: true }, (lease: Lease) =>
+      lease.transaction(db as FencedDatabase, work as () => never, place as undefined),
     );
   }
 
@@ -223,13 +271,13 @@ export class Pawl implements AsyncDisposable {
   /**
    * Acquires several locks at once: all of them or none. Calls cannot deadlock, even if they name the locks in different orders.
    *
-   * @param asks 1 to 64 locks: names, or objects with a name and a mode
+   * @param asks 1 to 64 locks: names, or objects with a name and a mode. Equal names count once.
    * @throws as {@link acquire}
    */
-  async acquireAll(asks: readonly (string | LockAsk)[], settings: AcquireSettings = {}): Promise<LeaseSet> {
+  async acquireAll(asks: LockList, settings: AcquireSettings = {}): Promise<LeaseSet> {
     const checked = checkSettings(settings, this.guarantees);
     const locks = checkAsks(asks, checked.mode);
-    for (const { name } of locks) this.#checkLock(name);
+    this.#refuseNested(locks, NO_SHARING);
     return new LeaseSet(await this.#request(locks, checked));
   }
 
@@ -242,7 +290,8 @@ export class Pawl implements AsyncDisposable {
    * To give up the lead, abort `settings.signal`. This also aborts the signal of the lease, and `lead` must stop.
    *
    * @returns what `lead` returns. After that, another client can become leader.
-   * @throws what `lead` throws; AcquireAbortedError if `settings.signal` aborts while the client is not the leader
+   * @throws what `lead` throws; AcquireAbortedError if `settings.signal` aborts while the client is not the leader;
+   *   AcquireTimeoutError after `waitMs` without the lead; LeaseLostError if a term lasts for `maxHoldMs`
    */
   elect<T>(name: string, lead: LeaseWork<T>): Promise<Awaited<T>>;
   elect<T>(name: string, settings: ElectSettings, lead: LeaseWork<T>): Promise<Awaited<T>>;
@@ -251,6 +300,7 @@ export class Pawl implements AsyncDisposable {
     if (typeof lead !== 'function') throw new InvalidArgumentError('lead', 'a function', lead);
     checkSettings(settings, this.guarantees);
     const campaign: Campaign<T> = {
+      clock: this.#clock,
       acquire: async (options) => {
         const request = await this.#requestOne(name, null, checkSettings(options, this.guarantees));
         return {
@@ -369,11 +419,9 @@ export class Pawl implements AsyncDisposable {
   }
 
   #requestOne(name: string, permits: number | null, checked: CheckedSettings, tick?: Tick) {
-    this.#checkLock(name);
-    if (permits !== null && checked.mode === 'shared') {
-      throw new InvalidArgumentError('mode', '"exclusive" for a semaphore', checked.mode);
-    }
-    return this.#request([{ name, mode: checked.mode, permits, tick }], checked);
+    const locks = [askedLock(name, permits, checked, tick)];
+    this.#refuseNested(locks, NO_SHARING);
+    return this.#request(locks, checked);
   }
 
   #request(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
@@ -385,27 +433,34 @@ export class Pawl implements AsyncDisposable {
   }
 
   async #runUnder<T>(
-    name: string,
+    name: string | LockList,
     permits: number | null,
-    first: LockSettings | LeaseWork<T>,
-    second: LeaseWork<T> | undefined,
+    first: LockSettings | AnyWork<T>,
+    second: AnyWork<T> | undefined,
   ): Promise<Awaited<T>> {
-    const [settings, work] = optionsAndWork(first, second);
-    if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
-    checkName(name);
-    const checked = checkSettings(settings, this.guarantees, LOCK_OPTIONS);
-    const demand = isFenced(settings) ? 'fenced' : 'alone';
-    const surrounding = settings.reentrant === true ? this.#scopes.find(name) : undefined;
-    if (surrounding !== undefined) {
-      const call = { permits, demand, settings: checked, clock: this.#clock } as const;
-      return runWithin(this.#scopes, surrounding, call, work);
-    }
-    const request = await this.#requestOne(name, permits, checked);
-    return await runUnder(this.#scopes, request, { permits, demand }, work);
+    const [given, work] = optionsAndWork<LockSettings, T, never>(first, second);
+    checkWork(work);
+    const settings = checkSettings(given, this.guarantees, LOCK_OPTIONS);
+    const call: LockCall = {
+      scopes: this.#scopes,
+      clock: this.#clock,
+      settings,
+      permits,
+      demand: isFenced(given) ? 'fenced' : 'alone',
+      isReentrant: given.reentrant === true,
+      acquire: (locks) => {
+        this.#refuseNested(locks);
+        return this.#request(locks, settings);
+      },
+    };
+    if (!Array.isArray(name))
+      return await withOne(call, askedLock(name, permits, settings), work as LeaseWork<T>);
+    return withSeveral(call, checkAsks(name, settings.mode, 'names'), work as (leases: LeaseSet) => T);
   }
 
-  #checkLock(name: unknown): asserts name is string {
-    checkName(name);
-    if (this.#scopes.find(name)?.lease.held === true) throw new ReentrantAcquireError(name);
+  /** @throws ReentrantAcquireError if a surrounding call holds one of the locks */
+  #refuseNested(locks: readonly AskedLock[], advice?: string): void {
+    for (const lock of locks)
+      if (this.#scopes.find([lock])?.lease.held === true) throw new ReentrantAcquireError(lock.name, advice);
   }
 }

@@ -52,6 +52,8 @@ export type RequestEvent =
   | { readonly kind: 'giveUp'; readonly error: unknown }
   | { readonly kind: 'release' }
   | { readonly kind: 'export'; readonly toSession: string }
+  /** The lease's `maxHoldMs` is over. */
+  | { readonly kind: 'cutOff'; readonly error: LeaseLostError }
   // The result of an acquire call.
   | { readonly kind: 'granted'; readonly grants: Grants; readonly isFresh: boolean }
   | { readonly kind: 'queued'; readonly ahead: number }
@@ -92,6 +94,8 @@ export type Effect =
   | { readonly kind: 'sendTransfer'; readonly toSession: string }
   /** Removes the request from the store, then from the session's list. */
   | { readonly kind: 'cancel' }
+  /** Like `cancel`, but the locks pass on only after the lock-delay. */
+  | { readonly kind: 'surrender' }
   /** An acquire call may have reached the store after the cancel or the release, and made a request that nobody wants. */
   | { readonly kind: 'cancelStray' }
   // The session's list of requests. Renewals cancel what the store has and this list lacks.
@@ -256,6 +260,8 @@ function whileHolding(state: Holding, event: RequestEvent): Step {
         { kind: 'emitAtRisk', error },
       ];
     }
+    case 'cutOff':
+      return lost(grants, { kind: 'surrender' }, event.error);
     case 'grantMissing':
     case 'broken':
       // The request may have other locks, which the store still has.
@@ -327,7 +333,10 @@ function afterLease(state: RequestState, event: RequestEvent): Step {
 
 function lose({ grants }: Holding | Leaving, removal: Effect, reason: string, cause?: unknown): Step {
   const { name, token } = firstOf(grants);
-  const error = new LeaseLostError(name, token, reason, { cause });
+  return lost(grants, removal, new LeaseLostError(name, token, reason, { cause }));
+}
+
+function lost(grants: Grants, removal: Effect, error: LeaseLostError): Step {
   return [
     { phase: 'lost', grants, error },
     STOP_WAITING,

@@ -5,7 +5,7 @@ import type { RequestId, RunReport } from '../core/commands.ts';
 import {
   InvalidArgumentError,
   LeaseAtRiskError,
-  type LeaseLostError,
+  LeaseLostError,
   NotHeldError,
   type PawlError,
 } from '../errors.ts';
@@ -13,6 +13,7 @@ import type { CallOf } from '../protocol/calls.ts';
 import type { GrantedLock } from '../protocol/service.ts';
 import { TRACEPARENT } from '../protocol/tracer.ts';
 import type { ClientContext } from './context.ts';
+import { HoldLimits } from './hold-limit.ts';
 import { leaseController } from './lease-signal.ts';
 import type { CheckedSettings } from './options.ts';
 import { sendRelease, sendTransfer } from './release.ts';
@@ -27,6 +28,7 @@ import {
   unknownRelease,
   wasQueued,
 } from './request-state.ts';
+import { surrender } from './surrender.ts';
 import type { Standing } from './verdict.ts';
 
 /** How long the caller of a release waits for the store, in ms. After that, the release continues in the background. */
@@ -99,6 +101,11 @@ export abstract class LockRequest {
   #abortReason: PawlError | undefined;
   #ended: ReturnType<typeof withResolvers<void>> | undefined;
   #hasWork = false;
+  #limits: HoldLimits | undefined;
+  #cutter: AbortController | undefined;
+  #cutOff: LeaseLostError | undefined;
+  /** Called when a `maxHoldMs` is over, also if the lease was lost before. */
+  onCutOff: (() => void) | undefined;
 
   constructor(context: ClientContext, session: RequestSession, settings: CheckedSettings) {
     this.context = context;
@@ -133,7 +140,10 @@ export abstract class LockRequest {
     const step = transition(this.#state, event);
     this.#state = step[0];
     for (let i = 1; i < step.length; i += 1) this.#perform(step[i] as Effect);
-    if (!this.isHeld) this.#ended?.resolve();
+    if (this.isHeld) return;
+    this.#ended?.resolve();
+    // The work of a lost or closed lease may still hang, and its caller still relies on the limit.
+    if (this.phase !== 'lost' && this.phase !== 'closed') this.#limits?.clear();
   }
 
   /** Asks for the locks. Resolves when the client holds them and more than half of the TTL is left. */
@@ -168,6 +178,7 @@ export abstract class LockRequest {
 
   /** The state that the user sees. Checks first whether the TTL is over, because the timer for this may be late. */
   get leaseState(): LeaseState {
+    this.#limits?.check();
     if (this.isHeld || this.phase === 'releasing' || this.phase === 'exporting') this.session.checkDeadline();
     const { phase } = this;
     if (phase === 'exporting') return 'releasing';
@@ -177,9 +188,55 @@ export abstract class LockRequest {
   /** What the lease is now, for the verdict on its work. */
   get standing(): Standing {
     const wasAtRisk = this.#abortReason instanceof LeaseAtRiskError;
-    if (this.leaseState === 'lost') return 'lost';
+    const state = this.leaseState;
+    if (this.#cutOff !== undefined) return 'cutOff';
+    if (state === 'lost') return 'lost';
     if (this.phase === 'closed') return wasAtRisk ? 'lost' : 'closed';
     return wasAtRisk ? 'atRisk' : 'held';
+  }
+
+  /** How long the lease lasts if no renewal succeeds, in ms. */
+  get remainingMs(): number {
+    return Math.min(this.session.remainingMs, this.holdLeftMs);
+  }
+
+  /** What is left of `maxHoldMs`. `Infinity` if there is no limit. */
+  get holdLeftMs(): number {
+    return this.#limits?.leftMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Set once a `maxHoldMs` is over. */
+  get cutOff(): LeaseLostError | undefined {
+    this.#limits?.check();
+    return this.#cutOff;
+  }
+
+  /** Aborts with {@link cutOff}. `undefined` if the hold has no limit. */
+  get cutOffSignal(): AbortSignal | undefined {
+    if (this.#limits === undefined) return undefined;
+    this.#cutter ??= leaseController(() => this.cutOff, this.#cutOff);
+    return this.#cutter.signal;
+  }
+
+  /** Cuts the lease off after `maxHoldMs` from now, unless it is released first, or the returned timer is cancelled. */
+  limitHold(maxHoldMs: number): Timer {
+    this.#limits ??= new HoldLimits(this.context.clock, (ms) => this.#cut(ms));
+    return this.#limits.add(maxHoldMs);
+  }
+
+  /** Call this when nothing runs under the lease any more. */
+  forgetLimits(): void {
+    this.#limits?.clear();
+  }
+
+  #cut(maxHoldMs: number): void {
+    const { name, token } = this.first;
+    const reason = `it was held for its maxHoldMs of ${maxHoldMs} ms`;
+    const error = new LeaseLostError(name, token, reason, { outcome: 'indefinite' });
+    this.#cutOff ??= error;
+    this.dispatch({ kind: 'cutOff', error });
+    this.#cutter?.abort(error);
+    this.onCutOff?.();
   }
 
   /** Resolves when the client no longer holds the lease, for any reason. */
@@ -288,6 +345,9 @@ export abstract class LockRequest {
         break;
       case 'cancel':
         this.#removal = session.cancel(this.cancelCall).then(() => session.unlist(this));
+        break;
+      case 'surrender':
+        this.#removal = surrender(this).then(() => session.unlist(this));
         break;
       case 'cancelStray':
         void this.#cancelStray();

@@ -1,6 +1,8 @@
+import { within } from '../clock.ts';
 import { LeaseLostError } from '../errors.ts';
 import { Lease } from './lease.ts';
 import type { LockRequest } from './request.ts';
+import { OVERTIME_MS } from './retries.ts';
 import type { Scopes } from './scope.ts';
 import { type Demand, type Standing, verdict } from './verdict.ts';
 
@@ -46,6 +48,11 @@ export async function runToEnd<T>(
   const result = await scopes.run(lease, permits, work);
   const workEnd = 'error' in result ? 'threw' : 'returned';
   let { standing } = request;
+  request.forgetLimits();
+  if (standing === 'cutOff') {
+    // So the lock is usually free when the caller sees the error, and a `close()` that follows keeps the lock-delay.
+    await within(request.context.clock, OVERTIME_MS, request.removal());
+  }
   if (beforeRelease !== undefined) {
     const failure = 'error' in result ? result : { error: request.signal.reason };
     beforeRelease(verdict(workEnd, standing, demand).isDone ? undefined : failure);
@@ -54,6 +61,7 @@ export async function runToEnd<T>(
   if (explained !== undefined) await explained;
   if (await releaseFindsLoss(request, lease)) standing = 'lost';
   const { gives } = verdict(workEnd, standing, demand);
+  if ('error' in result && gives === 'loss') return { gives, error: request.cutOff };
   if ('error' in result) return { gives: gives === 'again' ? gives : 'error', error: result.error };
   if (gives === 'value') return { gives, value: result.value };
   if (gives === 'again' && standing === 'atRisk') return { gives };
@@ -72,6 +80,7 @@ async function releaseFindsLoss(request: LockRequest, lease: Lease): Promise<boo
 
 const REASONS: Partial<Record<Standing, string>> = {
   atRisk: 'it was not renewed in time, so its signal told the work to stop',
+  cutOff: 'its maxHoldMs was over before the work ended',
   closed: 'its client was closed during the work',
 };
 

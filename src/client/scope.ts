@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { disableStorage, withResolvers } from '../builtins.ts';
 import type { Clock, Timer } from '../clock.ts';
-import type { Lease } from './lease.ts';
+import { type Lease, requestOf } from './lease.ts';
 import { NEVER_MS } from './retries.ts';
 
 /** The work of one `withLock` call. Nested calls for the same lock can use the same lease, one after another. */
@@ -71,11 +71,35 @@ export class Scopes {
     this.#clock = clock;
   }
 
-  /** Runs `work` with this lease. Then waits for nested calls that `work` did not await. */
-  async run<T>(lease: Lease, permits: number | null, work: (lease: Lease) => T): Promise<WorkResult<T>> {
-    const scope = new Scope(lease, permits, this.#current.getStore());
+  /**
+   * Runs `work` with this lease. Then waits for nested calls that `work` did not await. Once the lease is cut off, waits for
+   * neither, and gives the error of the cut.
+   */
+  run<T>(lease: Lease, permits: number | null, work: (lease: Lease) => T): Promise<WorkResult<T>> {
+    const request = requestOf(lease);
+    const { onCutOff: outer } = request;
     this.#running += 1;
     if (!this.#isClosed) this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, () => {});
+    return new Promise((resolve) => {
+      let isOver = false;
+      const end = (result: WorkResult<T>) => {
+        if (isOver) return;
+        isOver = true;
+        request.onCutOff = outer;
+        this.#running -= 1;
+        this.#tidyUp();
+        resolve(result);
+      };
+      request.onCutOff = () => {
+        end({ error: request.cutOff });
+        outer?.();
+      };
+      if (request.cutOff !== undefined) end({ error: request.cutOff });
+      else void this.#runToEnd(new Scope(lease, permits, this.#current.getStore()), lease, work).then(end);
+    });
+  }
+
+  async #runToEnd<T>(scope: Scope, lease: Lease, work: (lease: Lease) => T): Promise<WorkResult<T>> {
     try {
       return { value: await this.#current.run(scope, work, lease) };
     } catch (error) {
@@ -83,16 +107,16 @@ export class Scopes {
     } finally {
       const nested = scope.end();
       if (nested !== undefined) await nested;
-      this.#running -= 1;
-      this.#tidyUp();
     }
   }
 
-  /** Finds the innermost `withLock` call for this lock around the current code. Ignores calls that have ended. */
-  find(name: string): Surrounding | undefined {
+  /** Finds the innermost `withLock` call for any of these locks around the current code. Ignores calls that have ended. */
+  find(locks: readonly { readonly name: string }[]): Surrounding | undefined {
     for (let scope = this.#current.getStore(); scope !== undefined; scope = scope.outer) {
       const { lease } = scope;
-      if (lease?.name === name && (lease.held || lease.state === 'lost')) return { scope, lease };
+      if (lease === undefined) continue;
+      const hasOne = requestOf(lease).grants.some(({ name }) => locks.some((lock) => lock.name === name));
+      if (hasOne && (lease.held || lease.state === 'lost')) return { scope, lease };
     }
     return undefined;
   }

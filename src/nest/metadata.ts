@@ -32,6 +32,11 @@ export function injectIntoProperty(owner: object, key: string, token: unknown): 
   metadata().defineMetadata(INJECTED_PROPERTIES, [...known, { key, type: token }], owner);
 }
 
+/** Whether `@Interval` of `@nestjs/schedule` has marked this function. */
+export function hasInterval(method: object): boolean {
+  return metadata().getMetadata('SCHEDULE_INTERVAL_OPTIONS', method) !== undefined;
+}
+
 /** Decorators such as `@Cron` mark the function of a method. A function that replaces it needs the same marks. */
 export function copyMetadata(from: object, to: object): void {
   const reflect = metadata();

@@ -1,11 +1,11 @@
-import { checkInterval, type JobInterval } from '../client/job-schedule.ts';
+import { checkInterval, type JobInterval, warnOfUnalignedCalls } from '../client/job-schedule.ts';
 import type { Lease } from '../client/lease.ts';
 import { JOB_OPTIONS, type JobSettings } from '../client/once-per.ts';
 import { Pawl } from '../client/pawl.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { checkName } from '../protocol/arguments.ts';
-import { copyMetadata, injectIntoProperty } from './metadata.ts';
+import { copyMetadata, hasInterval, injectIntoProperty } from './metadata.ts';
 
 /** The interval of the job, and the options of `Pawl.oncePer`. */
 export interface OncePerOptions extends JobInterval, JobSettings {}
@@ -44,6 +44,7 @@ export function OncePer(name: string, options: OncePerOptions) {
         const expected = 'on a provider that Nest constructs (useClass, not useFactory, useValue or new)';
         throw new InvalidArgumentError('@OncePer', expected, prototype.constructor.name);
       }
+      if (hasInterval(once)) warnOfUnalignedCalls(name, 'has @Interval');
       const result = await pawl.oncePer(name, { everyMs }, (lease) => method?.call(this, lease), settings);
       return result.ran ? result.value : undefined;
     }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { EXIT } from '../../src/cli/exit-codes.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -24,6 +25,14 @@ describe('pawl run', () => {
       /^pawl: Lock "x" is held by the pawl run that this one runs under .*wait for itself/,
     );
     expect(code).toBe(0);
+  });
+
+  it('L1: ends a command that ignores SIGTERM at --max-hold, and frees the lock', async () => {
+    const stubborn = `sh -c 'trap "" TERM; sleep 600'`;
+    const script = `$PAWL run hung --max-hold 500ms -- ${stubborn}; echo $?; $PAWL run hung --wait 0 -- echo free`;
+    const { stdout, stderr } = await bench.shell(script).ended;
+    expect(stdout).toBe(`${EXIT.lost}\nfree\n`);
+    expect(stderr).toMatch(/maxHoldMs of 500 ms.*The command was ended/);
   });
 
   it('S1, S2: eight shells that append fifty lines each do not interleave, and tokens strictly rise', async () => {

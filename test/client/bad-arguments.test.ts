@@ -50,11 +50,11 @@ describe('bad arguments are refused before anything happens', () => {
     expect(error).toMatchObject(invalid('options'));
   });
 
-  it('acquireAll: no list, an empty one, one that is too long, a name twice, a mode that is none', async () => {
+  it('acquireAll: no list, an empty one, one that is too long, a mode that is none', async () => {
     const world = new World();
     const { pawl, faults } = world.process();
     const many = Array.from({ length: 65 }, (_, i) => `x${i}`);
-    for (const asks of ['x', [], many, ['x', 'x']] as unknown as string[][])
+    for (const asks of ['x', [], many] as unknown as string[][])
       expect(await world.failure(pawl.acquireAll(asks))).toMatchObject(invalid('asks'));
     const asks = [{ name: 'x', mode: 'both' as 'shared' }];
     expect(await world.failure(pawl.acquireAll(asks))).toMatchObject(invalid('mode'));

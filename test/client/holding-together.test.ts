@@ -140,7 +140,7 @@ describe('acquireAll', () => {
     expect((await b.pawl.inspect('q')).holders).toEqual([]);
   });
 
-  it.each([[[]], [['a', 'a']], [['a', '']], ['a'], [Array.from({ length: 65 }, (_, i) => `n${i}`)]])(
+  it.each([[[]], [['a', '']], ['a'], [Array.from({ length: 65 }, (_, i) => `n${i}`)]])(
     'refuses %j',
     async (asks) => {
       const { pawl } = new World().process();

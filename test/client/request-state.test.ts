@@ -10,6 +10,7 @@ const EVENTS = {
   giveUp: { kind: 'giveUp', error },
   release: { kind: 'release' },
   export: { kind: 'export', toSession: 's' },
+  cutOff: { kind: 'cutOff', error },
   granted: { kind: 'granted', grants, isFresh: true },
   grantedLate: { kind: 'granted', grants, isFresh: false },
   queued: { kind: 'queued', ahead: 0 },
@@ -51,6 +52,7 @@ const ASKS = {
 const HOLDS = {
   release: 'releasing',
   export: 'exporting',
+  cutOff: 'lost',
   grantMissing: 'lost',
   broken: 'lost',
   sessionEnded: 'lost',
@@ -127,7 +129,7 @@ describe('each pair of state and event', () => {
   it('L1: takes a request off its session’s list when it ends', () => {
     expectAll(
       ({ state, next }) => state !== NEW && !hasEnded(state) && hasEnded(next),
-      ({ effects }) => count(effects, 'unlist', 'cancel') === 1,
+      ({ effects }) => count(effects, 'unlist', 'cancel', 'surrender') === 1,
     );
   });
 

@@ -58,6 +58,7 @@ const REACH = {
   atRisk: (process) => outage(process, 400),
   lost: (process) => outage(process, 1000),
   closed: ({ pawl }) => pawl.close(),
+  cutOff: ({ clock }) => sleep(clock, 200),
 };
 
 describe('the verdict on a work', () => {
@@ -66,9 +67,7 @@ describe('the verdict on a work', () => {
     expect(verdict(work, standing, demand)).toEqual({ gives, isDone });
   });
 
-  const uses = CELLS.filter(({ standing }) => standing in REACH).flatMap((cell) =>
-    Object.keys(CALLS[cell.demand]).map((call) => ({ ...cell, call })),
-  );
+  const uses = CELLS.flatMap((cell) => Object.keys(CALLS[cell.demand]).map((call) => ({ ...cell, call })));
   it.each(uses)('C6: $call ($demand): $work, $standing: $gives', async (use) => {
     const world = new World();
     const process = world.process();

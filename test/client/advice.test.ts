@@ -1,0 +1,61 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import * as fenceErrors from '../../src/fences/errors.ts';
+import * as pawlExports from '../../src/index.ts';
+import { World } from './world.ts';
+
+const HOUR = 3_600_000;
+
+/** Warnings are given once in a process, and these tests run twice. So each text has the kind of node in it. */
+function warnings(): () => string[] {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.map(([message, { code }]) => `${code}: ${message}`);
+}
+
+describe('input that has no effect, or not the intended one', () => {
+  it('U1: an unknown event gets one warning that lists the events', () => {
+    const given = warnings();
+    const { pawl } = new World().process();
+    for (const name of ['lost', `lost ${World.node}`, `lost ${World.node}`]) pawl.on(name, () => {});
+    expect(given()).toEqual([
+      expect.stringMatching(/^PAWL_IGNORED_OPTION: .*no event "lost \w+".*atRisk, lost/),
+    ]);
+  });
+
+  it.each([
+    ['at different times get one warning', HOUR / 5, 1],
+    ['within a minute get none', 12_000, 0],
+  ])('replicas that call a job with everyMs %s', async (name, apartMs, expected) => {
+    const given = warnings();
+    const world = new World();
+    const replicas = Array.from({ length: 5 }, () => world.process().pawl);
+    for (let hour = 0; hour < 3; hour += 1) {
+      for (const pawl of replicas) {
+        await pawl.oncePer(`${name} ${World.node}`, { everyMs: HOUR }, () => {});
+        await world.advance(apartMs);
+      }
+      await world.advance(HOUR - 5 * apartMs);
+    }
+    expect(given()).toEqual(
+      Array(expected).fill(expect.stringMatching(/^PAWL_TICKS_NOT_ALIGNED: .*setInterval/)),
+    );
+  });
+
+  it('waitMs ends the wait of a candidate, also during an outage', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    await a.pawl.acquire('x');
+    const elect = () =>
+      world.failure(
+        b.pawl.elect('x', { waitMs: 2000 }, () => {}),
+        4000,
+      );
+    expect(await elect()).toMatchObject({ code: 'PAWL_ACQUIRE_TIMEOUT' });
+    b.faults.unreachable = true;
+    expect(await elect()).toMatchObject({ code: 'PAWL_ENGINE_UNAVAILABLE' });
+  });
+});
+
+it('`pawl` exports the errors of the fences', () => {
+  expect({ ...pawlExports }).toMatchObject({ ...fenceErrors });
+});
