@@ -63,10 +63,10 @@ export function tellPages(pages, found, complete, view) {
 
 /** What the page shows if no lock is in use: how to get a first lock. */
 function firstLock() {
-  const command = `npx pawl run my-first-lock --server ${location.origin} -- sleep 30`;
+  const command = `pawl run my-first-lock --server ${location.origin} -- sleep 30`;
   return [
     element('h3', {}, 'No lock is in use'),
-    element('p', {}, 'Take a first one. Run this in a terminal, and watch it appear here:'),
+    element('p', {}, 'Take a first one. Run this where Pawl is installed, and watch it appear here:'),
     element(
       'div',
       { class: 'command' },

@@ -38,6 +38,11 @@ spec:
           ports:
             - { name: http, containerPort: 7295 }
           # If the store is down, only the readiness probe fails. So Kubernetes does not restart the servers.
+          # A server that starts opens its port after its first attempt to reach the store, which can take some seconds.
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 2
+            failureThreshold: 60
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 5

@@ -1,7 +1,8 @@
 // The entry point `pawl/lab`. It is outside `src`, because `pawl` does not depend on `pawl-lab`.
 const lab = await import('pawl-lab').catch((cause) => {
   if (cause.code !== 'ERR_MODULE_NOT_FOUND' || !cause.message.includes("'pawl-lab'")) throw cause;
-  const message = 'pawl/lab needs the package pawl-lab. Install it with: npm install pawl-lab';
+  const message =
+    'pawl/lab needs the package pawl-lab. It is not published: install the folder packages/lab of a checkout of Pawl.';
   throw Object.assign(new Error(message, { cause }), { code: cause.code });
 });
 

@@ -10,17 +10,28 @@ const LONGEST_PAUSE_MS = 5000;
 /**
  * Opens the store of a server, and tries again for as long as it is down. At boot, a server often starts before its database.
  *
+ * @param whileDown called after the first failure. The function that it returns is called when the wait is over.
  * @throws the errors of {@link openStore} that waiting cannot mend, such as a wrong address.
  */
-export async function awaitStore(address: string, log: (entry: LogEntry) => void): Promise<OpenedStore> {
-  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-    try {
-      return await openStore(address);
-    } catch (error) {
-      if (!(error instanceof EngineUnavailableError)) throw error;
-      const atMs = systemClock.wallMs();
-      log({ level: 'error', event: 'storeUnavailable', atMs, problem: error.message, retryInMs: pauseMs });
+export async function awaitStore(
+  address: string,
+  log: (entry: LogEntry) => void,
+  whileDown: () => Promise<() => Promise<void>>,
+): Promise<OpenedStore> {
+  let stop: (() => Promise<void>) | undefined;
+  try {
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+      try {
+        return await openStore(address);
+      } catch (error) {
+        if (!(error instanceof EngineUnavailableError)) throw error;
+        const atMs = systemClock.wallMs();
+        log({ level: 'error', event: 'storeUnavailable', atMs, problem: error.message, retryInMs: pauseMs });
+      }
+      stop ??= await whileDown();
+      await sleep(systemClock, pauseMs);
     }
-    await sleep(systemClock, pauseMs);
+  } finally {
+    await stop?.();
   }
 }

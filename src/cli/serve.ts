@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { isError } from '../builtins.ts';
 import { sleep, systemClock } from '../clock.ts';
 import { messageOf } from '../engines/failures.ts';
@@ -13,6 +14,7 @@ import type { Parsed } from './options.ts';
 import { parseClients, type ServeConfig, serveConfig } from './serve-config.ts';
 import { defaultPath } from './store.ts';
 import { UsageError } from './usage-error.ts';
+import { serveWhileWaiting } from './waiting-server.ts';
 
 const LEVELS = ['debug', 'info', 'warn', 'error', 'none'];
 
@@ -25,7 +27,9 @@ export async function serve({ options }: Parsed<'serve'>): Promise<number> {
     if (LEVELS.indexOf(entry.level) >= least) process.stderr.write(`${JSON.stringify(entry)}\n`);
   };
   const tracing = trace ? globalTracer() : undefined;
-  const store = await awaitStore(db ?? defaultPath(), log);
+  const store = await awaitStore(db ?? defaultPath(), log, () =>
+    serveWhileWaiting(config).catch((error: unknown) => refuse(error, config)),
+  );
   try {
     const settings = { ...config, engine: store.engine, log, tracer: tracing?.tracer };
     const server = await startServer(settings).catch((error: unknown) => refuse(error, config));
@@ -72,11 +76,12 @@ function unheard(): LogEntry {
 function hints(url: string): string {
   // In the repository, Pawl is not built. Node needs this option to find the sources.
   const fromSources = import.meta.url.endsWith('.ts') ? ' --conditions=pawl-source' : '';
+  const program = fileURLToPath(new URL('../../bin/pawl.js', import.meta.url));
   return `
 Dashboard: ${url}/
 
 Try it, in another terminal:
-  npx pawl run deploy --server ${url} -- sh -c 'echo "token $PAWL_TOKEN"'
+  node ${/^[\w/.@-]+$/.test(program) ? program : JSON.stringify(program)} run deploy --server ${url} -- sh -c 'echo "token $PAWL_TOKEN"'
   curl ${url}/v1/locks
   node${fromSources} -e "require('pawl').connect('${url}').then((p) => p.withLock('deploy', (l) => console.log(l.token)).then(() => p.close()))"
 `;

@@ -3,6 +3,7 @@ import type { Engine } from '../engines/engine.ts';
 import type { MongodbEngineClient } from '../engines/mongodb/index.ts';
 import type { PostgresPool, PostgresSource } from '../engines/postgres/connection.ts';
 import type { RedisEngineClient } from '../engines/redis/connection.ts';
+import { warnOfMongodbDatabase, warnOfPostgresSettings } from '../engines/shared-store.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { isServer, readAddress } from '../input/address.ts';
@@ -79,15 +80,18 @@ async function engineOf(client: Exclude<Where, string | readonly string[]>): Pro
   if (handle === undefined) return undefined;
   if (handle.dialect === 'redis')
     return (await import('../engines/redis/index.ts')).redisEngine({ client: client as RedisEngineClient });
-  if (handle.dialect === 'mongodb')
-    return (await import('../engines/mongodb/index.ts')).mongodbEngine({
-      client: client as MongodbEngineClient,
-    });
+  if (handle.dialect === 'mongodb') {
+    const { mongodbEngine } = await import('../engines/mongodb/index.ts');
+    const engine = await mongodbEngine({ client: client as MongodbEngineClient });
+    warnOfMongodbDatabase((await handle.connect().catch(() => undefined))?.db?.databaseName);
+    return engine;
+  }
   const source = sourceOf(handle, handle.dialect === 'mysql' ? 'mysql' : 'postgres');
   if ('reason' in source)
     throw new InvalidArgumentError('where', `${FORMS} (${source.reason})`, 'another client');
   if (handle.dialect === 'mysql')
     return (await import('../engines/mysql/index.ts')).mysqlEngine({ client: client as MysqlDriver });
+  warnOfPostgresSettings(source.settings);
   return (await import('../engines/postgres/index.ts')).postgresEngine({ pool: client as PostgresSource });
 }
 

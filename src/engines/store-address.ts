@@ -7,6 +7,7 @@ import {
 } from '../input/address.ts';
 import { loadPg } from './driver.ts';
 import type { Engine } from './engine.ts';
+import { warnOfIgnoredParameters, warnOfMongodbDatabase } from './shared-store.ts';
 
 /** An engine that was opened with an address. `close` closes the engine and all connections that were opened for it. */
 export interface OpenedStore {
@@ -54,22 +55,27 @@ function alone(engine: Engine): OpenedStore {
 
 async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
   checkDriverUrl('address', address);
+  warnOfIgnoredParameters('postgres', address.url);
   const { Pool } = await loadPg();
   const { postgresEngine } = await import('./postgres/index.ts');
   return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
 }
 
 async function openMysql({ url }: UrlAddress): Promise<OpenedStore> {
+  warnOfIgnoredParameters('mysql', url);
   return alone(await (await import('./mysql/index.ts')).mysqlEngine({ client: url }));
 }
 
 async function openMongodb(address: UrlAddress): Promise<OpenedStore> {
   const { clientFor } = await import('./mongodb/from-address.ts');
   const { mongodbEngine } = await import('./mongodb/index.ts');
-  return alone(await mongodbEngine({ client: await clientFor('address', address) }));
+  const client = await clientFor('address', address);
+  if (!/:\/\/[^/]*\/test(\?|$)/.test(address.url)) warnOfMongodbDatabase(client.db().databaseName);
+  return alone(await mongodbEngine({ client }));
 }
 
 async function openRedis(address: UrlAddress): Promise<OpenedStore> {
+  warnOfIgnoredParameters('redis', address.url);
   return (await import('./redis/from-address.ts')).openRedis(address);
 }
 

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../clock.ts';
 import { UnauthenticatedError } from '../errors.ts';
+import { warnOnce } from '../warnings.ts';
 import { checkClients } from './known-clients.ts';
 import { Principal, type Rights } from './principal.ts';
 
@@ -99,12 +100,22 @@ function replaced(
 ): ReadonlyMap<string, Principal> {
   const known = new Map<string, Principal>();
   for (const [key, client] of clients) {
+    if (known.has(key)) warnOfTwins(clients.filter(([other]) => other === key).map(([, twin]) => twin));
     const principal = before.get(key) ?? new Principal(client);
     principal.change(client);
     known.set(key, principal);
   }
   for (const [key, principal] of before) if (!known.has(key)) principal.forget();
   return known;
+}
+
+function warnOfTwins(twins: readonly KnownClient[]): void {
+  const what = twins.some((each) => 'sha256' in each) ? 'access token' : 'certificate';
+  const names = twins.map(({ name }) => JSON.stringify(name)).join(', ');
+  warnOnce(
+    'PAWL_DUPLICATE_AUTH',
+    `The entries ${names} of auth have the same ${what}, and only the last one counts. Join their permissions in one entry, or give each its own ${what}.`,
+  );
 }
 
 /**

@@ -16,6 +16,7 @@ import { Log, type LogEntry } from './log.ts';
 
 /** The port of a server without the option `port`. */
 export const DEFAULT_PORT = 7295;
+export const DEFAULT_HOST = '127.0.0.1';
 export const LONGEST_GRACE_MS = 3_600_000;
 
 /** The TLS certificate of the server, and its key, in PEM or DER. */
@@ -88,7 +89,7 @@ export function checkServeOptions(options: ServeOptions) {
     clock: 1,
     renewSessions: 1,
   });
-  const { engine, host = '127.0.0.1', port = DEFAULT_PORT, tls, auth, graceMs = 1000 } = options;
+  const { engine, host = DEFAULT_HOST, port = DEFAULT_PORT, tls, auth, graceMs = 1000 } = options;
   const { clock = systemClock, insecure = false, tracer } = options;
   checkEngine(engine);
   if (typeof host !== 'string' || host === '') throw new InvalidArgumentError('host', 'an address', host);

@@ -1,14 +1,5 @@
-import {
-  createServer,
-  type IncomingMessage,
-  type RequestListener,
-  type Server,
-  type ServerResponse,
-} from 'node:http';
-import { createServer as createTlsServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import type { RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { withResolvers } from '../builtins.ts';
 import { within } from '../clock.ts';
 import { InvalidArgumentError } from '../errors.ts';
 import { loadWs } from '../protocol/load-ws.ts';
@@ -21,7 +12,8 @@ import { malformed, refuseConnection } from './http/problem.ts';
 import { Router } from './http/router.ts';
 import { routesOf } from './http/routes.ts';
 import { Watches } from './http/watches.ts';
-import { type CheckedOptions, checkServeOptions, type ServeOptions } from './options.ts';
+import { httpServer, listen } from './listener.ts';
+import { checkServeOptions, type ServeOptions } from './options.ts';
 import { WebSockets } from './web-sockets.ts';
 
 /** A running server. */
@@ -140,51 +132,4 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
     webSockets.closeUnknown();
   };
   return { url, port: address.port, changeAuth, close: closeOnce, [Symbol.asyncDispose]: closeOnce };
-}
-
-function httpServer({ tls, limits }: CheckedOptions, listener: RequestListener): Server {
-  const headersTimeout = Math.min(limits.headersMs, limits.requestMs);
-  const settings = {
-    maxHeaderSize: limits.headerBytes,
-    // The router checks the Host header instead, and gives a better error message.
-    requireHostHeader: false,
-    headersTimeout,
-    // Node looks for late requests only this often.
-    connectionsCheckingInterval: Math.ceil(headersTimeout / 4),
-    // If a client offers another protocol, such as HTTP/2, ignore the offer and answer the request normally. Only Node 24.9 and
-    // newer have this setting.
-    shouldUpgradeCallback: ({ headers }: IncomingMessage) => headers.upgrade?.toLowerCase() === 'websocket',
-    requestTimeout: limits.requestMs,
-    keepAliveTimeout: limits.keepAliveMs,
-    noDelay: true,
-  };
-  const server =
-    tls === undefined
-      ? createServer(settings, listener)
-      : createTlsServer(
-          {
-            ...settings,
-            // Until then, a connection without a handshake counts for the limit on connections.
-            handshakeTimeout: limits.handshakeMs,
-            minVersion: 'TLSv1.2',
-            cert: tls.cert,
-            key: tls.key,
-            ...(tls.clientCa === undefined
-              ? {}
-              : { ca: tls.clientCa, requestCert: true, rejectUnauthorized: true }),
-          },
-          listener,
-        );
-  server.maxConnections = limits.connections;
-  return server;
-}
-
-function listen(server: Server, port: number, host: string): Promise<AddressInfo> {
-  const { promise, resolve, reject } = withResolvers<AddressInfo>();
-  server.once('error', reject);
-  server.listen(port, host, () => {
-    server.off('error', reject);
-    resolve(server.address() as AddressInfo);
-  });
-  return promise;
 }

@@ -16,7 +16,7 @@ const PATH = `${dirname(process.execPath)}:${join(ROOT, 'node_modules/.bin')}:${
 describe('pawl serve', () => {
   it('S1: every other command works through it, and SIGTERM stops it without losing a grant', async () => {
     const { server, url } = await bench.serve('--hint');
-    await server.prints(`npx pawl run deploy --server ${url}`);
+    await server.prints(`node ${join(ROOT, 'bin/pawl.js')} run deploy --server ${url}`);
     const run = await bench.run('run', 'deploy', '--server', url, '--', 'sh', '-c', 'echo "$PAWL_TOKEN"');
     expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringMatching(/^\d+\n$/) });
     const pawl = await connect(url);

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { UnauthenticatedError } from '../../src/errors.ts';
@@ -312,4 +312,20 @@ describe('serve', () => {
     expect(error).toMatchObject({ code: 'PAWL_INVALID_ARGUMENT', parameter });
     expect(error.message).not.toContain('plain-text-token');
   });
+});
+
+it('two entries with one token give one warning that names both, and the last counts', () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const first = known('twin', [{ prefix: 'a', rights: ['read'] }]);
+  const twins = [first, { name: 'second', sha256: first.sha256.toUpperCase(), permissions: [] }];
+  const authenticator = new Authenticator(new SimulatedClock(), twins);
+  authenticator.change(twins);
+  expect(warn.mock.calls).toEqual([
+    [
+      expect.stringContaining('"twin", "second" of auth have the same access token'),
+      { code: 'PAWL_DUPLICATE_AUTH' },
+    ],
+  ]);
+  expect(authenticator.authenticate('twin').name).toBe('second');
 });

@@ -189,7 +189,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
   it('shows the command for a first lock while there is none', async () => {
     const { server } = await running();
     const page = await BrowserPage.open(server.url);
-    const command = `npx pawl run my-first-lock --server ${server.url} -- sleep 30`;
+    const command = `pawl run my-first-lock --server ${server.url} -- sleep 30`;
     await says(page, '#empty', 'No lock is in use', command);
   }, 60_000);
 

@@ -92,8 +92,8 @@ function verdict({ ttlS, late, waitS }, percent) {
 async function markMachine(place, show) {
   if (!location.protocol.startsWith('http')) {
     place.replaceChildren(
-      'This page can also measure your own computer. Install Node.js, and type in a terminal: ',
-      make('code', '', 'npx pawl-lab page'),
+      'This page can also measure your own computer. In a checkout of Pawl, after npm ci, type: ',
+      make('code', '', 'node packages/lab/bin/pawl-lab.js page'),
     );
     return;
   }

@@ -1,0 +1,64 @@
+/**
+ * Warns where two environments, such as staging and production, may share a store although their settings differ. The meaning of
+ * these settings cannot change: processes of a release would then use another store.
+ */
+import { warnOnce } from '../warnings.ts';
+
+/** Parameters of an address that other tools use to keep environments apart, without `_` and in lower case. */
+const IGNORED = {
+  postgres: ['schema', 'schemas', 'currentschema', 'searchpath', 'dbname', 'database'],
+  mysql: ['schema', 'currentschema', 'dbname'],
+  redis: ['prefix', 'namespace', 'database'],
+};
+
+const APART = {
+  postgres: 'Give each its own database, or pass postgresEngine({ pool, schema }) to connect',
+  mysql: 'Give each its own database, in the path of the address',
+  redis: 'Give each its own database, such as redis://HOST/1, or its own ?keyPrefix=',
+  mongodb: 'Name a database in the address, or pass mongodbEngine({ client, database }) to connect',
+};
+
+/** A search path that only has these schemas, or these of extensions, says nothing about the environment. */
+const COMMON_SCHEMAS = ['', 'public', '$user', 'pawl', 'extensions', 'pg_catalog'];
+
+/** Checks the parameters of an address. */
+export function warnOfIgnoredParameters(store: keyof typeof IGNORED, url: string): void {
+  const [, path = '', query = ''] = /:\/\/[^/?#]*\/?([^?#]*)\??([^#]*)/.exec(url) ?? [];
+  for (const [name, value] of new URLSearchParams(query)) {
+    if (store === 'postgres' && name === 'options') warnOfSearchPath(value);
+    const plain = name.toLowerCase().replaceAll('_', '');
+    const namesThePath = ['dbname', 'database'].includes(plain) && value === path;
+    if (IGNORED[store].includes(plain) && !namesThePath && !isCommon(value))
+      warn(store, `Pawl ignores ${JSON.stringify(`${name}=${value}`)} in the address of its store`);
+  }
+}
+
+/** Checks the settings that the Postgres engine copies from a client. */
+export function warnOfPostgresSettings(settings: object): void {
+  const { connectionString, options } = settings as Record<string, unknown>;
+  if (typeof connectionString === 'string') warnOfIgnoredParameters('postgres', connectionString);
+  if (typeof options === 'string') warnOfSearchPath(options);
+}
+
+/** @param name the database that the driver chose. `test` is its default, and providers' addresses often name `admin`. */
+export function warnOfMongodbDatabase(name: string | undefined): void {
+  if (name === 'test' || name === 'admin')
+    warn('mongodb', `Pawl keeps its locks in the default database of the client, which is "${name}"`);
+}
+
+function warnOfSearchPath(options: string): void {
+  const path = /search[_-]path=((?:\\.|\S)+)/i.exec(options)?.[1];
+  if (path !== undefined && !isCommon(path))
+    warn('postgres', `Pawl ignores the search_path ${JSON.stringify(path)}, and uses the schema "pawl"`);
+}
+
+function isCommon(schemas: string): boolean {
+  return schemas.split(',').every((each) => COMMON_SCHEMAS.includes(each.replace(/["'\\ ]/g, '')));
+}
+
+function warn(store: keyof typeof APART, what: string): void {
+  warnOnce(
+    'PAWL_SHARED_STORE',
+    `${what}. Environments that use it share their locks and jobs, so a job that ran in one is skipped in the other. ${APART[store]}.`,
+  );
+}

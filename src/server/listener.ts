@@ -1,0 +1,56 @@
+import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { withResolvers } from '../builtins.ts';
+import type { CheckedOptions } from './options.ts';
+
+/** An HTTP or HTTPS server with the limits on connections and requests. */
+export function httpServer(
+  { tls, limits }: Pick<CheckedOptions, 'tls' | 'limits'>,
+  listener: RequestListener,
+): Server {
+  const headersTimeout = Math.min(limits.headersMs, limits.requestMs);
+  const settings = {
+    maxHeaderSize: limits.headerBytes,
+    // The router checks the Host header instead, and gives a better error message.
+    requireHostHeader: false,
+    headersTimeout,
+    // Node looks for late requests only this often.
+    connectionsCheckingInterval: Math.ceil(headersTimeout / 4),
+    // If a client offers another protocol, such as HTTP/2, ignore the offer and answer the request normally. Only Node 24.9 and
+    // newer have this setting.
+    shouldUpgradeCallback: ({ headers }: IncomingMessage) => headers.upgrade?.toLowerCase() === 'websocket',
+    requestTimeout: limits.requestMs,
+    keepAliveTimeout: limits.keepAliveMs,
+    noDelay: true,
+  };
+  const server =
+    tls === undefined
+      ? createServer(settings, listener)
+      : createTlsServer(
+          {
+            ...settings,
+            // Until then, a connection without a handshake counts for the limit on connections.
+            handshakeTimeout: limits.handshakeMs,
+            minVersion: 'TLSv1.2',
+            cert: tls.cert,
+            key: tls.key,
+            ...(tls.clientCa === undefined
+              ? {}
+              : { ca: tls.clientCa, requestCert: true, rejectUnauthorized: true }),
+          },
+          listener,
+        );
+  server.maxConnections = limits.connections;
+  return server;
+}
+
+export function listen(server: Server, port: number, host: string): Promise<AddressInfo> {
+  const { promise, resolve, reject } = withResolvers<AddressInfo>();
+  server.once('error', reject);
+  server.listen(port, host, () => {
+    server.off('error', reject);
+    resolve(server.address() as AddressInfo);
+  });
+  return promise;
+}

@@ -1,0 +1,57 @@
+import pg from 'pg';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { connect } from '../../src/index.ts';
+import { freePort } from './server-tools.ts';
+
+let warnings: string[];
+beforeEach(() => {
+  warnings = [];
+  vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    if (options?.code === 'PAWL_SHARED_STORE') warnings.push(message);
+  });
+});
+afterEach(() => vi.restoreAllMocks());
+
+/** The warning comes before the connection, so no server listens. */
+async function tryTwice(where: (host: string) => unknown) {
+  const host = `127.0.0.1:${await freePort()}`;
+  const attempt = () =>
+    connect(where(host)).then(
+      (pawl) => pawl.close(),
+      () => {},
+    );
+  await Promise.all([attempt(), attempt()]);
+}
+
+it.each([
+  ['postgres://u:secret@HOST/app?schema=staging&connection_limit=5', 'schema=staging'],
+  ['postgres://u:secret@HOST/app?currentSchema=qa', 'currentSchema=qa'],
+  ['postgres://u:secret@HOST/app?options=-c%20search_path%3Dtenant,public', 'search_path "tenant,public"'],
+  ['postgres://u:secret@HOST?dbname=staging', 'dbname=staging'],
+  ['redis://:secret@HOST?namespace=staging', 'namespace=staging'],
+  ['mongodb://u:secret@HOST/?serverSelectionTimeoutMS=1', 'which is "test"'],
+])('%s gives one warning', async (address, cause) => {
+  await tryTwice((host) => address.replace('HOST', host));
+  expect(warnings).toEqual([expect.stringContaining(cause)]);
+  expect(warnings[0]).not.toContain('secret');
+});
+
+it.each([
+  [{ options: '-c search_path=review' }, 'search_path "review"'],
+  [{ connectionString: 'postgres://u@HOST/app?schema=preview' }, 'schema=preview'],
+])('a pool with %j gives one warning', async (settings, cause) => {
+  await tryTwice((host) => {
+    const connectionString = (settings.connectionString ?? 'postgres://u@HOST/app').replace('HOST', host);
+    return new pg.Pool({ ...settings, connectionString });
+  });
+  expect(warnings).toEqual([expect.stringContaining(cause)]);
+});
+
+it.each([
+  'postgres://u@HOST/app?schema=public&pgbouncer=true',
+  'postgres://u@HOST/app?dbname=app&options=-c%20statement_timeout%3D5',
+  'redis://HOST/2?keyPrefix=staging:',
+])('%s gives none', async (address) => {
+  await tryTwice((host) => address.replace('HOST', host));
+  expect(warnings).toEqual([]);
+});
