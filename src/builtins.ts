@@ -44,3 +44,8 @@ export function disableStorage(storage: { disable(): void }): void {
     // workerd does not implement this, and does not need it.
   }
 }
+
+/** `createRequire`, hidden from bundlers. webpack would try to bundle all that the result might load, and fail or warn. */
+export function requireFrom(file: string): NodeJS.Require {
+  return process.getBuiltinModule('node:module').createRequire(file);
+}

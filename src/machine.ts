@@ -56,3 +56,8 @@ export function readUptime(): Uptime | undefined {
   // The system call of Linux rounds up.
   return { ms: (isCoarse && isLinux ? seconds - 1 : seconds) * 1000, isCoarse };
 }
+
+/** Whether this is `node --permission`, which disables `fsync`, `fchmod` and `fchown`. */
+export function hasPermissionModel(): boolean {
+  return process.permission !== undefined;
+}

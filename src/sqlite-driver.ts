@@ -1,6 +1,6 @@
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { requireFrom } from './builtins.ts';
 import { StoreUnusableError } from './errors.ts';
 
 /* Opens the SQLite files that belong to Pawl: with `node:sqlite`, or, where Node has none, with `better-sqlite3`. */
@@ -39,7 +39,7 @@ function loadBetterSqlite(path: string): BetterSqlite {
   // In a CommonJS bundle, `url` is undefined.
   const from = import.meta.url ?? join(process.cwd(), 'package.json');
   try {
-    return createRequire(from)('better-sqlite3');
+    return requireFrom(from)('better-sqlite3');
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw cause;
     const detail = `Node ${process.versions.node} has no node:sqlite. Use Node 22.13 or newer, or install a driver with: ${INSTALL}`;

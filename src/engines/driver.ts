@@ -53,7 +53,11 @@ export async function loadGrpc(): Promise<typeof import('@grpc/grpc-js')> {
 }
 
 function whyNotLoaded(driver: string, cause: unknown): unknown {
-  const { code, message } = cause as NodeJS.ErrnoException;
+  const { code, message = '' } = cause as NodeJS.ErrnoException;
+  if (message.startsWith('Dynamic require of')) {
+    const detail = `its driver ${driver} needs require(), which this bundle lacks. Build it as CommonJS, or leave the driver out of the bundle`;
+    return new StoreUnusableError('The store', detail, { cause });
+  }
   // The errors of Vite, workerd and Deno have no code.
   const isMissing =
     code === 'ERR_MODULE_NOT_FOUND' ||

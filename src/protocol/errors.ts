@@ -42,6 +42,7 @@ export function writeError(error: unknown): ErrorMessage {
 
 /** An error that a newer server has sent, and that this version of Pawl does not know. */
 export class UnlistedError extends errors.PawlError {
+  static override readonly name: string = 'UnlistedError';
   readonly code: string;
   override readonly outcome: errors.ErrorOutcome;
   override readonly retryable: boolean;

@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module';
+import { requireFrom } from '../builtins.ts';
 
 let loading: Promise<typeof import('ws')> | undefined;
 
@@ -15,7 +15,7 @@ export function loadWs(): Promise<typeof import('ws')> {
 async function load(): Promise<typeof import('ws')> {
   const scope = globalThis as { require?: NodeJS.Require };
   if (scope.require !== undefined) return import('ws');
-  scope.require = createRequire(process.execPath);
+  scope.require = requireFrom(process.execPath);
   try {
     return await import('ws');
   } finally {

@@ -174,7 +174,8 @@ function allows(path: string, mode: number): boolean {
   try {
     accessSync(path, mode);
     return true;
-  } catch {
-    return false;
+  } catch (error) {
+    // Deno needs rights for this question that SQLite does not need. If others are missing, opening the file says so.
+    return (error as Error).name === 'NotCapable';
   }
 }

@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { closeSync, fsyncSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
-import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
+import { closeSync, constants, fsyncSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
+import { chmod, type FileHandle, lchown, open, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isError } from '../../builtins.ts';
-import { hostName } from '../../machine.ts';
+import { hasPermissionModel, hostName } from '../../machine.ts';
 import { FenceUsageError } from '../errors.ts';
 
 /** The new content of a file. */
@@ -36,7 +36,7 @@ export class Replacement {
     const before = await present(target);
     const path = unfinishedName(target);
     // The content may be secret. So only the owner can read the temporary file until it gets the permissions of the target.
-    const file = await open(path, 'wx', before === undefined ? 0o666 : 0o600);
+    const file = await create(path, before === undefined ? 0o666 : 0o600);
     try {
       await fill(file, data, before);
     } catch (error) {
@@ -101,7 +101,26 @@ function checkData(target: string, data: unknown): void {
   );
 }
 
-async function fill(file: FileHandle, data: FileData, before: Stats | undefined): Promise<void> {
+type NewFile = Pick<FileHandle, 'writeFile' | 'chown' | 'chmod' | 'sync' | 'close'>;
+
+async function create(path: string, mode: number): Promise<NewFile> {
+  if (!hasPermissionModel()) return open(path, 'wx', mode);
+  // With `O_SYNC`, each write reaches the disk without `fsync`.
+  const file = await open(
+    path,
+    constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_SYNC,
+    mode,
+  );
+  return {
+    writeFile: (data) => file.writeFile(data),
+    chown: (uid, gid) => lchown(path, uid, gid),
+    chmod: (wanted) => chmod(path, wanted),
+    sync: async () => {},
+    close: () => file.close(),
+  };
+}
+
+async function fill(file: NewFile, data: FileData, before: Stats | undefined): Promise<void> {
   try {
     await file.writeFile(data);
     if (before !== undefined) {
@@ -123,9 +142,9 @@ async function present(target: string): Promise<Stats | undefined> {
   throw new FenceUsageError(basename(target), `"${target}" is not a file, so it cannot be replaced by one.`);
 }
 
-/** Flushes a folder to the disk, so that a rename in it survives a crash. Windows does not need this. */
+/** Flushes a folder to the disk, so that a rename in it survives a crash. Windows does not need this, and `node --permission` cannot. */
 function flushFolder(folder: string): void {
-  if (process.platform === 'win32') return;
+  if (process.platform === 'win32' || hasPermissionModel()) return;
   const handle = openSync(folder, 'r');
   try {
     fsyncSync(handle);

@@ -1,5 +1,17 @@
-import { closeSync, existsSync, fchmodSync, fchownSync, linkSync, openSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  fchmodSync,
+  fchownSync,
+  lchownSync,
+  linkSync,
+  openSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
+import { hasPermissionModel } from '../../machine.ts';
 import { openSqlite, sqliteResultCode } from '../../sqlite-driver.ts';
 import { parseToken, type Token } from '../../token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
@@ -125,8 +137,14 @@ function makeFor(target: string, path: string): void {
   // The file could not be created. SQLite reports the reason when it opens the database.
   if (file === undefined) return;
   // Only root can change the owner. For other users, this does nothing.
-  attempt(() => fchownSync(file, found.uid, found.gid));
-  fchmodSync(file, (found.mode & 0o666) | 0o600);
+  const mode = (found.mode & 0o666) | 0o600;
+  if (hasPermissionModel()) {
+    attempt(() => lchownSync(unfinished, found.uid, found.gid));
+    chmodSync(unfinished, mode);
+  } else {
+    attempt(() => fchownSync(file, found.uid, found.gid));
+    fchmodSync(file, mode);
+  }
   closeSync(file);
   // This does nothing if another process has created the database first.
   attempt(() => linkSync(unfinished, path));

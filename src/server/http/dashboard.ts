@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { OutgoingHttpHeaders } from 'node:http';
-import { createRequire } from 'node:module';
+import { requireFrom } from '../../builtins.ts';
 
 const TYPES = {
   html: 'text/html; charset=utf-8',
@@ -87,7 +87,7 @@ export async function dashboardFile(path: string): Promise<{ type: string; text:
 
 /** The path of a file of the dashboard. The relative path is correct for this source file and for the built files. */
 function placeOf(file: string): string {
-  return createRequire(import.meta.url).resolve(
+  return requireFrom(import.meta.url).resolve(
     file.startsWith('uplot/') ? file : `../../../dashboard/${file}`,
   );
 }

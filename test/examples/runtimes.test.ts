@@ -1,0 +1,134 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { serve } from '../../src/server/index.ts';
+import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
+import { haveZooKeeper, ZooKeeperStores } from '../engines/zookeeper-server.ts';
+import { haveMariadb, MariadbServer } from '../fences/mariadb-server.ts';
+import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
+import { Application } from './application.ts';
+
+const app = new Application('test/examples/runtimes');
+
+const BUN = 'node_modules/.bin/bun --no-install';
+const DENO = 'DENO_NO_UPDATE_CHECK=1 node_modules/.bin/deno run --no-prompt --cached-only';
+const NODE = 'node --permission --allow-fs-read=.';
+const NETWORK = '--allow-net=127.0.0.1 --allow-env';
+const FILES = '--allow-read=. --allow-write=.';
+const ALL_WELL = { reentered: true, renewed: true, handedOver: true, lateWrite: 'StaleTokenError' };
+
+async function use(runtime: string, args: string): Promise<unknown> {
+  return JSON.parse((await app.run(`${runtime} use.js ${args}`)).stdout);
+}
+
+/** Starts a server for the tests of a suite. @returns a function that gives its address */
+function started(server, address: (server) => string): () => string {
+  beforeAll(() => server.start(), 600_000);
+  afterAll(() => server.stop(), 60_000);
+  return () => address(server);
+}
+
+const STORES = [
+  {
+    store: 'Postgres',
+    have: havePostgres,
+    start: () => {
+      const database = new PostgresDatabase();
+      beforeAll(() => database.create());
+      return () => database.url;
+    },
+  },
+  {
+    store: 'Redis',
+    have: haveRedis,
+    start: () => started(new RedisServer(), ({ port }) => `redis://127.0.0.1:${port}`),
+  },
+  {
+    store: 'MariaDB',
+    have: haveMariadb,
+    start: () => started(new MariadbServer(), ({ address }) => address),
+  },
+  {
+    store: 'MongoDB',
+    have: haveMongodb,
+    start: () => started(new MongodbReplicaSet(1), ({ address }) => address),
+    // The driver tells the server about the operating system.
+    rights: '--allow-sys=osRelease',
+  },
+  {
+    store: 'etcd',
+    have: haveEtcd,
+    start: () => started(new EtcdServer(), ({ endpoints }) => endpoints[0].replace('http', 'etcd')),
+  },
+  {
+    store: 'ZooKeeper',
+    have: haveZooKeeper,
+    start: () => started(new ZooKeeperStores().server, ({ port }) => `zookeeper://127.0.0.1:${port}`),
+  },
+  {
+    store: 'a Pawl server',
+    have: () => true,
+    start: () => {
+      let server;
+      beforeAll(async () => {
+        server = await serve({ engine: memoryEngine(), port: 0 });
+      });
+      afterAll(() => server.close());
+      return () => server.url;
+    },
+  },
+].filter(({ have }) => have());
+
+describe.each(STORES)('S2, S7: locks in $store, and a fence', ({ start, rights = '' }) => {
+  const address = start();
+  it.concurrent.each([
+    ['on Bun', BUN],
+    ['on Deno, with only the rights of the driver', `${DENO} ${NETWORK} ${rights}`],
+    ['under node --permission', NODE],
+  ])('work %s', async (_, runtime) => {
+    expect(await use(runtime, `'${address()}'`)).toEqual(ALL_WELL);
+  });
+});
+
+describe.concurrent('the SQLite store', () => {
+  it.each([
+    ['on Bun', BUN, 'bun'],
+    ['on Deno, with rights to its folder and the uptime', `${DENO} ${FILES} --allow-sys=osUptime`, 'deno'],
+    ['under node --permission', `${NODE} --allow-fs-write=.`, 'node'],
+  ])('S2, S7: works with the fence of a file %s', async (_, runtime, name) => {
+    expect(await use(runtime, `./${name}.db ./${name}.txt`)).toEqual(ALL_WELL);
+  });
+
+  it('refuses to open without a clock that processes share', async () => {
+    await expect(use(`${DENO} ${FILES}`, './no-clock.db')).rejects.toThrow(
+      /needs? a clock that all processes share.*--allow-sys=osUptime/,
+    );
+  });
+});
+
+it('S2: on macOS, a process of Bun or Deno that is older than a TTL does not get a held lock of SQLite', async () => {
+  const runtimes = [BUN, `${DENO} --allow-all`];
+  const open = (age: string) =>
+    runtimes.map((runtime, index) => app.spawn({}, `${runtime} clock.js ./mac-${index}.db darwin ${age}`));
+  const old = open('old');
+  await Promise.all(old.map((each) => each.says('connected')));
+  await sleep(5000);
+  for (const [age, processes, result] of [
+    ['young', open('young'), 'granted'],
+    ['old', old, 'refused'],
+  ]) {
+    writeFileSync(join(app.folder, age), '');
+    await Promise.all(processes.map((each) => each.says('tried')));
+    for (const { output } of processes) expect(output).toContain(`tried: ${result}`);
+  }
+});
+
+it('importing Pawl reads no clock, file or host name, draws no random number, and sets no timer', async () => {
+  const { stdout } = await app.run('node import.js');
+  expect(JSON.parse(stdout)).toEqual({ atImport: [], seesCalls: true });
+});
