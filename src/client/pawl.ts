@@ -40,9 +40,15 @@ import { RefusedWrites } from './refused-writes.ts';
 import type { LockRequest } from './request.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { answerOf } from './retries.ts';
-import { runToEnd } from './run-work.ts';
+import { runToEnd, runUnder } from './run-work.ts';
 import { Scopes } from './scope.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
+import {
+  type AnyFlightSettings,
+  type ComputeSettings,
+  Flights,
+  type SingleUseSettings,
+} from './single-flight.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { type WatchSettings, watch } from './watching.ts';
 import type { LeaseWork, LockCall, LockSettings, TryResult } from './with-lock.ts';
@@ -84,6 +90,7 @@ export class Pawl implements AsyncDisposable {
   readonly #scopes: Scopes;
   readonly #tickWarnings = new TickWarnings();
   readonly #keeper: LeaseKeeper;
+  readonly #flights: Flights;
   readonly #tracing: Tracing | undefined;
   readonly #metering: Metering | undefined;
   readonly #refusedWrites: RefusedWrites;
@@ -113,6 +120,18 @@ export class Pawl implements AsyncDisposable {
       announcer,
       refusedWrites: this.#refusedWrites,
       runInPostgres,
+    });
+    this.#flights = new Flights({
+      clock,
+      check: (name, settings) => {
+        const checked = checkSettings(settings, this.guarantees);
+        this.#refuseNested([askedLock(name, null, checked)], 'give each flight and lock a name of its own');
+        return checked;
+      },
+      withLock: async (name, settings, work) => {
+        const request = await this.#request([askedLock(name, null, settings)], settings);
+        await runUnder(this.#scopes, request, { permits: null, demand: 'fenced' }, work);
+      },
     });
     this.#metering =
       meter === undefined ? undefined : new Metering(meter, clock, announcer, () => this.#keeper.heldLocks);
@@ -176,6 +195,27 @@ export class Pawl implements AsyncDisposable {
     checkWork(work);
     const { waitMs = 0 } = checkSettings(settings, this.guarantees, LOCK_OPTIONS);
     return unlessHeld(work, (noted) => this.#runUnder(name, null, { ...settings, waitMs }, noted));
+  }
+
+  /**
+   * Gives a value that one replica computes for all, such as an entry of a cache. The value lives in your own store. If `read`
+   * finds none, one caller takes the lock, reads again, and calls `compute`. The others wait, and then read.
+   *
+   * Callers in one process share one attempt, with the functions of the first, and get its value or its error. A computed value is
+   * returned even if the lease was lost. With `singleUse`, the input of `compute` is spent at most once, whatever fails.
+   *
+   * @param name the name of the lock. Put no secret into it.
+   * @throws what `read` and `compute` throw; the errors of {@link acquire}; LeaseLostError after `maxHoldMs`. With `singleUse`, if a
+   *   holder has recorded its attempt and stored no result: OnceRunningError after `waitMs`, OnceUnfinishedError after `runMs`.
+   */
+  singleFlight<T>(name: string, settings: SingleUseSettings<T>): Promise<T>;
+  singleFlight<T>(
+    name: string,
+    settings: ComputeSettings<T> & { readonly failOpen?: false | undefined },
+  ): Promise<T>;
+  singleFlight<T>(name: string, settings: ComputeSettings<T, Lease | undefined>): Promise<T>;
+  singleFlight<T>(name: string, settings: AnyFlightSettings<T>): Promise<T> {
+    return this.#flights.get(name, settings);
   }
 
   /**

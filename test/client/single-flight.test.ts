@@ -1,0 +1,257 @@
+import { describe, expect, it } from 'vitest';
+import { sleep } from '../../src/clock.ts';
+import { StaleTokenError } from '../../src/fences/errors.ts';
+import { memoryOnceStore } from '../../src/fences/once/index.ts';
+import { World } from './world.ts';
+
+const codeOf = (call) => call.catch((error) => error.code ?? error.message);
+const times = (count, make) => Array.from({ length: count }, make);
+
+function cache() {
+  const world = new World();
+  const clock = world.time.clock();
+  const state = { value: null, reads: 0, loads: 0 };
+  const settings = {
+    read() {
+      state.reads += 1;
+      return state.value;
+    },
+    async compute() {
+      const load = ++state.loads;
+      await sleep(clock, 100);
+      state.value = `load ${load}`;
+      return state.value;
+    },
+  };
+  const get = ({ pawl }, more = {}) => pawl.singleFlight('k', { ...settings, ...more });
+  return { world, clock, state, settings, get, a: world.process(), b: world.process() };
+}
+
+describe('singleFlight', () => {
+  it('computes once for all callers of all processes, with one place in the queue for each process', async () => {
+    const { world, state, get, a, b } = cache();
+    const calls = [a, b].flatMap((each) => times(500, () => get(each)));
+    await world.advance(50);
+    expect((await world.settle(a.pawl.inspect('k'))).waiting).toBe(1);
+    expect(new Set(await world.settle(Promise.all(calls)))).toEqual(new Set(['load 1']));
+    expect(state).toMatchObject({ loads: 1, reads: 4 });
+  });
+
+  it.each([0, '', false])('takes %j for a value, and then needs no lock', async (value) => {
+    const { state, get, a } = cache();
+    state.value = value;
+    a.faults.unreachable = true;
+    expect(await Promise.all([get(a), get(a, { waitMs: 0 })])).toEqual([value, value]);
+  });
+
+  it('reads the value if compute only stores it', async () => {
+    const { world, settings, get, a } = cache();
+    expect(await world.settle(get(a, { compute: async () => void (await settings.compute()) }))).toBe(
+      'load 1',
+    );
+  });
+
+  it('lets each caller keep its own signal, also the one that began', async () => {
+    const { world, get, a } = cache();
+    const stop = new AbortController();
+    const calls = [codeOf(get(a, { signal: stop.signal })), get(a)];
+    await world.advance(50);
+    stop.abort();
+    expect(await world.settle(Promise.all(calls))).toEqual(['PAWL_ACQUIRE_ABORTED', 'load 1']);
+    expect(await codeOf(get(a, { signal: stop.signal }))).toBe('PAWL_ACQUIRE_ABORTED');
+  });
+
+  it('S6: leaves the queue when its last caller has gone', async () => {
+    const { world, state, get, a, b } = cache();
+    const lease = await world.settle(b.pawl.acquire('k'));
+    const stop = new AbortController();
+    const call = codeOf(get(a, { signal: stop.signal }));
+    await world.advance(50);
+    stop.abort();
+    await call;
+    await world.advance(50);
+    expect((await world.settle(b.pawl.inspect('k'))).waiting).toBe(0);
+    await world.settle(lease.release());
+    await world.advance(500);
+    expect(state.loads).toBe(0);
+  });
+
+  it('lets each caller keep its own waitMs', async () => {
+    const { world, get, a, b } = cache();
+    const lease = await world.settle(b.pawl.acquire('k'));
+    const calls = [100, 0, 50, 500, 5000, undefined].map((waitMs) => codeOf(get(a, { waitMs })));
+    await world.advance(1000);
+    await world.settle(lease.release());
+    const late = 'PAWL_ACQUIRE_TIMEOUT';
+    expect(await world.settle(Promise.all(calls))).toEqual([
+      late,
+      'PAWL_HELD',
+      late,
+      late,
+      'load 1',
+      'load 1',
+    ]);
+  });
+
+  it('gives a failure to the callers that shared it, and then another replica computes', async () => {
+    const { world, clock, get, a, b } = cache();
+    const compute = () => sleep(clock, 100).then(() => Promise.reject(new Error('down')));
+    const failing = times(3, () => codeOf(get(a, { compute })));
+    await world.advance(10);
+    expect(await world.settle(Promise.all([...failing, get(b)]))).toEqual(['down', 'down', 'down', 'load 1']);
+    expect(await world.settle(get(a))).toBe('load 1');
+  });
+
+  it('returns a computed value although the lease was lost, and does not wait for the release', async () => {
+    const { world, clock, get, a } = cache();
+    for (const [workMs, value] of [
+      [100, 'held'],
+      [20_000, 'lost'],
+    ]) {
+      a.faults.unreachable = false;
+      await world.advance(20_000);
+      const compute = async (lease) => {
+        a.faults.unreachable = true;
+        await sleep(clock, workMs);
+        return lease.state;
+      };
+      expect(await world.settle(get(a, { compute }), workMs + 500)).toBe(value);
+    }
+  });
+
+  it('gives the newer value if a fence refuses its own, but does not try for ever', async () => {
+    const { world, state, get, a } = cache();
+    const refused = () => Promise.reject(new StaleTokenError('k', 1n, 2n));
+    expect(await world.settle(codeOf(get(a, { compute: refused })))).toBe('PAWL_STALE_TOKEN');
+    const compute = () => {
+      state.value = 'newer';
+      return refused();
+    };
+    expect(await world.settle(get(a, { compute }))).toBe('newer');
+  });
+
+  it('fails while the store is down, unless failOpen is set', async () => {
+    const { world, state, get, a } = cache();
+    a.faults.unreachable = true;
+    expect(await world.settle(codeOf(get(a)))).toBe('PAWL_ENGINE_UNAVAILABLE');
+    const calls = times(3, () => get(a, { failOpen: true }));
+    expect(await world.settle(Promise.all(calls), 1500)).toEqual(times(3, () => 'load 1'));
+    expect(state.loads).toBe(1);
+  });
+
+  it('with failOpen, still waits for a holder', async () => {
+    const { world, state, get, a, b } = cache();
+    const lease = await world.settle(b.pawl.acquire('k'));
+    const call = get(a, { failOpen: true });
+    await world.advance(5000);
+    state.value = 'of the holder';
+    await world.settle(lease.release());
+    expect(await world.settle(call)).toBe('of the holder');
+  });
+
+  it('refuses to wait for itself, and wrong options', async () => {
+    const { world, get, a } = cache();
+    expect(await world.settle(codeOf(get(a, { compute: () => get(a) })))).toBe('PAWL_REENTRANT_ACQUIRE');
+    for (const wrong of [
+      { read: 1 },
+      { compute: undefined },
+      { failOpen: 1 },
+      { waitMs: -1 },
+      { singleUse: {} },
+    ])
+      expect(await codeOf(get(a, wrong))).toBe('PAWL_INVALID_ARGUMENT');
+    expect(await codeOf(get(a, { mode: 'shared' }))).toBe('PAWL_UNKNOWN_OPTION');
+  });
+});
+
+describe('singleFlight with a single-use input', () => {
+  function account() {
+    const world = new World();
+    const clock = world.time.clock();
+    const store = memoryOnceStore(clock);
+    const row = { refresh: 'secret 0', access: undefined };
+    const spent = [];
+    /** @param answered runs after the provider has answered */
+    const get = ({ pawl }, { answered, didNothing, ...more } = {}) =>
+      pawl.singleFlight('account', {
+        read: () => row.access,
+        singleUse: { store, input: () => row.refresh, didNothing },
+        async compute(input) {
+          const n = spent.push(input);
+          await answered?.();
+          Object.assign(row, { refresh: `secret ${n}`, access: `access ${n}` });
+          return row.access;
+        },
+        ...more,
+      });
+    const [a, ...others] = times(4, () => world.process());
+    /** The first replica loses its lease after the provider has answered, and stays away for a while. */
+    const stall = async (ms) => {
+      const answered = () => {
+        a.faults.unreachable = true;
+        return sleep(clock, ms);
+      };
+      const call = get(a, { answered });
+      await world.advance(10);
+      return { call };
+    };
+    return { world, store, row, spent, get, stall, a, others };
+  }
+
+  it('spends each input once, and the others wait for a late result', async () => {
+    const { world, row, spent, get, stall, others } = account();
+    const { call } = await stall(30_000);
+    const calls = [call, ...others.flatMap((each) => times(5, () => get(each)))];
+    expect(new Set(await world.settle(Promise.all(calls)))).toEqual(new Set(['access 1']));
+    row.access = undefined;
+    expect(await world.settle(get(others[0]))).toBe('access 2');
+    expect(spent).toEqual(['secret 0', 'secret 1']);
+  });
+
+  it('says that the holder died after its record, and names no secret', async () => {
+    const { world, store, spent, get, stall, others } = account();
+    await stall(2 ** 30);
+    const calls = others.flatMap((each) =>
+      times(2, () => get(each, { waitMs: 15_000 }).catch((error) => error)),
+    );
+    const errors = [...(await world.settle(Promise.all(calls))), await world.failure(get(others[0]))];
+    expect(errors.map(({ code }) => code)).toEqual([
+      ...times(6, () => 'PAWL_ONCE_RUNNING'),
+      'PAWL_ONCE_UNFINISHED',
+    ]);
+    for (const { message } of errors) expect(message).toContain('died');
+    expect(JSON.stringify([errors, store.unfinished()])).not.toContain('secret');
+    expect(spent).toHaveLength(1);
+    store.forget(errors[6].resource, errors[6].run);
+    expect(await world.settle(get(others[0]))).toBe('access 2');
+  });
+
+  it('after a failure, spends the input again only if didNothing says so', async () => {
+    const { world, spent, get, a, others } = account();
+    const answered = () => Promise.reject(new Error('timeout'));
+    expect(await world.settle(codeOf(get(a, { answered, didNothing: () => true })))).toBe('timeout');
+    expect(await world.settle(codeOf(get(a, { answered })))).toBe('timeout');
+    expect(await world.settle(codeOf(get(others[0])))).toBe('PAWL_ONCE_UNFINISHED');
+    expect(spent).toHaveLength(2);
+  });
+
+  it('returns the value if the end of the attempt cannot be recorded', async () => {
+    const { world, store, get, a } = account();
+    store.finish = () => Promise.reject(new Error('down'));
+    expect(await world.settle(get(a))).toBe('access 1');
+  });
+
+  it('says so if compute has stored nothing', async () => {
+    const { world, get, a } = account();
+    expect(await world.settle(get(a, { compute: () => 'only returned' }))).toBe('only returned');
+    expect((await world.failure(get(a))).message).toContain('compute must store both');
+  });
+
+  it('spends the input once without any lock, with failOpen', async () => {
+    const { world, spent, get, others } = account();
+    for (const { faults } of others) faults.unreachable = true;
+    const calls = others.map((each) => get(each, { failOpen: true }));
+    expect(await world.settle(Promise.all(calls))).toEqual(times(3, () => 'access 1'));
+    expect(spent).toHaveLength(1);
+  });
+});

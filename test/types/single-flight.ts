@@ -1,0 +1,18 @@
+import type { memoryOnceStore } from '../../src/fences/once/index.ts';
+import type { Pawl } from '../../src/index.ts';
+
+declare const pawl: Pawl;
+declare const store: ReturnType<typeof memoryOnceStore>;
+declare const read: () => Promise<string | null>;
+
+export const values: string[] = [
+  await pawl.singleFlight('a', { read, compute: (lease) => lease.name }),
+  await pawl.singleFlight('a', { read, compute: async (lease) => lease?.name ?? '', failOpen: true }),
+  await pawl.singleFlight('a', {
+    read,
+    compute: (input) => input.trim(),
+    singleUse: { store, input: () => '' },
+  }),
+  // @ts-expect-error With failOpen, there may be no lease.
+  await pawl.singleFlight('a', { read, compute: (lease) => lease.name, failOpen: true }),
+];
