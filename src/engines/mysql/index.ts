@@ -89,7 +89,7 @@ class MysqlEngine implements Engine {
     this.#database = database;
     this.#sessions = new Sessions(database, clock);
     this.#clock = clock;
-    this.#expiryFeed = new ExpiryFeed({ clock, look: () => this.#look() });
+    this.#expiryFeed = new ExpiryFeed({ clock, look: () => this.#look(), isToldNextDue: true });
     this.#inboxes = new Inboxes(database, this.#expiryFeed, clock);
   }
 
@@ -126,7 +126,7 @@ class MysqlEngine implements Engine {
   }
 
   openSession(id: string, ttlMs: number): Promise<boolean> {
-    return this.#sessions.open(id, ttlMs);
+    return this.#sessions.open(id, ttlMs, () => this.#expiryFeed.noteNextDue(0));
   }
 
   keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
@@ -159,6 +159,10 @@ class MysqlEngine implements Engine {
 
   forgetSessions(ids: readonly string[], unless?: string): Promise<void> {
     return this.#sessions.forget(ids, unless);
+  }
+
+  discardSession(id: string, unless: string): Promise<void> {
+    return this.#sessions.discard(id, unless);
   }
 
   subscribe(inbox: string, listener: InboxListener): () => void {

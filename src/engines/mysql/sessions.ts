@@ -44,14 +44,17 @@ export class Sessions {
     this.#table = `${database.tables.session} ${BY_ID}`;
   }
 
-  async open(id: string, ttlMs: number): Promise<boolean> {
+  /** @param onDue called if a search for ended sessions has something to do. */
+  async open(id: string, ttlMs: number, onDue: () => void): Promise<boolean> {
     const ttl = Math.ceil(ttlMs);
     for (;;) {
-      const [renewed = []] = await this.#database.run([
+      const [renewed = [], due = []] = await this.#database.run([
         `INSERT INTO ${this.#database.tables.session} (id, ended, ttl_ms, due_ms) VALUES (${bytes(id)}, FALSE, ${ttl}, @now + ${ttl})
           ON DUPLICATE KEY UPDATE ttl_ms = IF(${IS_ALIVE}, ${ttl}, ttl_ms), due_ms = IF(${IS_ALIVE}, @now + ${ttl}, due_ms)`,
         this.#renewedOf([id]),
+        `SELECT 1 FROM ${this.#database.tables.session} WHERE due_ms <= @now LIMIT 1`,
       ]);
+      if (due.length > 0) onDue();
       if (renewed.length > 0) return true;
       if ((await this.finish([id])).length > 0) return false;
     }
@@ -151,14 +154,25 @@ export class Sessions {
     return idsOf(taken);
   }
 
-  /** An ended session gets no new entries, and both statements run on one server. So they need no transaction. */
   async forget(ids: readonly string[], unless: string | undefined): Promise<void> {
+    await this.#database.run(this.#forget(ids, unless));
+  }
+
+  /** Ends a session and forgets it, with one flush. */
+  async discard(id: string, unless: string): Promise<void> {
+    await this.#database.run(
+      transaction([this.#end(`${idIn([id])} AND NOT ended`, 0), ...this.#forget([id], unless)]),
+    );
+  }
+
+  /** An ended session gets no new entries, and both statements run on one server. So they need no transaction. */
+  #forget(ids: readonly string[], unless: string | undefined): string[] {
     const { entry, session } = this.#database.tables;
     const within = unless === undefined ? 'FALSE' : idWithin(boundsOf(unless, 1));
-    await this.#database.run([
+    return [
       `SELECT EXISTS (SELECT 1 FROM ${entry} WHERE ${within}) INTO @has_entries`,
       `DELETE ${session} FROM ${this.#table} WHERE ${idIn(ids)} AND ended AND NOT @has_entries`,
-    ]);
+    ];
   }
 
   /** @param quietMs how long no engine takes these sessions for the clean-up. */
