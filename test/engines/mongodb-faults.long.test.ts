@@ -88,6 +88,7 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     await hearsOfShortSessions(async (clock) => {
       const engine = await store.open({ clock });
       // The stream must be open before the other engine opens its session.
+      engine.watchEndings(() => {}, { lazy: true });
       engine.watchEndings(() => {})();
       await engine.timesLeft([]);
       return engine;
@@ -219,8 +220,7 @@ describe.skipIf(!haveMongodb())('faults of MongoDB and its clients', { timeout: 
     const engine = await store.open();
     const before = await mustCommit(engine, put('x', '1'));
     await store.collection.drop();
-    await expect(commit(engine, put('x', '1'))).rejects.toThrow('pawl migrate');
-    expect(await mustCommit(await store.open(), put('x', '1'))).toBeGreaterThan(before);
+    expect(await mustCommit(engine, put('x', '1'))).toBeGreaterThan(before);
   });
 
   it('C2: renewals wait neither behind the queries of the program nor behind the reads of the engine', async () => {
@@ -366,6 +366,10 @@ describe.skipIf(!haveMongodb())('three members', { timeout: 120_000 }, () => {
     await expect(store.open({ client: new MongoClient(address) })).rejects.toThrow('not the primary');
     const client = new MongoClient(address.replace('directConnection=true', 'readPreference=secondary&w=0'));
     await mustCommit(await store.open({ client }), put('x', '1'));
+    const look = async () =>
+      valueAt(await store.open({ client: new MongoClient(address), readOnly: true }), 'x');
+    await trio.replicate();
+    await expect.poll(look, PATIENT).toBe('1');
   });
 
   it('S9, C1: a primary without a majority answers no commit, renewal or read, and ends them itself', async () => {

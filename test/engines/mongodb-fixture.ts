@@ -35,8 +35,14 @@ export class MongodbFixture {
       database,
       address: this.set.address.replace('/test', `/${database}`),
       collection: this.admin.db(database).collection('pawl_locks'),
-      open: async ({ client = this.admin, clock }: { client?: MongoClient; clock?: Clock } = {}) =>
-        this.keep(await mongodbEngine({ client, database, ...(clock && { clock }) })),
+      open: async ({
+        client = this.admin,
+        ...more
+      }: {
+        client?: MongoClient;
+        clock?: Clock;
+        readOnly?: boolean;
+      } = {}) => this.keep(await mongodbEngine({ client, database, ...more })),
     };
   }
 

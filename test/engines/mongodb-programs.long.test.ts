@@ -202,7 +202,12 @@ it.skipIf(!haveMongodb())(
     expect(await warnings(as('deaf'))).toEqual(['change streams refused']);
     expect(await warnings(as('reader'))).toContain('opening a session is refused');
     await expect(open(as('app', { tls: true }))).rejects.toThrow(/certificate/);
-    await expect(open(as('nobody'))).rejects.toThrow('authSource');
+    await expect(open(as('nobody'))).rejects.toMatchObject({
+      code: 'PAWL_STORE_UNUSABLE',
+      message: expect.stringContaining('authSource'),
+    });
+    const looking = mongo.keep(await mongodbEngine({ client: as('reader'), readOnly: true }));
+    expect(await looking.list('x', 1)).toEqual([]);
 
     // An account may evict its own stalled transactions without further rights.
     const engine = await open(as('app'));

@@ -1,7 +1,8 @@
 import type { Document } from 'mongodb';
-import { StoreUnusableError } from '../../errors.ts';
-import { unavailable } from '../failures.ts';
+import { EngineUnavailableError, StoreUnusableError } from '../../errors.ts';
+import { CREATION_LIMIT_MS, unavailable } from '../failures.ts';
 import { checkFormat } from '../format.ts';
+import { NoStoreError } from '../no-store.ts';
 import { type Connection, DURABLY, type Run } from './connection.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
 
@@ -10,7 +11,7 @@ import { codeOf, UNAUTHORIZED } from './failures.ts';
 /** The format of the documents. It changes only if older code could misread them. */
 export const FORMAT = 1;
 /** Counts the additions to {@link FORMAT} that older code can ignore. */
-const REVISION = 1;
+const REVISION = 2;
 
 const META = 'meta';
 export const ENTRY = 'entry/';
@@ -42,15 +43,33 @@ export interface Snapshot {
   readonly found: readonly (readonly Document[])[];
 }
 
+/** The collection is new, or was emptied or dropped. The call has changed nothing. */
+class EmptyError extends EngineUnavailableError {
+  constructor(name: string) {
+    super(`MongoDB failed: the collection ${name} was emptied again and again. Try again.`, 'definite');
+  }
+}
+
+/** How often one call creates the collection. */
+const MOST_CREATIONS = 3;
+
 /** The collection of a store. */
 export class Collection {
   readonly connection: Connection;
   readonly name: string;
+  /** Whether the engine only looks. Then it creates nothing, and accepts a secondary. */
+  readonly isReadOnly: boolean;
+  readonly #connect: (limitMs?: number) => Connection;
   readonly #where: string;
   #correction = 0;
+  #creating: Promise<void> | undefined;
 
-  constructor(connection: Connection, name: string) {
+  /** @param connect opens a connection whose commands may take this long. */
+  constructor(connect: (limitMs?: number) => Connection, name: string, isReadOnly: boolean) {
+    const connection = connect();
     this.connection = connection;
+    this.isReadOnly = isReadOnly;
+    this.#connect = connect;
     this.name = name;
     this.#where = `The collection ${connection.database}.${name}`;
   }
@@ -63,24 +82,31 @@ export class Collection {
     return { $add: [WALL_MS, this.#correction] };
   }
 
-  /**
-   * Checks the server, and creates the collection if necessary. Several engines may do this at the same time.
-   *
-   * @param connect opens a connection with enough time for the creation.
-   */
-  async prepare(connect: () => Connection): Promise<void> {
-    const { command } = this.connection;
-    checkServer(await command({ hello: 1 }));
-    try {
-      const { cursor } = await command({ find: this.name, filter: { _id: META } });
-      if (cursor.firstBatch.length > 0) return;
-      const patient = connect();
-      await this.#create(patient.command).finally(() => patient.close());
-    } catch (error) {
-      if (codeOf((error as Error).cause) !== UNAUTHORIZED) throw error;
-      const detail = `it is empty, or this account has no rights in it. Run "pawl migrate" once with an account that may create indexes, and grant the rights that docs/engines.md lists`;
-      throw new StoreUnusableError(this.#where, detail, { cause: error });
+  /** @throws StoreUnusableError, EngineUnavailableError */
+  async checkServer(): Promise<void> {
+    checkServer(await this.connection.command({ hello: 1 }), !this.isReadOnly);
+  }
+
+  /** Makes a call. If it finds the collection empty, creates that, and makes the call again. */
+  async whole<T>(call: () => Promise<T>): Promise<T> {
+    for (let creations = 0; ; creations += 1) {
+      try {
+        return await call();
+      } catch (error) {
+        if (!(error instanceof EmptyError) || creations === MOST_CREATIONS) throw error;
+      }
+      this.#creating ??= this.#createPatiently().finally(() => {
+        this.#creating = undefined;
+      });
+      await this.#creating;
     }
+  }
+
+  /** Explains a lack of rights for the first read or for the creation. */
+  withAdvice(error: unknown): unknown {
+    if (!(error instanceof EngineUnavailableError) || codeOf(error.cause) !== UNAUTHORIZED) return error;
+    const detail = `it is empty, or this account has no rights in it. Run "pawl migrate" once with an account that may create indexes, and grant the rights that docs/databases/mongodb.md lists`;
+    return new StoreUnusableError(this.#where, detail, { cause: error });
   }
 
   /**
@@ -95,10 +121,7 @@ export class Collection {
     }));
     const pipeline = [{ $match: { _id: META } }, { $set: { wallMs: WALL_MS } }, ...lookups];
     const [meta] = (await run({ aggregate: this.name, pipeline, cursor: {} })).cursor.firstBatch;
-    if (meta === undefined) {
-      const advice = 'Run "pawl migrate" to create it again.';
-      throw unavailable('MongoDB', `the collection ${this.name} was dropped`, 'definite', undefined, advice);
-    }
+    if (meta === undefined) throw this.isReadOnly ? new NoStoreError(this.#where) : new EmptyError(this.name);
     checkFormat(this.#where, String(meta.format), FORMAT);
     const correction = Number(meta.correctionMs);
     this.#correction = correction;
@@ -118,6 +141,18 @@ export class Collection {
     return command({ update: this.name, updates: [statement], writeConcern: DURABLY });
   }
 
+  /** Several engines may do this at the same time. */
+  async #createPatiently(): Promise<void> {
+    const patient = this.#connect(CREATION_LIMIT_MS);
+    try {
+      await this.#create(patient.command);
+    } catch (error) {
+      throw this.withAdvice(error);
+    } finally {
+      await patient.close();
+    }
+  }
+
   async #create(command: Run): Promise<void> {
     const indexes = INDEXED.map((name) => ({ name, key: { [name]: 1 }, sparse: true }));
     await command({ createIndexes: this.name, indexes, writeConcern: DURABLY });
@@ -133,7 +168,7 @@ export class Collection {
 }
 
 /** @param hello the server's answer to the command `hello`. */
-function checkServer({ msg, setName, isreplicaset, isWritablePrimary }: Document): void {
+function checkServer({ msg, setName, isreplicaset, isWritablePrimary }: Document, mustWrite: boolean): void {
   if (msg === 'isdbgrid') {
     const detail =
       'it is a sharded cluster, whose shards have different clocks. Keep the locks in a replica set';
@@ -144,7 +179,7 @@ function checkServer({ msg, setName, isreplicaset, isWritablePrimary }: Document
       'it is a single server, which has no transactions. Start it with --replSet, and call rs.initiate(). One member is enough';
     throw new StoreUnusableError('This MongoDB', detail);
   }
-  if (isWritablePrimary !== true) {
+  if (mustWrite && isWritablePrimary !== true) {
     const advice = 'Check that the replica set is initiated, and name its members without directConnection.';
     throw unavailable('MongoDB', 'this server is not the primary', 'definite', undefined, advice);
   }

@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Document } from 'mongodb';
+import { tokenAt } from '../../clock-token.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { MAX_TOKEN } from '../../token.ts';
 import {
@@ -9,7 +10,7 @@ import {
   type Version,
   whyRefused,
 } from '../engine.ts';
-import { FIRST_MS, VERSIONS_PER_MS, wholeNumber } from '../versions.ts';
+import { wholeNumber } from '../versions.ts';
 import { COMMIT, type Collection, ENTRY, firstBy, SESSION } from './collection.ts';
 import type { Transaction } from './connection.ts';
 import { tooLarge } from './failures.ts';
@@ -57,9 +58,10 @@ export class Commits {
   raise(version: Version): Promise<Version> {
     const collection = this.#collection;
     return collection.connection.transaction(async ({ run }) => {
-      const before = lastVersionOf((await collection.snapshot(run, [LAST_VERSION])).found[0]);
-      if (version > before) await run({ update: collection.name, updates: [noted(version, [])] });
-      return before;
+      const { found, storeMs, correction } = await collection.snapshot(run, [LAST_VERSION]);
+      const [last, byClock] = [lastVersionOf(found[0]), tokenAt(storeMs - correction)];
+      if (version > last) await run({ update: collection.name, updates: [noted(version, [])] });
+      return highest(last, byClock);
     });
   }
 
@@ -73,7 +75,7 @@ export class Commits {
     const _id = { $in: [...keys, ...sessions.flatMap((id) => [SESSION + id, ...guardsOf(id)])] };
     const fields = { version: 1, ended: 1, dueMs: 1, renewedMs: 1, openedBy: 1 };
     const needed = [{ $match: { _id } }, { $project: fields }];
-    const { storeMs, found } = await this.#collection.snapshot(run, [needed, LAST_VERSION]);
+    const { storeMs, correction, found } = await this.#collection.snapshot(run, [needed, LAST_VERSION]);
     const stored = new Map(found[0]?.map((document) => [document._id, document]));
     const state = (id: string) => stateOf(stored.get(SESSION + id), storeMs);
     const doubtful = sessions.filter((id) => state(id) === 'expired' || state(id) === 'early');
@@ -88,7 +90,7 @@ export class Commits {
           write,
           (id) => state(id) === 'alive',
           (key) => changes.versionOf(key),
-        ) ?? changes.add(write, (last) => this.#versionAfter(last, storeMs)),
+        ) ?? changes.add(write, (last) => this.#versionAfter(last, storeMs - correction)),
     );
     if (results.every(({ kind }) => kind === 'conflict')) abandon();
     const guardOf = (id: string) => this.#sessions.guardOf(id, stored.get(SESSION + id));
@@ -97,9 +99,8 @@ export class Commits {
   }
 
   /** Versions also follow the clock. So they still rise if the store loses commits, as after a restore or a forced reconfiguration. */
-  #versionAfter(last: Version, storeMs: number): Version {
-    const byClock = BigInt(Math.floor(storeMs) - FIRST_MS) * BigInt(VERSIONS_PER_MS);
-    this.#last = [last, byClock].reduce((a, b) => (a > b ? a : b), this.#last) + 1n;
+  #versionAfter(last: Version, wallMs: number): Version {
+    this.#last = highest(last, tokenAt(wallMs), this.#last) + 1n;
     if (this.#last > MAX_TOKEN)
       throw new StoreUnusableError('The MongoDB store', 'it has used up all tokens');
     return this.#last;
@@ -171,6 +172,10 @@ class Changes {
 }
 
 const LAST_VERSION = [...firstBy('lastVersion', -1), { $project: { _id: 0, lastVersion: 1 } }];
+
+function highest(...versions: Version[]): Version {
+  return versions.reduce((a: bigint, b: bigint) => (a > b ? a : b));
+}
 
 function lastVersionOf(found: readonly Document[] | undefined): Version {
   return storedVersion(found?.[0]?.lastVersion) ?? 0n;

@@ -3,19 +3,22 @@ import type { ClientSession, Document, MongoClient } from 'mongodb';
 import { isError } from '../../builtins.ts';
 import { type Clock, sleep, within } from '../../clock.ts';
 import { ClosedError } from '../../errors.ts';
-import { ANSWER_LIMIT_MS, inTime } from '../failures.ts';
+import { ANSWER_LIMIT_MS, inTime, messageOf, unavailable } from '../failures.ts';
+import { LastAnswer } from '../last-answer.ts';
 import { Reconnection } from '../reconnection.ts';
 import { Eviction, STALLED_MS } from './eviction.ts';
 import { isAborted, isConflict, isNotPrimary, isRefusal, isTransient, toPawlError } from './failures.ts';
 import { ownClient } from './own-client.ts';
+import { EARLIER_MS, send, WORK_LIMIT_MS } from './send.ts';
 import { Turns } from './turns.ts';
 
 const TRANSACTIONS_AT_ONCE = 4;
 /** So there is a connection for commits, one for the change stream and two for renewals, however many transactions wait. */
 const POOL_SIZE = TRANSACTIONS_AT_ONCE + 4;
-/** The server and the driver give up this much earlier than Pawl does, in ms. */
-const EARLIER_MS = 500;
-const WORK_LIMIT_MS = ANSWER_LIMIT_MS - EARLIER_MS;
+/** The driver closes a connection that was idle for this long, in ms, before a gateway would drop it. */
+const IDLE_MS = 20_000;
+/** How many logical sessions the driver may hand out next. It lends its last ones first, also to renewals and the change stream. */
+const NEXT_LSIDS = 4;
 /** The maximum number of retries after a broken connection, a new primary or an eviction. */
 const RETRIES = 2;
 /** However long they take, a transaction has this many retries after conflicts. Which of several wins is a matter of chance. */
@@ -55,6 +58,8 @@ export class Connection {
   readonly #clients: Reconnection<MongoClient>;
   readonly #turns = new Turns(TRANSACTIONS_AT_ONCE);
   readonly #commitTurn = new Turns(1);
+  readonly #lastAnswer: LastAnswer;
+  readonly #inTransaction = new Set<ClientSession>();
   #client: MongoClient | undefined;
   #isClosed = false;
 
@@ -73,9 +78,8 @@ export class Connection {
     this.database = database;
     this.#clock = clock;
     this.#limitMs = limitMs;
-    this.eviction = new Eviction(appName, clock, async (command) =>
-      send(await this.client(), 'admin', command),
-    );
+    this.#lastAnswer = new LastAnswer(clock);
+    this.eviction = new Eviction({ appName, database, collection, clock, client: () => this.client() });
     this.#clients = new Reconnection({
       clock,
       isNeeded: () => false,
@@ -83,6 +87,7 @@ export class Connection {
         const client = ownClient(model, {
           appName,
           maxPoolSize: POOL_SIZE,
+          maxIdleTimeMS: Math.min(model.options.maxIdleTimeMS || IDLE_MS, IDLE_MS),
           connectTimeoutMS: ANSWER_LIMIT_MS,
           socketTimeoutMS: limitMs,
           serverSelectionTimeoutMS: WORK_LIMIT_MS,
@@ -91,6 +96,7 @@ export class Connection {
         });
         this.#client = client;
         await client.connect();
+        this.#lastAnswer.heard();
         // The driver goes on connecting after `close`.
         if (this.#isClosed) await client.close();
         return client;
@@ -101,7 +107,18 @@ export class Connection {
   /** @throws errors of the driver */
   async client(): Promise<MongoClient> {
     if (this.#isClosed) throw new ClosedError('The MongoDB engine');
-    return this.#clients.get();
+    const client = await this.#clients.get();
+    if (await this.#lastAnswer.isAlive(() => send(client, this.database, { ping: 1 }))) return client;
+    this.#replace(client);
+    return this.client();
+  }
+
+  /** The ids of the logical sessions that this engine's transactions use now, and will use next. See `eviction.ts`. */
+  lsids(): unknown[] {
+    const next = Array.from({ length: NEXT_LSIDS }, () => this.#client?.startSession() ?? []).flat();
+    const ids = [...this.#inTransaction, ...next].flatMap((session) => session.id?.id ?? []);
+    for (const session of next.reverse()) session.endSession().catch(() => {});
+    return ids;
   }
 
   /** Sends a command outside any transaction, and without waiting for a turn. It must be safe to repeat. */
@@ -152,12 +169,21 @@ export class Connection {
       } catch (error) {
         const blockedMs = this.#clock.monotonicMs() - fromMs;
         const isHopeless = conflicts >= LEAST_CONFLICTS && blockedMs >= ANSWER_LIMIT_MS;
-        if (!isConflict(error) || isHopeless) throw error;
+        if (!isConflict(error)) throw error;
+        if (isHopeless) throw this.#withRefusal(error);
         if (blockedMs >= STALLED_MS) await this.eviction.ask();
         if (conflicts > 0)
           await sleep(this.#clock, Math.random() * Math.min(2 ** conflicts, LONGEST_PAUSE_MS));
       }
     }
+  }
+
+  #withRefusal(conflict: unknown): unknown {
+    const { refusal } = this.eviction;
+    if (refusal === undefined) return conflict;
+    const { cause } = conflict as Error;
+    const advice = `Another transaction keeps the locks, and Pawl could not end it (${refusal}). The server ends it within 90 s.`;
+    return unavailable('MongoDB', messageOf(cause), 'definite', cause, advice);
   }
 
   async #attempt<T>(
@@ -166,6 +192,7 @@ export class Connection {
     work: (transaction: Transaction) => Promise<T>,
   ): Promise<T> {
     const session = client.startSession({ causalConsistency: false });
+    this.#inTransaction.add(session);
     let [commits, writes] = [true, false];
     const run: Run = (command) => {
       writes ||= !('aggregate' in command);
@@ -192,7 +219,7 @@ export class Connection {
       else if (call.mayHaveWritten) call.isOver = true;
       throw error;
     } finally {
-      const ending = endQuickly(session);
+      const ending = endQuickly(session).then(() => this.#inTransaction.delete(session));
       if (commits) await ending;
     }
   }
@@ -211,20 +238,23 @@ export class Connection {
   async #repeat<T>(attempt: (client: MongoClient, call: Call) => Promise<T>, call: Call): Promise<T> {
     for (let retries = 0; !call.isOver; retries += 1) {
       const client = await this.client();
+      if (call.isOver) break;
       try {
-        return await attempt(client, call);
+        const result = await attempt(client, call);
+        this.#lastAnswer.heard();
+        return result;
       } catch (error) {
         call.failure = error;
-        if (isNotPrimary(error)) this.#leave(client);
+        // With `directConnection`, the driver stays with a former primary, although the address may point at the new one.
+        if (isNotPrimary(error) && client.options.directConnection) this.#replace(client);
         if (!isTransient(error) || retries === RETRIES) break;
       }
     }
     throw call.failure;
   }
 
-  /** With `directConnection`, the driver keeps its connections to a former primary, although the address may point at the new one. */
-  #leave(client: MongoClient): void {
-    if (!client.options.directConnection || client !== this.#client) return;
+  #replace(client: MongoClient): void {
+    if (client !== this.#client) return;
     this.#client = undefined;
     this.#clients.lost();
     client.close().catch(() => {});
@@ -236,21 +266,4 @@ function endQuickly(session: ClientSession): Promise<void> {
   // The driver would let the rollback wait for a majority too, and has no option against that.
   Object.assign(Reflect.get(session, 'transaction')?.options ?? {}, { writeConcern: { w: 1 } });
   return session.endSession().catch(() => {});
-}
-
-/** Sends a command, which the server ends after {@link WORK_LIMIT_MS} by default. @throws errors of the driver, also for a refused write */
-export async function send(
-  client: MongoClient,
-  database: string,
-  command: Document,
-  session?: ClientSession,
-): Promise<Document> {
-  // Not `useBigInt64`: the driver's monitor takes a counter from error replies, and a bigint there ends the process.
-  const options = { promoteLongs: false, ...(session && { session }) };
-  const answer = await client
-    .db(database)
-    .command({ ...command, maxTimeMS: command.maxTimeMS ?? WORK_LIMIT_MS }, options);
-  const refusal = answer.writeErrors?.[0] ?? answer.writeConcernError;
-  if (refusal !== undefined) throw Object.assign(new Error(refusal.errmsg), { code: refusal.code });
-  return answer;
 }

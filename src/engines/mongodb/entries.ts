@@ -3,27 +3,62 @@ import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
 import { endOf, startOf } from '../key-ranges.ts';
 import { wholeNumber } from '../versions.ts';
 import { type Collection, ENTRY, withIds } from './collection.ts';
-import { tooLarge } from './failures.ts';
+import type { Run } from './connection.ts';
+import { hasTooManyStages } from './failures.ts';
 
-/** Each query is one stage of a pipeline, which can have 1,000. */
+/** Each query is one stage of a pipeline, which can have 1,000 in MongoDB itself. */
 const MOST_QUERIES = 900;
 
-export async function read(collection: Collection, { keys, ranges }: ReadQuery): Promise<ReadResult> {
-  const queries = [
-    [{ $match: withIds(ENTRY, keys) }],
-    ...ranges.map(({ prefix, limit }) => range(prefix, limit)),
-  ];
-  const [byKey = [], ...lists] = await find(collection, queries);
-  return { entries: new Map(byKey.map((entry) => [entry.key, entry])), ranges: lists };
-}
+/** Reads the entries of a store. */
+export class Entries {
+  readonly #collection: Collection;
+  /** How many queries one command may have. This falls if the server refuses a pipeline. */
+  #mostQueries = MOST_QUERIES;
 
-export async function list(
-  collection: Collection,
-  prefix: string,
-  limit: number,
-  after?: string,
-): Promise<Entry[]> {
-  return (await find(collection, [range(prefix, limit, after)])).flat();
+  constructor(collection: Collection) {
+    this.#collection = collection;
+  }
+
+  async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
+    const queries = [
+      [{ $match: withIds(ENTRY, keys) }],
+      ...ranges.map(({ prefix, limit }) => range(prefix, limit)),
+    ];
+    const [byKey = [], ...lists] = await this.#find(queries);
+    return { entries: new Map(byKey.map((entry) => [entry.key, entry])), ranges: lists };
+  }
+
+  async list(prefix: string, limit: number, after?: string): Promise<Entry[]> {
+    return (await this.#find([range(prefix, limit, after)])).flat();
+  }
+
+  async #find(queries: readonly Document[][]): Promise<Entry[][]> {
+    const { connection, isReadOnly } = this.#collection;
+    for (;;) {
+      const most = Math.min(this.#mostQueries, queries.length);
+      const find = (run: Run) => this.#inParts(run, queries, most);
+      try {
+        // A secondary has no transactions.
+        if (isReadOnly)
+          return await find((command) =>
+            connection.command({ ...command, readConcern: { level: 'snapshot' } }),
+          );
+        return await connection.transaction(({ run }) => find(run));
+      } catch (error) {
+        if (!hasTooManyStages(error) || most === 1) throw error;
+        this.#mostQueries = Math.min(this.#mostQueries, Math.ceil(most / 2));
+      }
+    }
+  }
+
+  async #inParts(run: Run, queries: readonly Document[][], most: number): Promise<Entry[][]> {
+    const found: Entry[][] = [];
+    for (let from = 0; from < queries.length; from += most) {
+      const part = await this.#collection.snapshot(run, queries.slice(from, from + most));
+      found.push(...part.found.map((documents) => documents.map(entryOf)));
+    }
+    return found;
+  }
 }
 
 function range(prefix: string, limit: number, after?: string): Document[] {
@@ -31,14 +66,6 @@ function range(prefix: string, limit: number, after?: string): Document[] {
   return [{ $match: { _id } }, { $sort: { _id: 1 } }, { $limit: limit }];
 }
 
-async function find(collection: Collection, queries: readonly Document[][]): Promise<Entry[][]> {
-  if (queries.length > MOST_QUERIES) throw tooLarge();
-  const { found } = await collection.connection.transaction(({ run }) => collection.snapshot(run, queries));
-  return found.map((documents) =>
-    documents.map(({ _id, value, version }) => ({
-      key: _id.slice(ENTRY.length),
-      value,
-      version: wholeNumber(String(version)),
-    })),
-  );
+function entryOf({ _id, value, version }: Document): Entry {
+  return { key: _id.slice(ENTRY.length), value, version: wholeNumber(String(version)) };
 }

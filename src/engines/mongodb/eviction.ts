@@ -1,47 +1,70 @@
-import type { Document } from 'mongodb';
-import type { Clock } from '../../clock.ts';
+import type { Document, MongoClient } from 'mongodb';
+import { type Clock, sleep } from '../../clock.ts';
+import { messageOf } from '../failures.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
+import { send } from './send.ts';
+import { Turns } from './turns.ts';
 
 /** A transaction that has waited this long for its client, in ms, counts as stalled. The work of a slow server does not count. */
 export const STALLED_MS = 500;
 /** Shortest pause between two searches for stalled transactions, in ms. */
 const PAUSE_MS = 100;
+/** The maximum number of logical sessions that one search asks about, and how many at the same time. */
+const MOST_ASKED = 100;
+const ASKED_AT_ONCE = 2;
+
+export interface EvictionOptions {
+  /** What the engines of this store, and no other clients, call themselves. */
+  readonly appName: string;
+  readonly database: string;
+  readonly collection: string;
+  readonly clock: Clock;
+  readonly client: () => Promise<MongoClient>;
+}
 
 /**
  * Rolls back the transactions of engines that were stopped, killed or cut off. MongoDB does not notice that, and lets such a
  * transaction keep its documents for a minute. A rollback is always safe: an engine that still runs tries again.
  */
 export class Eviction {
-  readonly #appName: string;
-  readonly #clock: Clock;
-  readonly #admin: (command: Document) => Promise<Document>;
-  /** Every account may see and kill its own sessions. Those of other accounts need the rights `inprog` and `killAnySession`. */
+  /** Why the server refused the last search for stalled transactions, or their end. */
+  refusal: string | undefined;
+  readonly #options: EvictionOptions;
+  /** Usually, every account may see and kill its own sessions. Those of others need the rights `inprog` and `killAnySession`. */
   #allUsers = true;
   #nextMs = Number.NEGATIVE_INFINITY;
 
-  /**
-   * @param appName what the engines of this store, and no other clients, call themselves.
-   * @param admin sends a command to the database `admin`.
-   */
-  constructor(appName: string, clock: Clock, admin: (command: Document) => Promise<Document>) {
-    this.#appName = appName;
-    this.#clock = clock;
-    this.#admin = admin;
+  constructor(options: EvictionOptions) {
+    this.#options = options;
   }
 
-  /** Call this while a write is blocked. Never rejects: the blocked write reports its own error. */
+  /** Call this while a write is blocked. Never rejects: the blocked write reports its own error, and the {@link refusal}. */
   async ask(): Promise<void> {
-    if (this.#clock.monotonicMs() < this.#nextMs) return;
+    const { clock } = this.#options;
+    if (clock.monotonicMs() < this.#nextMs) return;
     this.#nextMs = Number.POSITIVE_INFINITY;
-    await this.evict().catch(() => {});
-    this.#nextMs = this.#clock.monotonicMs() + PAUSE_MS;
+    try {
+      await this.#kill([]);
+      this.refusal = undefined;
+    } catch (error) {
+      this.refusal = messageOf(error).replace(/ to execute command .*/s, '');
+      if (!Number.isNaN(codeOf(error))) await this.#abortKnown().catch(() => {});
+    }
+    this.#nextMs = clock.monotonicMs() + PAUSE_MS;
   }
 
-  /** @throws errors of the driver */
-  async evict(): Promise<void> {
+  /** Tries the commands that find and end every stalled transaction. @throws errors of the driver */
+  async check(): Promise<void> {
+    const session = (await this.#options.client()).startSession();
+    await this.#kill([{ ...session.id }]).finally(() => session.endSession());
+  }
+
+  /** @param others logical sessions to kill beside the stalled ones. */
+  async #kill(others: readonly Document[]): Promise<void> {
+    const client = await this.#options.client();
     const stalled = {
       type: 'idleSession',
-      appName: this.#appName,
+      appName: this.#options.appName,
       'transaction.timeInactiveMicros': { $gte: STALLED_MS * 1000 },
     };
     const pipeline = [
@@ -50,13 +73,60 @@ export class Eviction {
       { $replaceWith: '$lsid' },
     ];
     try {
-      const { cursor } = await this.#admin({ aggregate: 1, pipeline, cursor: {} });
+      const { cursor } = await send(client, 'admin', { aggregate: 1, pipeline, cursor: {} });
+      const killSessions = [...cursor.firstBatch, ...others];
       // An empty list would kill all sessions of the account.
-      if (cursor.firstBatch.length > 0) await this.#admin({ killSessions: cursor.firstBatch });
+      if (killSessions.length > 0) await send(client, 'admin', { killSessions });
     } catch (error) {
       if (codeOf(error) !== UNAUTHORIZED || !this.#allUsers) throw error;
       this.#allUsers = false;
-      await this.evict();
+      await this.#kill(others);
     }
+  }
+
+  /**
+   * For a server without these commands, such as a small cluster of Atlas. Each session of Pawl names the logical sessions of its
+   * engine. This asks for their latest transactions, and aborts those that are still open after a while.
+   */
+  async #abortKnown(): Promise<void> {
+    const { database, collection, clock } = this.#options;
+    const client = await this.#options.client();
+    const pipeline = [
+      { $match: { renewedMs: { $gte: 0 } } },
+      { $unwind: '$lsids' },
+      { $group: { _id: '$lsids' } },
+      { $sample: { size: MOST_ASKED } },
+    ];
+    const { cursor } = await send(client, database, { aggregate: collection, pipeline, cursor: {} });
+    const ids: unknown[] = cursor.firstBatch.map(({ _id }: Document) => _id);
+    const turns = new Turns(ASKED_AT_ONCE);
+    // The server has no command for a session's latest number, but names it when it refuses a higher one.
+    const refusals = await Promise.all(
+      ids.map((id) => turns.run(() => abort(client, id, Number.MAX_SAFE_INTEGER))),
+    );
+    await sleep(clock, STALLED_MS);
+    const aborts = ids.map((id, i) => {
+      const number = /active transaction number is (\d+)/.exec(refusals[i] ?? '')?.[1];
+      return number && turns.run(() => abort(client, id, Number(number)));
+    });
+    await Promise.all(aborts);
+  }
+}
+
+/** Aborts a transaction of another client of the same account. @returns the server's words if there is no such open transaction. */
+async function abort(client: MongoClient, id: unknown, txnNumber: number): Promise<string | undefined> {
+  const session = client.startSession();
+  // The driver takes both from the session, whatever the command says.
+  const { serverSession } = session;
+  const own = { id: serverSession.id, txnNumber: serverSession.txnNumber };
+  Object.assign(serverSession, { id: { id }, txnNumber });
+  try {
+    await send(client, 'admin', { abortTransaction: 1, writeConcern: { w: 1 } }, session);
+    return undefined;
+  } catch (error) {
+    return messageOf(error);
+  } finally {
+    Object.assign(serverSession, own);
+    await session.endSession();
   }
 }

@@ -1,4 +1,4 @@
-import { type ErrorOutcome, InvalidArgumentError, PawlError } from '../../errors.ts';
+import { type ErrorOutcome, InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 export const UNAUTHORIZED = 13;
@@ -52,7 +52,15 @@ export function isTransient(error: unknown): boolean {
 
 /** Whether a command has surely not run. */
 export function isRefusal(error: unknown): boolean {
-  return codeOf(error) === UNAUTHORIZED || nameOf(error) === 'MongoServerSelectionError';
+  return (
+    [UNAUTHORIZED, AUTHENTICATION_FAILED].includes(codeOf(error)) ||
+    nameOf(error) === 'MongoServerSelectionError'
+  );
+}
+
+/** Whether an error of Pawl says that the server allows fewer stages in a pipeline. Small clusters of Atlas allow 50. */
+export function hasTooManyStages(error: unknown): boolean {
+  return error instanceof PawlError && /pipeline length/i.test(error.message);
 }
 
 export function tooLarge(): InvalidArgumentError {
@@ -65,7 +73,19 @@ export function toPawlError(error: unknown, outcome: ErrorOutcome): PawlError {
   if (TOO_LARGE.has(codeOf(error)) && outcome === 'definite') return tooLarge();
   // The server's refusal quotes the whole command.
   const said = messageOf(error).replace(/ to execute command \{ (\w+).*/s, ' to execute "$1"');
+  const advice = outcome === 'definite' ? loginAdviceFor(error, said) : undefined;
+  if (advice !== undefined)
+    return new StoreUnusableError('This MongoDB', `${said.replace(/\.$/, '')}. ${advice}`, { cause: error });
   return unavailable('MongoDB', said, outcome, error, adviceFor(error));
+}
+
+/** A refused login is no outage. Atlas has a code of its own for it. */
+function loginAdviceFor(error: unknown, said: string): string | undefined {
+  if (codeOf(error) === AUTHENTICATION_FAILED || said.startsWith('bad auth'))
+    return 'Check the user, the password and authSource';
+  if (/certificate/i.test(said))
+    return 'Check the name of the host, and pass the certificate of its authority with tlsCAFile';
+  return undefined;
 }
 
 function adviceFor(error: unknown): string | undefined {
@@ -74,9 +94,7 @@ function adviceFor(error: unknown): string | undefined {
     return 'Check that the replica set has a primary, and that this machine reaches it under its name in the set.';
   switch (codeOf(error)) {
     case UNAUTHORIZED:
-      return 'Grant the rights that docs/engines.md lists.';
-    case AUTHENTICATION_FAILED:
-      return 'Check the user, the password and authSource.';
+      return 'Grant the rights that docs/databases/mongodb.md lists.';
     case WRITE_CONFLICT:
       return 'Another transaction keeps the locks. If Pawl uses several accounts, grant them inprog and killAnySession.';
     default:

@@ -43,8 +43,8 @@ export async function mongodbFindings(collection: Collection, clock: Clock): Pro
     ),
     await attempt(
       'ending stalled transactions',
-      connection.eviction.evict(),
-      'a client that dies in a commit can block its locks for a minute',
+      connection.eviction.check(),
+      'Pawl ends only those of clients with this account and an open session. Others can block their locks for 90 s',
     ),
   ];
 }

@@ -5,7 +5,7 @@ import { inTime } from '../failures.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
 import { Reconnection } from '../reconnection.ts';
 import type { Collection } from './collection.ts';
-import { send } from './connection.ts';
+import { send } from './send.ts';
 import { Turns } from './turns.ts';
 
 /** An element of the field `messages`, which any new or replaced document can have. */
@@ -96,12 +96,14 @@ export class Inboxes extends ChannelInboxes {
 
   protected override async unlisten(inbox: string): Promise<void> {
     this.#inboxes.delete(inbox);
+    if (this.#inboxes.size === 0) await this.#replace(undefined);
   }
 
   async #open(): Promise<void> {
     const inboxes = [...this.#inboxes];
     if (inboxes.every((inbox) => this.#stream?.inboxes.includes(inbox))) return;
     const stream = await openStream(this.#collection, inboxes);
+    if (this.#inboxes.size === 0) return void stream.close();
     void this.#replace(stream);
     void this.#follow(stream);
   }

@@ -15,7 +15,6 @@ import type {
   Version,
 } from '../engine.ts';
 import { ExpiryFeed, PROMPT_MS } from '../expiry-feed.ts';
-import { CREATION_LIMIT_MS } from '../failures.ts';
 import { mongodbGuarantees } from '../guarantees.ts';
 import { type InboxListener, OwnInboxes } from '../inboxes.ts';
 import { trialFindings } from '../trial.ts';
@@ -23,7 +22,7 @@ import { checkVersionFloor } from '../versions.ts';
 import { Collection } from './collection.ts';
 import { Commits } from './commit.ts';
 import { Connection } from './connection.ts';
-import { list, read } from './entries.ts';
+import { Entries } from './entries.ts';
 import { toPawlError } from './failures.ts';
 import { mongodbFindings } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
@@ -47,6 +46,8 @@ export interface MongodbEngineOptions {
   readonly database?: string;
   /** The collection for the locks. The engine creates it if it does not exist. Default `pawl_locks`. */
   readonly collection?: string;
+  /** For a program that only looks. The engine then creates and writes nothing, and accepts a secondary. Default `false`. */
+  readonly readOnly?: boolean;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -57,8 +58,8 @@ export interface MongodbEngineOptions {
  * @throws InvalidArgumentError, StoreVersionError, StoreUnusableError, EngineUnavailableError
  */
 export async function mongodbEngine(options: MongodbEngineOptions): Promise<Engine> {
-  checkOptions(options, { client: 1, database: 1, collection: 1, clock: 1 });
-  const { collection = 'pawl_locks', clock = systemClock } = options;
+  checkOptions(options, { client: 1, database: 1, collection: 1, readOnly: 1, clock: 1 });
+  const { collection = 'pawl_locks', readOnly = false, clock = systemClock } = options;
   const handle = handleOf(options.client);
   if (handle?.dialect !== 'mongodb' || handle.session !== undefined)
     throw new InvalidArgumentError(
@@ -76,14 +77,14 @@ export async function mongodbEngine(options: MongodbEngineOptions): Promise<Engi
     throw new InvalidArgumentError('collection', 'the name of a MongoDB collection', collection);
   const connect = (limitMs?: number) =>
     new Connection(found.client as MongoClient, database, collection, clock, limitMs);
-  const store = new Collection(connect(), collection);
+  const store = new Collection(connect, collection, readOnly);
   const engine = new MongodbEngine(store, clock);
   try {
-    await store.prepare(() => connect(CREATION_LIMIT_MS));
+    await store.checkServer();
     await engine.start();
   } catch (error) {
     await engine.close();
-    throw error;
+    throw store.withAdvice(error);
   }
   return engine;
 }
@@ -92,66 +93,67 @@ class MongodbEngine implements Engine {
   readonly guarantees = mongodbGuarantees;
   readonly #clock: Clock;
   readonly #collection: Collection;
+  readonly #entries: Entries;
   readonly #sessions: Sessions;
   readonly #commits: Commits;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
   readonly #expiryFeed: ExpiryFeed;
+  /** Whether sessions were waiting for their clean-up at the start. A client may not live long enough for a later search. */
+  #hasLeftovers = false;
   #closing: Promise<void> | undefined;
 
   constructor(collection: Collection, clock: Clock) {
     this.#clock = clock;
     this.#collection = collection;
+    this.#entries = new Entries(collection);
     this.#sessions = new Sessions(collection, clock);
     this.#commits = new Commits(collection, this.#sessions);
     this.#inboxes = new Inboxes(collection, clock);
     this.#expiryFeed = new ExpiryFeed({
       clock,
-      look: () => this.#sessions.look(),
+      look: () => collection.whole(() => this.#sessions.look()),
+      isToldNextDue: true,
       hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
     });
   }
 
   /** Reads the server's clock, so that the engine notices later jumps of that clock. */
   async start(): Promise<void> {
-    await this.#sessions.timed([]);
+    this.#hasLeftovers = await this.#call(() => this.#sessions.isAnyDue());
   }
 
   async read(query: ReadQuery): Promise<ReadResult> {
-    await this.#ready();
-    return read(this.#collection, query);
+    return this.#call(() => this.#entries.read(query));
   }
 
   async list(prefix: string, limit: number, after?: string): Promise<readonly Entry[]> {
-    await this.#ready();
-    return list(this.#collection, prefix, limit, after);
+    return this.#call(() => this.#entries.list(prefix, limit, after));
   }
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
-    await this.#ready();
-    return this.#ownInboxes.commit(batch, (rest) => this.#commits.commit(rest));
+    return this.#call(() => this.#ownInboxes.commit(batch, (rest) => this.#commits.commit(rest)));
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
-    await this.#ready();
-    const isOpen = await this.#sessions.open(id, ttlMs);
+    const isOpen = await this.#call(() => this.#sessions.open(id, ttlMs));
+    if (this.#hasLeftovers) this.#expiryFeed.noteNextDue(0);
+    this.#hasLeftovers = false;
     if (ttlMs < PROMPT_MS) this.#expiryFeed.expect(ttlMs);
     return isOpen;
   }
 
   async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
     this.#checkOpen();
-    return this.#sessions.renew(ids);
+    return this.#collection.whole(() => this.#sessions.renew(ids));
   }
 
   async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
-    await this.#ready();
-    return this.#sessions.timesLeft(ids);
+    return this.#call(() => this.#sessions.timesLeft(ids));
   }
 
   async endSession(id: string): Promise<void> {
-    await this.#ready();
-    await this.#sessions.end(id);
+    await this.#call(() => this.#sessions.end(id));
   }
 
   watchEndings(listener: (ids: readonly string[]) => unknown, { lazy = false } = {}): () => void {
@@ -161,8 +163,7 @@ class MongodbEngine implements Engine {
 
   /** A failover loses no commit that a majority has, so deleted entries do not come back. */
   async forgetSessions(ids: readonly string[]): Promise<void> {
-    await this.#ready();
-    await this.#sessions.forget(ids);
+    await this.#call(() => this.#sessions.forget(ids));
   }
 
   subscribe(inbox: string, listener: InboxListener): () => void {
@@ -172,14 +173,12 @@ class MongodbEngine implements Engine {
 
   async raiseVersion(version: Version): Promise<Version> {
     checkVersionFloor(version);
-    await this.#ready();
-    return this.#commits.raise(version);
+    return this.#call(() => this.#commits.raise(version));
   }
 
   async check(): Promise<readonly Finding[]> {
-    await this.#ready();
     return [
-      ...(await mongodbFindings(this.#collection, this.#clock)),
+      ...(await this.#call(() => mongodbFindings(this.#collection, this.#clock))),
       ...(await trialFindings(this, 10_000)),
     ];
   }
@@ -196,9 +195,10 @@ class MongodbEngine implements Engine {
   }
 
   /** When a call returns, all earlier subscriptions must be active. So each call waits for them first. */
-  #ready(): Promise<unknown> {
+  async #call<T>(call: () => Promise<T>): Promise<T> {
     this.#checkOpen();
-    return this.#inboxes.ready;
+    await this.#inboxes.ready;
+    return this.#collection.whole(call);
   }
 
   #checkOpen(): void {

@@ -1,29 +1,44 @@
 import type { MongoClient, MongoClientOptions } from 'mongodb';
+import { messageOf } from '../failures.ts';
 
-/** The options that say how to reach and trust a server. All others are about the program's own queries. */
-const ACCESS =
-  `replicaSet directConnection family lookup hints localAddress autoSelectFamily autoSelectFamilyAttemptTimeout
-  keepAliveInitialDelay proxyHost proxyPort proxyUsername proxyPassword runtimeAdapters
-  tls tlsCAFile tlsCRLFile tlsCertificateKeyFile ca crl cert key pfx passphrase servername ciphers ecdhCurve minDHSize
-  secureContext secureProtocol ALPNProtocols rejectUnauthorized checkServerIdentity allowPartialTrustChain pskCallback`.split(
-    /\s+/,
-  );
-/** The driver refuses these options without `mongodb+srv://`. */
-const SRV = ['srvServiceName', 'srvAllowedHostsSuffix', 'srvHostValidator'];
+/** The engine copies all options but these. So it logs in as the application does, also with the options of a later driver. */
+const LEFT_OUT = [
+  // How queries and their results look, where they go, and how long they may take.
+  `autoEncryption bsonRegExp checkKeys enableUtf8Validation fieldsAsRaw forceServerObjectId ignoreUndefined pkFactory
+  promoteBuffers promoteLongs promoteValues raw serializeFunctions useBigInt64 maxStalenessSeconds readConcern readPreference
+  readPreferenceTags retryReads retryWrites writeConcern timeoutMS minPoolSize monitorCommands`,
+  // What is in the URL, or has become other options.
+  'dbName loadBalanced tlsInsecure tlsAllowInvalidCertificates tlsAllowInvalidHostnames',
+].flatMap((names) => names.split(/\s+/));
 
 /**
  * Makes a client with the same driver, servers and account as `model`, but with a connection pool of its own. `model` need not be
  * connected, and does not change.
  */
 export function ownClient(model: MongoClient, own: MongoClientOptions): MongoClient {
-  const { srvHost, hosts, loadBalanced, dbName } = model.options;
-  const names = srvHost === undefined ? ACCESS : [...ACCESS, ...SRV];
-  const access = Object.fromEntries(Object.entries(model.options).filter(([name]) => names.includes(name)));
+  const { srvHost, hosts, loadBalanced, dbName, serverApi } = model.options;
+  // The driver has defaults for the options of `mongodb+srv://`, but refuses them with another URL.
+  const copied = Object.entries(model.options).filter(
+    ([name]) => !LEFT_OUT.includes(name) && (srvHost !== undefined || !name.startsWith('srv')),
+  );
+  // A server can require the Stable API. Its strict form would refuse the commands that end stalled transactions.
+  const api = serverApi && { serverApi: { version: serverApi.version } };
   const list = hosts.map((host) => (host.socketPath ? encodeURIComponent(host.socketPath) : String(host)));
   const place = srvHost === undefined ? `mongodb://${list}` : `mongodb+srv://${srvHost}`;
   const url = `${place}/${encodeURIComponent(dbName)}${loadBalanced ? '?loadBalanced=true' : ''}`;
   const Client = driverClassOf(model);
-  return new Client(url, { ...access, ...accountOf(model), ...own });
+  const without = (derived: readonly string[]) => {
+    const kept = copied.filter(([name]) => !derived.includes(name.toLowerCase()));
+    return new Client(url, { ...Object.fromEntries(kept), ...api, ...accountOf(model), ...own });
+  };
+  try {
+    return without([]);
+  } catch (error) {
+    // The options also have what the driver derives from them. That differs between its versions, and its error has the list.
+    const derived = /^options? (.*) (?:is|are) not supported/.exec(messageOf(error))?.[1];
+    if (derived === undefined) throw error;
+    return without(derived.toLowerCase().split(', '));
+  }
 }
 
 /** A subclass may have another constructor. The driver's class is the last one that has the method `startSession`. */

@@ -65,7 +65,8 @@ export class Sessions {
     const messages =
       ttlMs < PROMPT_MS ? [storedMessage({ inbox: SHORT_SESSIONS, text: `${ttlMs}` }, 0n)] : [];
     const dueMs = { $add: [storeMs, ttlMs] };
-    const session = { ended: false, ttlMs, renewedMs: storeMs, dueMs, messages, openedBy: this.#engineId };
+    const engine = { openedBy: this.#engineId, lsids: this.#collection.connection.lsids() };
+    const session = { ended: false, ttlMs, renewedMs: storeMs, dueMs, messages, ...engine };
     const unlessItExists = [{ $replaceWith: { $mergeObjects: [session, '$$ROOT'] } }];
     const { upserted } = await this.#collection.update({
       q: { _id: SESSION + id },
@@ -89,6 +90,7 @@ export class Sessions {
       const renewed = {
         ttlMs: ttlMs ?? '$ttlMs',
         renewedMs: { $max: ['$renewedMs', storeMs] },
+        lsids: this.#collection.connection.lsids(),
         renewals: { $add: [{ $ifNull: ['$renewals', 0] }, 1] },
       };
       const { n } = await this.#collection.update({
@@ -134,6 +136,12 @@ export class Sessions {
     const isDue = ({ dueMs }: Document, storeMs: number) => dueMs <= Math.min(trustedMs, storeMs);
     const { chosen } = await this.#end([{ $match: { $or } }, { $limit: TAKEN_AT_ONCE }], isDue, CLEAN_UP_MS);
     return { ended: chosen.map(idOf), nextMs: SHORTEST_PAUSE_MS };
+  }
+
+  /** Whether {@link look} has something to do. Also compares the server's clock with this machine's. */
+  async isAnyDue(): Promise<boolean> {
+    const { storeMs, found } = await this.timed([firstBy('dueMs', 1)]);
+    return found.flat().some(({ dueMs }) => dueMs <= storeMs);
   }
 
   async forget(ids: readonly string[]): Promise<void> {
