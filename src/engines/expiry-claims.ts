@@ -57,6 +57,8 @@ export class ExpiryClaims {
   readonly #heard = new Map<string, number>();
   /** Whether sessions may have ended without a report to this engine. Then the engine has to search for them. */
   #missed = true;
+  /** One for each watcher. */
+  readonly #stops = new Set<() => void>();
   #stopWatch: (() => void) | undefined;
 
   constructor(sessions: EndedSessions, clock: Clock) {
@@ -67,7 +69,13 @@ export class ExpiryClaims {
 
   /** @param lazy no client of this engine waits for a lock. See {@link Engine.watchEndings}. */
   watch(listener: ExpiryListener, lazy: boolean): () => void {
-    const stop = this.#feed.watch(listener, lazy);
+    const stopFeed = this.#feed.watch(listener, lazy);
+    const stop = () => {
+      stopFeed();
+      // Without a watcher, no search follows that would end the store's watch.
+      if (this.#stops.delete(stop) && this.#stops.size === 0) this.#unwatch();
+    };
+    this.#stops.add(stop);
     if (lazy) return stop;
     this.#stopWatch ??= this.#sessions.watch(
       (id) => this.#hear(id),

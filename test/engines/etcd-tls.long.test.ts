@@ -119,7 +119,7 @@ describe.skipIf(!haveEtcd())('etcd over TLS, where clients have to show a certif
     const user = { user: 'root', password: 'secret' };
     await seeEachOther(await engineOn('users', user), await engineOn('users', user));
     const refusal = {
-      code: 'PAWL_ENGINE_UNAVAILABLE',
+      code: 'PAWL_STORE_UNUSABLE',
       outcome: 'definite',
       message: expect.stringContaining('Check user and password'),
     };

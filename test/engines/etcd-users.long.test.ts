@@ -15,7 +15,7 @@ describe.skipIf(!haveEtcd())('an etcd that asks for users', () => {
       await enableUsers(own, { name: 'root', password: 'secret' });
       const account = { endpoints: own.endpoints, user: 'root' };
       await expect(etcdEngine({ ...account, password: 'wrong' })).rejects.toMatchObject({
-        code: 'PAWL_ENGINE_UNAVAILABLE',
+        code: 'PAWL_STORE_UNUSABLE',
         outcome: 'definite',
         message: expect.stringContaining('invalid user ID or password'),
       });

@@ -148,7 +148,8 @@ describe.skipIf(!have)('one etcd', () => {
     for (let round = 0; round < 3; round += 1) {
       const lease = await pawl.acquire('x');
       const next = other.acquire('x', { waitMs: 10_000 });
-      await gateway(server, 'kv/compaction', { revision: String(lease.token), physical: true });
+      const { revision } = JSON.parse(await gateway(server, 'kv/range', { key: base64(prefix) })).header;
+      await gateway(server, 'kv/compaction', { revision, physical: true });
       await lease.release();
       await (await next).release();
     }

@@ -232,7 +232,10 @@ describe.skipIf(!have)('the store in ZooKeeper', () => {
     await one.openSession('session', 60_000);
     await other.endSession('session');
     const refused = { code: 'PAWL_ENGINE_UNAVAILABLE', outcome: 'definite' };
-    await expect(stores.openEngine(connect).read({ keys: ['a'], ranges: [] })).rejects.toMatchObject(refused);
+    for (const wrong of [{}, { auth: { ...auth, credentials: 'pawl:wrong' } }])
+      await expect(stores.openEngine(connect, wrong).list('', 1)).rejects.toMatchObject({
+        code: 'PAWL_STORE_UNUSABLE',
+      });
     const unknown = { scheme: 'no-such-scheme', credentials: 'x' };
     await expect(stores.openEngine(connect, { auth: unknown }).list('', 1)).rejects.toMatchObject(refused);
   });

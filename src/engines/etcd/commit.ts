@@ -108,7 +108,7 @@ async function commitPart(
   part: readonly ConditionalWrite[],
 ): Promise<CommitResult[]> {
   for (let anew = false; ; ) {
-    const floor = floors.current;
+    const floor = await floors.forWrite();
     const messageKeys = new MessageKeys(
       layout,
       part.some(({ messages }) => messages.length > 0) ? await leases.current() : 0,

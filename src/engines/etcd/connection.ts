@@ -2,6 +2,7 @@ import type { CallOptions, ChannelCredentials, Client, ClientDuplexStream, Metad
 import type { Clock } from '../../clock.ts';
 import { ClosedError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { LastAnswer } from '../last-answer.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
 import {
   codeOf,
@@ -44,6 +45,8 @@ const CHANNEL_OPTIONS = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
   'grpc.max_receive_message_length': -1,
+  // Otherwise a new client would get the connection of the one that it replaces.
+  'grpc.use_local_subchannel_pool': 1,
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 3000,
 };
@@ -65,6 +68,7 @@ export class EtcdConnection {
   readonly #credentials: ChannelCredentials;
   readonly #address: EtcdAddress;
   readonly #clients = new Map<Endpoint, Client>();
+  readonly #lastAnswers = new WeakMap<Client, LastAnswer>();
   #current = 0;
   /** Resolves with `undefined` while etcd has authentication switched off. */
   #token: Promise<string | undefined> | undefined;
@@ -76,7 +80,11 @@ export class EtcdConnection {
     this.#grpc = grpc;
     this.#address = address;
     this.#endpoints = parseEndpoints(address);
-    this.#credentials = grpc.credentials.createSsl(...tlsFiles(address.tls ?? {}));
+    const files = tlsFiles(address.tls ?? {});
+    // `createSsl` may read a file, which a runtime with permissions refuses.
+    this.#credentials = this.#endpoints.some(({ secure }) => secure)
+      ? grpc.credentials.createSsl(...files)
+      : grpc.credentials.createInsecure();
   }
 
   /**
@@ -103,6 +111,7 @@ export class EtcdConnection {
       // Without a listener, an error event would end the process. So add one before the caller gets the stream.
       client
         .makeBidiStreamRequest(method.path, method.encode, method.decode, metadata)
+        .on('data', () => this.#lastAnswers.get(client)?.heard())
         .on('error', (error) => {
           if (isAboutToken(error)) this.forgetToken();
         }),
@@ -119,7 +128,7 @@ export class EtcdConnection {
     // One attempt for each member, and one more in case the authentication token has expired.
     for (let turn = 0; turn <= this.#endpoints.length; turn += 1) {
       const member = this.#current;
-      const client = this.#client();
+      const client = await this.#liveClient(member);
       try {
         await this.#reach(client, member);
         const metadata = await this.#metadata(client);
@@ -168,15 +177,31 @@ export class EtcdConnection {
     if (this.#current === from) this.#current = (from + 1) % this.#endpoints.length;
   }
 
-  #client(): Client {
+  /** gRPC would need longer than a call may take to notice that a gateway has dropped an idle connection. */
+  async #liveClient(member: number): Promise<Client> {
+    const client = this.#client(member);
+    const isConnected =
+      client.getChannel().getConnectivityState(false) === this.#grpc.connectivityState.READY;
+    const ping = () =>
+      this.#send(client, health, null, new this.#grpc.Metadata(), PATIENCE_MS).catch((error) => {
+        if (MOVE_ON.has(codeOf(error))) throw error;
+      });
+    if (!isConnected || (await this.#lastAnswers.get(client)?.isAlive(ping))) return client;
+    for (const [endpoint, each] of this.#clients) if (each === client) this.#clients.delete(endpoint);
+    client.close();
+    return this.#client(member);
+  }
+
+  #client(member: number): Client {
     if (this.#closed) throw new ClosedError('The etcd engine');
-    const endpoint = this.#endpoints[this.#current];
+    const endpoint = this.#endpoints[member];
     if (endpoint === undefined) throw new RangeError('There is no etcd member to call.');
     let client = this.#clients.get(endpoint);
     if (client === undefined) {
       const ways = endpoint.secure ? this.#credentials : this.#grpc.credentials.createInsecure();
       client = new this.#grpc.Client(endpoint.target, ways, CHANNEL_OPTIONS);
       this.#clients.set(endpoint, client);
+      this.#lastAnswers.set(client, new LastAnswer(this.clock));
     }
     return client;
   }
@@ -234,6 +259,7 @@ export class EtcdConnection {
     return new Promise((resolve, reject) => {
       const options: CallOptions = { deadline: this.clock.wallMs() + limitMs };
       client.makeUnaryRequest(path, encode, decode, request, metadata, options, (error, answer) => {
+        if (error === null || !MOVE_ON.has(error.code)) this.#lastAnswers.get(client)?.heard();
         if (error !== null) reject(error);
         else if (answer === undefined) reject(new Error('etcd answered with nothing'));
         else resolve(answer);

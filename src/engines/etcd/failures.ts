@@ -1,6 +1,6 @@
 import type { ServiceError } from '@grpc/grpc-js';
 import { isError } from '../../builtins.ts';
-import type { EngineUnavailableError } from '../../errors.ts';
+import { type PawlError, StoreUnusableError } from '../../errors.ts';
 import { unavailable } from '../failures.ts';
 
 /** The gRPC status codes that Pawl uses. */
@@ -92,8 +92,10 @@ function adviceFor(said: string, secure: boolean): string {
 }
 
 /** Converts an error of gRPC to an error of Pawl. @param sent whether etcd may have received the request. */
-export function toPawlError(error: unknown, sent: boolean): EngineUnavailableError {
+export function toPawlError(error: unknown, sent: boolean): PawlError {
   const said = detailsOf(error);
+  if (/invalid user ID or password|user name is empty/.test(said))
+    return new StoreUnusableError('This etcd', `${said}. Check user and password`, { cause: error });
   const outcome = sent && !REFUSED.has(codeOf(error)) ? 'indefinite' : 'definite';
   return unavailable('etcd', said, outcome, error, adviceOn(error, said));
 }

@@ -1,3 +1,4 @@
+import { tokenAt } from '../../clock-token.ts';
 import { StoreCorruptError } from '../../errors.ts';
 import type { Version } from '../engine.ts';
 import { checkVersionFloor, wholeNumber } from '../versions.ts';
@@ -17,10 +18,10 @@ interface Stored {
 }
 
 /**
- * Converts etcd's revisions to versions. etcd raises its revision with each write. Usually the version is the same number.
+ * Converts etcd's revisions to versions. etcd raises its revision with each write. The version is the revision plus an offset.
  *
- * After an old backup was restored, etcd's revision is too low. Then an administrator raises the version. From then on, an offset
- * is added to each new revision.
+ * A new store gets the offset that makes its versions start at the clock. After an old backup was restored, etcd's revision is too
+ * low. Then an administrator raises the version, and new revisions get a higher offset.
  */
 export class Floor {
   /** The revision at which the offset was last stored in etcd. Each commit checks that this has not changed. */
@@ -90,6 +91,7 @@ export class Floors {
   readonly #connection: EtcdConnection;
   readonly #layout: Layout;
   #current = new Floor(undefined);
+  #hadOne = false;
 
   constructor(connection: EtcdConnection, layout: Layout) {
     this.#connection = connection;
@@ -100,9 +102,24 @@ export class Floors {
     return this.#current;
   }
 
+  /** The floor for a write. If somebody has deleted Pawl's keys, the versions start at the clock again. */
+  async forWrite(): Promise<Floor> {
+    if (this.#hadOne && this.#current.writtenAt === 0) {
+      await this.raiseToClock();
+      this.#hadOne = this.#current.writtenAt > 0;
+    }
+    return this.#current;
+  }
+
+  /** etcd does not tell its time, so this takes the clock of this machine. */
+  async raiseToClock(): Promise<void> {
+    await this.raise(tokenAt(this.#connection.clock.wallMs()) + 1n);
+  }
+
   /** Updates the cache with the floor that a read has found in etcd. @returns the current floor. */
   adopt(stored: Stored | undefined): Floor {
     const writtenAt = stored?.modRevision ?? 0;
+    this.#hadOne ||= writtenAt > 0;
     if (writtenAt !== this.#current.writtenAt) this.#current = new Floor(stored);
     return this.#current;
   }

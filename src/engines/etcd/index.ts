@@ -13,9 +13,10 @@ import { ExpiredSessions } from './expired-sessions.ts';
 import { etcdFindings } from './findings.ts';
 import { Floors } from './floor.ts';
 import { Inboxes } from './inboxes.ts';
-import { Layout, prepareLayout } from './layout.ts';
+import { Layout } from './layout.ts';
 import { ShortLeases } from './leases.ts';
 import { leaveSlashedPrefix } from './legacy/slashed-prefix.ts';
+import { prepareStore } from './prepare.ts';
 import { EtcdSessions } from './sessions.ts';
 import { Watches } from './watches.ts';
 
@@ -45,6 +46,8 @@ export interface EtcdEngineOptions {
    * end are ignored. For the CLI, the prefix `locks` is written as `etcd://HOST/locks`.
    */
   readonly prefix?: string;
+  /** For a program that only looks. The engine then creates nothing. Default `false`. */
+  readonly readOnly?: boolean;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -52,12 +55,12 @@ export interface EtcdEngineOptions {
 /**
  * Creates an engine that stores locks in etcd 3.4 or newer. Install the package `@grpc/grpc-js` to use it.
  *
- * @throws InvalidArgumentError, StoreUnusableError if the package is missing, StoreVersionError, StoreCorruptError,
+ * @throws InvalidArgumentError, StoreUnusableError if the package is missing or the login is refused, StoreVersionError, StoreCorruptError,
  * EngineUnavailableError
  */
 export async function etcdEngine(options: EtcdEngineOptions): Promise<Engine> {
-  checkOptions(options, { endpoints: 1, tls: 1, user: 1, password: 1, prefix: 1, clock: 1 });
-  const { endpoints, tls, user, password, prefix = 'pawl', clock = systemClock } = options;
+  checkOptions(options, { endpoints: 1, tls: 1, user: 1, password: 1, prefix: 1, readOnly: 1, clock: 1 });
+  const { endpoints, tls, user, password, prefix = 'pawl', readOnly = false, clock = systemClock } = options;
   const place = typeof prefix === 'string' ? prefix.replace(/^\/+|\/+$/g, '') : '';
   if (!/^[\w./-]{1,64}$/.test(place)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or "/"', prefix);
@@ -66,17 +69,17 @@ export async function etcdEngine(options: EtcdEngineOptions): Promise<Engine> {
   const connection = new EtcdConnection(grpc, { endpoints, tls, user, password }, clock);
   try {
     const layout = new Layout(place);
-    await prepareLayout(connection, layout);
-    if (prefix !== place) await leaveSlashedPrefix(connection, new Layout(prefix), layout);
-    return engineOn(connection, layout);
+    const floors = new Floors(connection, layout);
+    await prepareStore(connection, layout, floors, readOnly);
+    if (prefix !== place && !readOnly) await leaveSlashedPrefix(connection, new Layout(prefix), layout);
+    return engineOn(connection, layout, floors);
   } catch (error) {
     connection.close();
     throw error;
   }
 }
 
-function engineOn(connection: EtcdConnection, layout: Layout): Engine {
-  const floors = new Floors(connection, layout);
+function engineOn(connection: EtcdConnection, layout: Layout, floors: Floors): Engine {
   const watches = new Watches(connection);
   const sessions = new EtcdSessions(connection, layout);
   const messageLeases = new ShortLeases(connection, MESSAGE_MS);

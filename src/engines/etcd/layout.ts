@@ -1,8 +1,3 @@
-import { checkFormat } from '../format.ts';
-import type { EtcdConnection } from './connection.ts';
-import { rangeOf, transact } from './transactions.ts';
-
-const FORMAT = 1;
 /** The end of a key that {@link Layout.claim} returns. Session ids never contain a dot. */
 const CLAIM = '.cleaner';
 
@@ -61,20 +56,4 @@ export class Layout {
     const last = key.slice(key.lastIndexOf('/') + 1);
     return last.endsWith(CLAIM) ? last.slice(0, -CLAIM.length) : last;
   }
-}
-
-/**
- * Checks the format of Pawl's data in etcd. If there is no data yet, stores the current format.
- *
- * @throws StoreVersionError, StoreCorruptError, EngineUnavailableError
- */
-export async function prepareLayout(connection: EtcdConnection, layout: Layout): Promise<void> {
-  const answer = await transact(
-    connection,
-    [{ key: layout.format, modRevision: 0 }],
-    [{ put: { key: layout.format, value: String(FORMAT) } }],
-    [{ range: { key: layout.format } }],
-  );
-  if (answer.succeeded) return;
-  checkFormat(`Pawl's data under ${layout.format}`, rangeOf(answer, 0).kvs[0]?.value ?? '', FORMAT);
 }

@@ -4,6 +4,7 @@ import { type Resolvers, withResolvers } from '../../builtins.ts';
 import type { Clock, Timer } from '../../clock.ts';
 import { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { TRUSTED_MS } from '../last-answer.ts';
 import type { EtcdConnection, Method } from './connection.ts';
 import { codeOf, STATUS } from './failures.ts';
 import {
@@ -142,6 +143,7 @@ class RenewalStream {
 export class Renewals {
   readonly #connection: EtcdConnection;
   #shared: Promise<RenewalStream> | undefined;
+  #idleTimer: Timer | undefined;
 
   constructor(connection: EtcdConnection) {
     this.#connection = connection;
@@ -149,6 +151,9 @@ export class Renewals {
 
   /** Renews a lease for its whole TTL. @returns false if the lease does not exist. @throws EngineUnavailableError */
   async renew(id: number): Promise<boolean> {
+    this.#idleTimer?.cancel();
+    // gRPC pings while a stream is open, and an idle stream may have been dropped.
+    this.#idleTimer = this.#connection.clock.setTimer(TRUSTED_MS, () => this.close(), { keepProcess: false });
     try {
       this.#shared ??= this.#open(SILENCE_MS);
       return await (await this.#shared).renew(id);
@@ -162,8 +167,11 @@ export class Renewals {
     }
   }
 
+  /** Ends the shared stream. */
   close(): void {
-    this.#shared?.then((stream) => stream.end('the engine was closed')).catch(() => {});
+    this.#idleTimer?.cancel();
+    this.#shared?.then((stream) => stream.end('its stream was closed')).catch(() => {});
+    this.#shared = undefined;
   }
 
   #open(silenceMs: number): Promise<RenewalStream> {

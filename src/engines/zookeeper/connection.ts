@@ -3,6 +3,7 @@ import { withResolvers } from '../../builtins.ts';
 import { type Clock, soon, type Timer } from '../../clock.ts';
 import type { EngineUnavailableError } from '../../errors.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
+import { LastAnswer } from '../last-answer.ts';
 import { unavailable } from './failures.ts';
 import { frame } from './frames.ts';
 import { JuteReader, JuteWriter } from './jute.ts';
@@ -55,6 +56,7 @@ export class ZooKeeperConnection {
   /** The session timeout that the server granted, in ms. */
   readonly timeoutMs: number;
   readonly server: Server;
+  readonly lastAnswer: LastAnswer;
   readonly #socket: Socket;
   readonly #answerLimitMs: number;
   readonly #pingLimitMs: number;
@@ -77,6 +79,7 @@ export class ZooKeeperConnection {
     this.session = welcome.session;
     this.timeoutMs = welcome.timeoutMs;
     this.#options = options;
+    this.lastAnswer = new LastAnswer(options.clock);
     this.#answerLimitMs = options.answerLimitMs ?? ANSWER_LIMIT_MS;
     this.#pingLimitMs = options.pingLimitMs ?? this.#answerLimitMs;
     this.#lastZxid = options.lastZxid;
@@ -90,6 +93,11 @@ export class ZooKeeperConnection {
 
   get open(): boolean {
     return this.#failure === undefined;
+  }
+
+  /** Whether a request waits for its answer. */
+  get isBusy(): boolean {
+    return this.#waiting.length > 0;
   }
 
   /** Sends a request. The server answers requests in the order in which they were sent. @throws EngineUnavailableError */
@@ -130,6 +138,7 @@ export class ZooKeeperConnection {
 
   /** Handles a message from the server. @throws RangeError if the message is not valid. */
   receive(payload: Buffer): void {
+    this.lastAnswer.heard();
     const body = new JuteReader(payload);
     const xid = body.int();
     const zxid = body.long();

@@ -1,3 +1,4 @@
+import { tokenAt } from '../../clock-token.ts';
 import { StoreCorruptError } from '../../errors.ts';
 import type { Version } from '../engine.ts';
 import { checkVersionFloor, wholeNumber } from '../versions.ts';
@@ -18,11 +19,14 @@ interface Period {
   readonly offset: bigint;
 }
 
-/** The data of the node `floor` in a new store. The offset is 0 at first. */
-export const FIRST_FLOOR = Buffer.from(JSON.stringify({ offset: '0', past: [] }));
+/** The data of the node `floor` in a new store, whose versions start at the clock. @param zxid the latest transaction. */
+export function firstFloor(wallMs: number, zxid: bigint): Buffer {
+  const offset = tokenAt(wallMs) - zxid;
+  return Buffer.from(JSON.stringify({ offset: `${offset > 0n ? offset : 0n}`, past: [] }));
+}
 
 /**
- * Converts ZooKeeper's transaction ids (zxid) to versions. A version is the id plus an offset, which is 0 at first. To raise the
+ * Converts ZooKeeper's transaction ids (zxid) to versions. A version is the id plus an offset. To raise the
  * version, Pawl stores a higher offset for later transactions. Versions of earlier transactions do not change.
  */
 export class Floor {

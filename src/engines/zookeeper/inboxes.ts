@@ -19,6 +19,8 @@ import {
 
 /** How often to delete messages that no engine will receive any more, in ms. */
 const SWEEP_PERIOD_MS = 30_000;
+/** The first time comes sooner, because no client may live long. */
+const FIRST_SWEEP_MS = 500;
 const SWEEP_PAGE = 500;
 /**
  * The name of a child node that exists while an engine is subscribed to the inbox. It also prevents that ZooKeeper deletes an
@@ -38,6 +40,7 @@ export class Inboxes {
   readonly #removals = new Map<string, Promise<void>>();
   #sweeper: Timer | undefined;
   #ready: Promise<void> = Promise.resolve();
+  #hasSwept = false;
   #closed = false;
 
   /** @param prepared resolves when the ZooKeeper node that contains all inboxes exists. */
@@ -88,9 +91,10 @@ export class Inboxes {
 
   #sweepSoon(): void {
     this.#sweeper ??= this.#clock.setTimer(
-      SWEEP_PERIOD_MS,
+      this.#hasSwept ? SWEEP_PERIOD_MS : FIRST_SWEEP_MS,
       () => {
         this.#sweeper = undefined;
+        this.#hasSwept = true;
         if (this.#closed || this.#inboxes.size === 0) return;
         this.#sweepSoon();
         this.#sweep().catch(leaveToReconnection);

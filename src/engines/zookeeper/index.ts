@@ -28,12 +28,12 @@ export type { Acl } from './protocol.ts';
  * @throws InvalidArgumentError
  */
 export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
-  const { access, clock, root, acl, minTtlMs, maxSessions } = readZooKeeperOptions(options);
+  const { access, clock, root, acl, minTtlMs, maxSessions, readOnly } = readZooKeeperOptions(options);
   const guarantees = zookeeperGuaranteesFor(minTtlMs);
   const main = new MainConnection(access, clock);
   const layout = new Layout(root, acl);
   const counters = new WriteCounters();
-  const prepare = preparingOnce(() => layout.prepare(main));
+  const prepare = preparingOnce(() => layout.prepare(main, readOnly));
   const commits = new Commits({ main, layout, counters, folders: new Folders(main, layout) });
   const onFloor: (floor: Commits['floor']) => void = (floor) => {
     commits.floor = floor;

@@ -1,7 +1,8 @@
-import { StoreCorruptError } from '../../errors.ts';
+import { StoreCorruptError, StoreUnusableError } from '../../errors.ts';
 import { checkFormat } from '../format.ts';
+import { NoStoreError } from '../no-store.ts';
 import { refused } from './failures.ts';
-import { FIRST_FLOOR } from './floor.ts';
+import { firstFloor } from './floor.ts';
 import { deletionsOfGuards } from './legacy/guards.ts';
 import type { MainConnection } from './main-connection.ts';
 import {
@@ -99,15 +100,17 @@ export class Layout {
   /**
    * Creates the nodes that do not exist yet. Several engines may do this at the same time.
    *
-   * @throws StoreVersionError if a newer Pawl created the nodes, StoreCorruptError, EngineUnavailableError
+   * @throws NoStoreError if they are missing but `readOnly`; StoreUnusableError if the client may not read them;
+   * StoreVersionError if a newer Pawl created them; StoreCorruptError, EngineUnavailableError
    */
-  async prepare(main: MainConnection): Promise<void> {
+  async prepare(main: MainConnection, readOnly: boolean): Promise<void> {
     let revision = await this.#revisionOf(main);
     if (revision === undefined) {
+      if (readOnly) throw new NoStoreError(`The ZooKeeper path "${this.root}"`);
       await this.#createAll(main);
       revision = await this.#revisionOf(main);
     }
-    if (revision === 0) await this.#upgrade(main);
+    if (revision === 0) await this.#upgrade(main, readOnly);
   }
 
   /** Checks the format of the data. @returns its revision, or `undefined` if the store is new. */
@@ -115,14 +118,21 @@ export class Layout {
     const [format, revision] = (await main.multiRead([this.#format, this.#revision].map(dataOperation)))
       .results;
     if (format?.code === CODE.noNode) return undefined;
+    // ZooKeeper accepts any password, and then refuses the nodes.
+    if (format?.code === CODE.noAuth)
+      throw new StoreUnusableError(
+        `The ZooKeeper path "${this.root}"`,
+        'this client may not read it. Check the user and the password',
+      );
     if (format?.data === undefined) throw refused(format?.code ?? 0);
     checkFormat(`The ZooKeeper path "${this.root}"`, format.data.toString(), FORMAT);
     return Number(revision?.data?.toString() ?? 0);
   }
 
   /** Makes revision 1, in one transaction. If another engine is faster, the node `revision` exists, and nothing happens. */
-  async #upgrade(main: MainConnection): Promise<void> {
+  async #upgrade(main: MainConnection, readOnly: boolean): Promise<void> {
     const deletions = await deletionsOfGuards(main, this.root, COUNTERS);
+    if (deletions.length === 0 && readOnly) return;
     // Without old counters, only the number is missing. A client that may not write it can use the store anyway.
     if (deletions.length === 0) await main.operate(this.#createRevision(), CODE.nodeExists, CODE.noAuth);
     else await createOnce(main, [this.#createRevision(), ...this.#createCounters(), ...deletions]);
@@ -144,10 +154,11 @@ export class Layout {
       await main.operate(this.create(path), CODE.nodeExists, CODE.noAuth);
       if (at < 0) break;
     }
+    const { zxid } = await main.multiRead([dataOperation(this.root)]);
     await createOnce(main, [
       this.create(this.#format, Buffer.from(`${FORMAT}`)),
       this.#createRevision(),
-      this.create(this.floor, FIRST_FLOOR),
+      this.create(this.floor, firstFloor(main.clock.wallMs(), zxid)),
       ...[this.keys, this.sessions, this.opened, this.inboxes].map((path) => this.create(path)),
       ...this.#createCounters(),
     ]);

@@ -54,7 +54,7 @@ export interface MultiReply {
  * The engine's main connection, for everything except the sessions of lock holders. The first call opens the connection. If it
  * breaks, a new one is opened.
  *
- * The main connection has its own ZooKeeper session, which is renewed automatically. That session keeps no locks alive.
+ * The main connection has its own ZooKeeper session, which is renewed while it is in use. That session keeps no locks alive.
  */
 export class MainConnection {
   readonly clock: Clock;
@@ -65,6 +65,8 @@ export class MainConnection {
   #connection: ZooKeeperConnection | undefined;
   readonly #reconnection: Reconnection<ZooKeeperConnection>;
   #pinger: Timer | undefined;
+  /** Whether a call has come since the last ping. */
+  #wasUsed = false;
   #closed = false;
   #closing: Promise<void> | undefined;
 
@@ -168,7 +170,10 @@ export class MainConnection {
 
   async #connected(): Promise<ZooKeeperConnection> {
     if (this.#closed) throw unavailable('the engine was closed', 'definite');
+    this.#wasUsed = true;
     const connection = this.#connection;
+    if (connection?.lastAnswer.isOld && !(await connection.lastAnswer.isAlive(() => connection.ping())))
+      connection.drop('it does not answer any more');
     // Another connection of this engine may have found out that the server does not answer any more. So do not use this
     // connection again.
     if (connection !== undefined && this.access.servers.isSilent(connection.server))
@@ -230,7 +235,11 @@ export class MainConnection {
 
   #pingAgain(connection: ZooKeeperConnection): void {
     const ping = () => {
-      connection.ping().catch(leaveToReconnection);
+      const isWatching = this.#watchers.size > 0;
+      if (!isWatching && !this.#wasUsed && !connection.isBusy) return connection.drop();
+      // Each request renews the session too.
+      if (isWatching) connection.ping().catch(leaveToReconnection);
+      this.#wasUsed = false;
       this.#pingAgain(connection);
     };
     this.#pinger = this.clock.setTimer(connection.timeoutMs / 3, ping, { keepProcess: false });

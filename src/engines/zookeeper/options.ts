@@ -36,6 +36,8 @@ export interface ZooKeeperEngineOptions {
    * check the servers' setting `maxClientCnxns`.
    */
   readonly maxSessions?: number;
+  /** For a program that only looks. The engine then creates nothing. Default `false`. */
+  readonly readOnly?: boolean;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -46,13 +48,23 @@ export interface CheckedOptions {
   readonly acl: readonly Acl[];
   readonly minTtlMs: number;
   readonly maxSessions: number;
+  readonly readOnly: boolean;
   readonly clock: Clock;
 }
 
 /** Checks the options, and adds the defaults. @throws InvalidArgumentError */
 export function readZooKeeperOptions(options: ZooKeeperEngineOptions): CheckedOptions {
-  checkOptions(options, { connect: 1, auth: 1, acl: 1, tls: 1, minTtlMs: 1, maxSessions: 1, clock: 1 });
-  const { connect, auth, acl, tls, clock = systemClock } = options;
+  checkOptions(options, {
+    connect: 1,
+    auth: 1,
+    acl: 1,
+    tls: 1,
+    minTtlMs: 1,
+    maxSessions: 1,
+    readOnly: 1,
+    clock: 1,
+  });
+  const { connect, auth, acl, tls, readOnly = false, clock = systemClock } = options;
   const { minTtlMs = ZOOKEEPER_MIN_TTL_MS, maxSessions = DEFAULT_MAX_SESSIONS } = options;
   const { servers, path = DEFAULT_PATH } = parseConnect(connect);
   if (auth !== undefined && !(isText(auth?.scheme) && isText(auth.credentials))) {
@@ -74,6 +86,7 @@ export function readZooKeeperOptions(options: ZooKeeperEngineOptions): CheckedOp
     acl: acl ?? [{ permissions: ALL_PERMISSIONS, ...own }],
     minTtlMs,
     maxSessions,
+    readOnly,
     clock,
   };
 }

@@ -1,0 +1,72 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { tokenAt } from '../../src/clock-token.ts';
+import { etcdEngine } from '../../src/engines/etcd/index.ts';
+import { NoStoreError } from '../../src/engines/no-store.ts';
+import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
+import { mustCommit, put, valueAt } from '../../src/testing/conformance/subject.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { EtcdServer, gateway, haveEtcd } from './etcd-server.ts';
+import { clockBut, HOUR_MS } from './expired-session-checks.ts';
+import { haveZooKeeper, ZooKeeperServer } from './zookeeper-server.ts';
+
+const STORES = [
+  {
+    name: 'etcd',
+    have: haveEtcd,
+    server: new EtcdServer(),
+    today: etcdEngine,
+    optionsOf: ({ endpoints }, prefix) => ({ endpoints, prefix }),
+  },
+  {
+    name: 'zookeeper',
+    have: haveZooKeeper,
+    server: new ZooKeeperServer(),
+    today: zookeeperEngine,
+    optionsOf: ({ port }, path) => ({ connect: `127.0.0.1:${port}/${path}` }),
+  },
+].filter(({ have }) => have());
+
+describe.each(STORES)('a store of $name', ({ name, server, today, optionsOf }) => {
+  beforeAll(() => server.start(), 120_000);
+  afterAll(() => server.stop());
+  const open = async (place: string, more = {}, make = today) => {
+    const engine = await make({ ...optionsOf(server, place), ...more });
+    onTestFinished(() => engine.close());
+    return engine;
+  };
+  const openOld = async (place: string) =>
+    open(place, {}, (await PREVIOUS.load(`pawl/engines/${name}`))[`${name}Engine`]);
+  const next = (engine) => mustCommit(engine, put('a', '1'));
+
+  it('S1, U3: starts at the clock, and then counts, also for the previous release', async () => {
+    const least = tokenAt(Date.now());
+    const first = await next(await open('new'));
+    expect(first).toSatisfy((version) => version > least && version < tokenAt(Date.now() + 1000));
+    const second = await next(await openOld('new'));
+    const third = await next(await open('new', { clock: clockBut({ wallMs: () => Date.now() + HOUR_MS }) }));
+    for (const step of [second - first, third - second]) expect(step > 0n && step < 100n).toBe(true);
+  });
+
+  it('S1, U2: of the previous release goes on counting', async () => {
+    const first = await next(await openOld('old'));
+    expect((await next(await open('old'))) - first).toSatisfy((step) => step > 0n && step < 100n);
+  });
+
+  it.runIf(name === 'etcd')(
+    'S1: whose keys were deleted starts at the clock again for a running engine',
+    async () => {
+      const engine = await open('gone');
+      const before = await next(engine);
+      await gateway(server, 'kv/deleterange', { key: btoa('gone/'), range_end: btoa('gone0') });
+      expect(await valueAt(engine, 'a')).toBeUndefined();
+      expect(await next(engine)).toBeGreaterThan(before);
+    },
+  );
+
+  it('is not created by an engine that only looks', async () => {
+    const look = async () => valueAt(await open('looked-at', { readOnly: true }), 'a');
+    for (const _ of [1, 2]) await expect(look()).rejects.toThrow(NoStoreError);
+    await next(await open('looked-at'));
+    expect(await look()).toBe('1');
+  });
+});
