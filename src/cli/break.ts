@@ -2,7 +2,7 @@ import { hostname, userInfo } from 'node:os';
 import { NotHeldError } from '../errors.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
-import { withPawl } from './store.ts';
+import { storeName, withPawl } from './store.ts';
 import { print } from './terminal.ts';
 import { printable, toJson } from './text.ts';
 
@@ -15,7 +15,10 @@ export async function breakLock({ options, positionals }: Parsed<'break'>): Prom
       .breakLock(name, { token, reason, by, ...(slot === undefined ? {} : { slot }) })
       .catch((error: unknown) => {
         if (!(error instanceof NotHeldError)) throw error;
-        throw new NotHeldError(name, `nobody holds it under token ${token}; pawl inspect shows who holds it`);
+        throw new NotHeldError(
+          name,
+          `nobody holds it under token ${token} in ${storeName(options)}; pawl inspect shows who holds it`,
+        );
       });
     if (json) process.stdout.write(toJson({ name, token, reason, by }));
     else

@@ -64,6 +64,12 @@ export const FENCE_COMMANDS = {
         meaning: 'for clean: the store of the locks, as --db of other commands',
       },
       server: { ...server, meaning: 'for clean: a server instead', inPlaceOf: 'locks' },
+      'once-older-than': {
+        type: 'duration',
+        value: 'TIME',
+        meaning:
+          'for clean: also delete the records of once that finished longer ago; their effects can then run again',
+      },
       json,
     },
   },

@@ -2,22 +2,29 @@ import type { JobState } from '../core/jobs.ts';
 import { tickText } from '../core/ticks.ts';
 import { timeText } from '../errors/holder-text.ts';
 import type { LockState } from '../protocol/service.ts';
+import { RAISE_THE_FLOOR, type Trouble } from '../protocol/troubles.ts';
 import { EXIT } from './exit-codes.ts';
+import { withLook } from './look.ts';
 import type { Parsed } from './options.ts';
-import { withPawl } from './store.ts';
+import { storeName } from './store.ts';
 import { paint, widthOf, wrap } from './terminal.ts';
 import { holderText, ownerText, printable, runDuration, shortDuration, toJson } from './text.ts';
 
 /** Runs `pawl inspect`: shows the holders and the queue of one lock. @returns the exit code. */
 export async function inspect({ options, positionals }: Parsed<'inspect'>): Promise<number> {
-  return withPawl(options, async (pawl) => {
-    const state = await pawl.inspect(positionals[0] ?? '');
-    process.stdout.write(options.json ? toJson(state) : describe(state, widthOf(process.stdout)));
+  return withLook(options, async (look) => {
+    const state = await look.inspect(positionals[0] ?? '');
+    const troubles = (await look.troubles([state])).get(state.name) ?? [];
+    if (options.json) process.stdout.write(toJson(troubles.length === 0 ? state : { ...state, troubles }));
+    else {
+      const more = [...troubles.flatMap(troubleLines), `store: ${printable(storeName(options))}`];
+      process.stdout.write(describe(state, more, widthOf(process.stdout)));
+    }
     return EXIT.ok;
   });
 }
 
-function describe(state: LockState, width: number | undefined): string {
+function describe(state: LockState, more: readonly string[], width: number | undefined): string {
   const { name, permits, holders, waiting, waiters, lastBreak, doneTickMs, job } = state;
   const lines: string[] = [];
   if (holders.length === 0) lines.push('free');
@@ -32,7 +39,31 @@ function describe(state: LockState, width: number | undefined): string {
     lines.push(`last broken: token ${token} by ${printable(by)} at ${timeText(atMs)}: ${printable(reason)}`);
   }
   const title = `${paint('bold', printable(name))}${permits === null ? '' : ` (semaphore of ${permits})`}`;
-  return `${[title, ...lines.map((line) => wrap(`  ${line}`, width, 2))].join('\n')}\n`;
+  return `${[title, ...[...lines, ...more].map((line) => wrap(`  ${line}`, width, 2))].join('\n')}\n`;
+}
+
+function troubleLines(trouble: Trouble): string[] {
+  if (trouble.kind === 'behind') {
+    const { token, highest, atMs } = trouble;
+    return [
+      `the store is behind a fence: at ${timeText(atMs)}, the holder's token ${token} was refused, since the fence has ${highest}`,
+      `to cure it, run: ${RAISE_THE_FLOOR}`,
+    ];
+  }
+  if (trouble.kind === 'late') {
+    const { token, ttlMs, leftMs } = trouble;
+    return [
+      `not renewed in time: token ${token} was last renewed ${runDuration(ttlMs - leftMs)} ago, and expires in ${runDuration(leftMs)}`,
+    ];
+  }
+  if (trouble.kind !== 'lost') return [];
+  const { token, owner, atMs, by, refusedAtMs } = trouble;
+  const refused = refusedAtMs === null ? '' : '; its late write was refused';
+  // The line "last broken" tells of a forced release.
+  if (by !== null && refused === '') return [];
+  return [
+    `lost: token ${token} of ${ownerText(owner)} ${by === null ? 'expired' : 'was broken'} at ${timeText(atMs)}${refused}`,
+  ];
 }
 
 function* jobLines({ running, lastRun, overdue, overdueAfterMs }: JobState): Generator<string> {

@@ -2,8 +2,9 @@ import { systemClock } from '../clock.ts';
 import type { EndedRun } from '../core/job-record.ts';
 import type { JobState } from '../core/jobs.ts';
 import { EXIT } from './exit-codes.ts';
+import { withLook } from './look.ts';
 import type { Parsed } from './options.ts';
-import { storeName, withPawl } from './store.ts';
+import { nameStoreBelow, storeName } from './store.ts';
 import { type Cell, type Column, print, tableLines, widthOf } from './terminal.ts';
 import { ownerText, printable, runDuration, shortDuration, toJson } from './text.ts';
 
@@ -19,9 +20,8 @@ const COLUMNS: readonly Column[] = [
 /** Runs `pawl jobs`: lists the scheduled jobs with their last runs. @returns the exit code. */
 export async function jobs({ options, positionals }: Parsed<'jobs'>): Promise<number> {
   const [prefix = ''] = positionals;
-  return withPawl(options, async (pawl) => {
-    const states: JobState[] = [];
-    for await (const state of pawl.jobs(prefix)) states.push(state);
+  return withLook(options, async (look) => {
+    const states = await look.jobs(prefix);
     if (options.json) process.stdout.write(toJson(states));
     else if (states.length === 0) {
       const which = prefix === '' ? 'No job' : `No job whose name begins with "${printable(prefix)}"`;
@@ -29,6 +29,7 @@ export async function jobs({ options, positionals }: Parsed<'jobs'>): Promise<nu
     } else {
       const rows = states.map((state) => rowOf(state, systemClock.wallMs()));
       process.stdout.write(`${tableLines(COLUMNS, rows, widthOf(process.stdout)).join('\n')}\n`);
+      nameStoreBelow(options);
     }
     return EXIT.ok;
   });

@@ -1,4 +1,5 @@
 import type { LockState } from '../protocol/service.ts';
+import type { Trouble } from '../protocol/troubles.ts';
 import { type Cell, type Column, tableLines } from './terminal.ts';
 import { ownerText, printable, shortDuration } from './text.ts';
 
@@ -10,10 +11,15 @@ export interface LockTableOptions {
   readonly nowMs: number;
   /** How often each lock was granted per second, as text. If this is missing, the table has no such column. */
   readonly rates?: ReadonlyMap<string, string> | undefined;
+  /** Why locks need attention, by name. */
+  readonly troubles?: ReadonlyMap<string, readonly Trouble[]> | undefined;
 }
 
 /** The locks as a table: one line with the titles of the columns, and one line for each lock. */
-export function lockTable(states: readonly LockState[], { width, nowMs, rates }: LockTableOptions): string[] {
+export function lockTable(
+  states: readonly LockState[],
+  { width, nowMs, rates, troubles }: LockTableOptions,
+): string[] {
   const columns: Column[] = [
     { head: 'LOCK', mayCut: true },
     { head: 'TOKEN', align: 'right' },
@@ -30,15 +36,18 @@ export function lockTable(states: readonly LockState[], { width, nowMs, rates }:
       first === undefined ? '' : shortDuration(nowMs - first.sinceMs),
       waiting === 0 ? '0' : { text: String(waiting), style: 'yellow' },
       ...(rates === undefined ? [] : [rates.get(name) ?? '0']),
-      holdersCell(holders),
+      holdersCell(holders, troubles?.get(name) ?? []),
     ];
   });
   return tableLines(columns, rows, width);
 }
 
-function holdersCell([first, ...others]: LockState['holders']): Cell {
+function holdersCell([first, ...others]: LockState['holders'], troubles: readonly Trouble[]): Cell {
   if (first === undefined) return { text: 'free', style: 'dim' };
   const more = others.length === 0 ? '' : ` and ${others.length} more`;
   const text = `${ownerText(first.owner)}${more}`;
-  return first.lockDelay ? { text: `lost, may still write: ${text}`, style: 'red' } : text;
+  if (first.lockDelay) return { text: `lost, may still write: ${text}`, style: 'red' };
+  return troubles.some(({ kind }) => kind === 'late')
+    ? { text: `not renewed in time: ${text}`, style: 'yellow' }
+    : text;
 }

@@ -1,23 +1,28 @@
 import { systemClock } from '../clock.ts';
-import type { LockState } from '../protocol/service.ts';
 import { EXIT } from './exit-codes.ts';
 import { lockTable } from './lock-table.ts';
+import { withLook } from './look.ts';
 import type { Parsed } from './options.ts';
-import { storeName, withPawl } from './store.ts';
+import { nameStoreBelow, storeName } from './store.ts';
 import { print, widthOf } from './terminal.ts';
 import { printable, toJson } from './text.ts';
 
 /** Runs `pawl ls`: lists the locks in use. @returns the exit code. */
 export async function ls({ options, positionals }: Parsed<'ls'>): Promise<number> {
   const [prefix = ''] = positionals;
-  return withPawl(options, async (pawl) => {
-    const states: LockState[] = [];
-    for await (const state of pawl.list(prefix)) states.push(state);
+  return withLook(options, async (look) => {
+    const states = await look.locks(prefix);
     if (options.json) process.stdout.write(toJson(states));
     else if (states.length === 0) print(`${noLock(prefix, storeName(options))}\n`);
     else {
-      const lines = lockTable(states, { width: widthOf(process.stdout), nowMs: systemClock.wallMs() });
+      const troubles = await look.troubles(states.filter(({ holders }) => holders.length > 0));
+      const lines = lockTable(states, {
+        width: widthOf(process.stdout),
+        nowMs: systemClock.wallMs(),
+        troubles,
+      });
       process.stdout.write(`${lines.join('\n')}\n`);
+      nameStoreBelow(options);
     }
     return EXIT.ok;
   });

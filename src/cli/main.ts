@@ -22,6 +22,7 @@ const RUN: { readonly [C in CommandName]: (parsed: Parsed<C>) => Promise<number>
   engines: async (parsed) => (await import('./engines.ts')).engines(parsed),
   migrate: async (parsed) => (await import('./migrate.ts')).migrate(parsed),
   'token-floor': async (parsed) => (await import('./token-floor.ts')).tokenFloor(parsed),
+  move: async (parsed) => (await import('./move.ts')).move(parsed),
   serve: async (parsed) => (await import('./serve.ts')).serve(parsed),
   token: async (parsed) => (await import('./token.ts')).token(parsed),
   top: async (parsed) => (await import('./top.ts')).top(parsed),

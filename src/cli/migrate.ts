@@ -1,17 +1,66 @@
+import { messageOf } from '../engines/failures.ts';
 import { EXIT } from './exit-codes.ts';
+import type { GuardedDatabase } from './fence/guarded-database.ts';
 import type { Parsed } from './options.ts';
-import { withStore } from './store.ts';
-import { toJson } from './text.ts';
+import { storeName, withStore } from './store.ts';
+import { print } from './terminal.ts';
+import { printable, toJson } from './text.ts';
 
-/** Runs `pawl migrate`: creates the tables of a store, or updates them to this version. @returns the exit code. */
+/** The stores that can hold the user's data too, and whose accounts may lack the right to create tables. */
+const DATABASES = ['postgres', 'mysql', 'mongodb'];
+
+const PARTS: Readonly<Record<string, (database: GuardedDatabase) => Promise<unknown>>> = {
+  fence: (database) => database.migrate(),
+  once: async (database) => (await database.once()).unfinished(),
+};
+
+/** Runs `pawl migrate`: creates the tables of a store, a fence and `once`, or updates them to this version. @returns the exit code. */
 export async function migrate({ options }: Parsed<'migrate'>): Promise<number> {
-  return withStore(options.db, async (_pawl, engine) => {
+  const { db, json } = options;
+  const name = await withStore(db, async (_pawl, engine) => {
     // Some stores create their tables only when they are first used. So read an entry.
     await engine.read({ keys: ['lock/'], ranges: [] });
-    const { engine: name } = engine.guarantees;
-    process.stdout.write(
-      options.json ? toJson({ engine: name, ready: true }) : `The ${name} store is ready.\n`,
-    );
-    return EXIT.ok;
+    return engine.guarantees.engine;
   });
+  const parts = db !== undefined && DATABASES.includes(name) ? await prepareParts(db) : {};
+  const ready = ['locks', ...Object.keys(parts).filter((part) => parts[part])];
+  if (json) process.stdout.write(toJson({ engine: name, ready: true, ...parts }));
+  else
+    print(
+      `The ${name} store is ready.\nPrepared in ${printable(storeName({ db, server: undefined }))}: ${ready.join(', ')}.\n`,
+    );
+  return EXIT.ok;
+}
+
+/**
+ * An account that may create only the store gets a warning, since its programs may need nothing else.
+ *
+ * @returns for each part, whether it is ready
+ */
+async function prepareParts(db: string): Promise<Record<string, boolean>> {
+  const { withDatabase } = await import('./fence/with-database.ts');
+  const ready: Record<string, boolean> = {};
+  for (const [part, prepare] of Object.entries(PARTS)) {
+    try {
+      await withDatabase(db, undefined, prepare);
+      ready[part] = true;
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      ready[part] = false;
+      print(
+        `pawl: This account may not create the tables for "${part}". ${printable(messageOf(error))}\n`,
+        process.stderr,
+      );
+    }
+  }
+  return ready;
+}
+
+/** The codes of Postgres, MySQL and MongoDB for a missing right. */
+const DENIED: readonly unknown[] = ['42501', 'ER_TABLEACCESS_DENIED_ERROR', 'ER_DBACCESS_DENIED_ERROR', 13];
+
+function isDenied(error: unknown): boolean {
+  if (typeof error !== 'object' || error === null) return false;
+  const { code, cause } = error as { code?: unknown; cause?: unknown };
+  return DENIED.includes(code) || isDenied(cause);
 }

@@ -25,30 +25,52 @@ export const COMMANDS = {
     },
   },
   migrate: {
-    meaning: 'create or upgrade the tables of a store',
+    meaning: 'create or upgrade the tables of a store, a fence and once',
     details:
-      'Needed only if the account of your application may not create tables. Run it with one that may.',
+      'Needed only if the account of your application may not create tables. Run it with one that may. ' +
+      'If your data is in another database than the locks, run it for both.',
     positionals: [],
     examples: ['pawl migrate --db locks.db'],
     exits: ['unavailable'],
     options: { json, db },
   },
   'token-floor': {
-    meaning: 'raise all future tokens, after the restore of a backup',
+    meaning: 'raise all future tokens, if the store is behind a fence',
     details:
-      'A restored store would grant old tokens again, and fences would refuse them. Pass the highest token that the errors name.',
+      'After a restore or a copy of the data, a fence may know higher tokens than the store, and then refuses all writes. ' +
+      'Pass the database of the fence as --from. For any other fence, pass its highest token as --at-least.',
     positionals: [],
     examples: ['pawl token-floor --at-least 1000000'],
     exits: ['unavailable'],
     options: {
-      'at-least': {
-        type: 'token',
-        value: 'N',
-        required: true,
-        meaning: 'all later tokens are higher than N',
+      from: {
+        type: 'text',
+        value: 'DATABASE',
+        meaning:
+          'all later tokens are higher than those of the fence in this database: a SQLite file, postgres://…, mysql://…, mongodb://… or redis://…',
       },
+      fence: {
+        type: 'text',
+        value: 'NAME',
+        meaning: 'the schema, table, collection or key prefix of that fence',
+        otherwise: 'pawl_fence, in Redis pawl-fence',
+      },
+      'at-least': { type: 'token', value: 'N', meaning: 'all later tokens are higher than N' },
       json,
       db,
+    },
+  },
+  move: {
+    meaning: 'let a new store take over the tokens and jobs of an old one',
+    details:
+      'Stop all programs that use the old store, run pawl move, and start them with the new address. ' +
+      'It refuses while a lock of the old store is held. It deletes nothing, and you can run it again, or the other way round.',
+    positionals: [],
+    exits: ['unavailable', 'notAcquired'],
+    options: {
+      from: { type: 'text', value: 'STORE', required: true, meaning: 'the old store' },
+      to: { type: 'text', value: 'STORE', required: true, meaning: 'the new store' },
+      json,
     },
   },
   advise: {

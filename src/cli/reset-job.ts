@@ -1,7 +1,7 @@
 import { tickText } from '../core/ticks.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
-import { withPawl } from './store.ts';
+import { storeName, withPawl } from './store.ts';
 import { print } from './terminal.ts';
 import { printable, toJson } from './text.ts';
 
@@ -14,6 +14,9 @@ export async function resetJob({ options, positionals }: Parsed<'reset-job'>): P
     tick === undefined ? 'none' : tickText(tick),
   );
   if (json) process.stdout.write(toJson({ name, previousTickMs, doneTickMs }));
-  else print(`The last done tick of "${printable(name)}" was ${was}, and is ${is}.\n`);
+  else
+    print(
+      `The last done tick of "${printable(name)}" was ${was}, and is ${is}, in ${printable(storeName(options))}.\n`,
+    );
   return EXIT.ok;
 }

@@ -10,6 +10,8 @@ import { openStore } from '../engines/store-address.ts';
 import { withoutPassword } from '../errors/passwords.ts';
 import { StoreUnusableError } from '../errors.ts';
 import { isServer, readAddress, urlsIn } from '../input/address.ts';
+import { print } from './terminal.ts';
+import { printable } from './text.ts';
 import { UsageError } from './usage-error.ts';
 
 /** Says where a command finds the locks: in a store (`db`), or at a server (`server`). */
@@ -34,7 +36,7 @@ export async function withStore<T>(
 }
 
 /** Refuses the address of a server in `--db`, because users confuse `--db` and `--server`. @throws UsageError */
-function refuseServer(db: string): void {
+export function refuseServer(db: string): void {
   if (/^[\w.-]+:\d{1,5}$/.test(db) && !existsSync(db))
     throw new UsageError(
       `"${db}" lacks its scheme. Write: --server http://${db}, or for a store, for example, --db redis://${db}`,
@@ -60,8 +62,24 @@ export async function withPawl<T>({ db, server }: Place, work: (pawl: Pawl) => P
 /** The name of a store or server for messages: the full path of a file, or an address without its password. */
 export function storeName({ db, server }: Place): string {
   if (server !== undefined) return urlsIn(server).map(withoutPassword).join(',');
-  const address = readAddress('address', db ?? defaultPath());
+  const address = readAddress('address', db ?? defaultFile());
   return address.scheme === undefined ? resolve(address.path) : withoutPassword(address.url);
+}
+
+/** Names the store below a table, for a reader at a terminal. Scripts get only the table. */
+export function nameStoreBelow(place: Place): void {
+  if (process.stderr.isTTY) print(`In ${printable(storeName(place))}\n`, process.stderr);
+}
+
+/** The path of the default store. */
+export function defaultFile(): string {
+  const given = process.env.XDG_STATE_HOME ?? '';
+  try {
+    // The XDG standard says: ignore `XDG_STATE_HOME` if it is a relative path.
+    return join(isAbsolute(given) ? given : join(homedir(), '.local', 'state'), 'pawl', 'pawl.db');
+  } catch (cause) {
+    throw noDefault(cause);
+  }
 }
 
 /**
@@ -71,15 +89,16 @@ export function storeName({ db, server }: Place): string {
  * @throws StoreUnusableError if the folder cannot be created.
  */
 export function defaultPath(): string {
-  const given = process.env.XDG_STATE_HOME ?? '';
+  const path = defaultFile();
   try {
-    // The XDG standard says: ignore `XDG_STATE_HOME` if it is a relative path.
-    const state = isAbsolute(given) ? given : join(homedir(), '.local', 'state');
-    const path = join(state, 'pawl', 'pawl.db');
     mkdirSync(dirname(path), { recursive: true });
     return path;
   } catch (cause) {
-    const detail = `its directory cannot be made (${messageOf(cause)}); name another by --db`;
-    throw new StoreUnusableError('The default database', detail, { cause });
+    throw noDefault(cause);
   }
+}
+
+function noDefault(cause: unknown): StoreUnusableError {
+  const detail = `its directory cannot be made (${messageOf(cause)}); name another by --db`;
+  return new StoreUnusableError('The default database', detail, { cause });
 }

@@ -1,22 +1,64 @@
+import { StoreUnusableError } from '../errors.ts';
+import { readAddress } from '../input/address.ts';
+import { forgetBehindNotes } from '../node/refusals.ts';
+import type { Token } from '../token.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
-import { withStore } from './store.ts';
-import { toJson } from './text.ts';
+import { storeName, withStore } from './store.ts';
+import { print } from './terminal.ts';
+import { printable, toJson } from './text.ts';
+import { UsageError } from './usage-error.ts';
 
 /**
- * Runs `pawl token-floor`: makes all later tokens higher than a given number. Users need this after they restore an old backup.
+ * Runs `pawl token-floor`: makes all later tokens higher than a number, or than all tokens of a fence.
  *
  * @returns the exit code.
  */
 export async function tokenFloor({ options }: Parsed<'token-floor'>): Promise<number> {
-  const { 'at-least': floor, json, db } = options;
+  const { 'at-least': atLeast, from, fence, json, db } = options;
+  if (from === undefined && fence !== undefined) throw new UsageError('--fence needs --from.');
+  const floor = from === undefined ? atLeast : higher(await tokenOfFence(from, fence), atLeast);
+  if (floor === undefined)
+    throw new UsageError('--at-least is missing. Give it, or the database of the fence as --from.');
   return withStore(db, async (_pawl, engine) => {
     const before = await engine.raiseVersion(floor);
-    const raised = before <= floor;
-    const text = raised
-      ? `Raised from ${before}: every later token is higher than ${floor}.\n`
-      : `Nothing to raise: later tokens are higher than ${before} already.\n`;
-    process.stdout.write(json ? toJson({ before, above: raised ? floor : before }) : text);
+    const above = higher(before, floor);
+    const [left] = await forgetBehindNotes(engine, above);
+    const store = printable(storeName({ db, server: undefined }));
+    if (json) process.stdout.write(toJson({ before, above }));
+    else if (before > floor)
+      print(`Nothing to raise: later tokens are higher than ${before} already, in ${store}.\n`);
+    else
+      print(
+        `Raised from ${before}: every later token is higher than ${floor}, in ${store}. Present holders must acquire their locks again.\n`,
+      );
+    if (left !== undefined)
+      print(
+        `pawl: A fence has refused the lock "${printable(left.name)}" with the still higher token ${left.highest}. Run this command for that fence too.\n`,
+        process.stderr,
+      );
     return EXIT.ok;
   });
+}
+
+function higher(one: Token, other: Token | undefined): Token {
+  return other !== undefined && other > one ? other : one;
+}
+
+async function tokenOfFence(address: string, fence: string | undefined): Promise<Token> {
+  const place = readAddress('from', address);
+  const reached =
+    place.scheme === 'redis' || place.scheme === 'rediss'
+      ? await (await import('./fence/redis.ts')).reachedInRedis(place, fence)
+      : await (await import('./fence/with-database.ts')).withDatabase(
+          address,
+          fence,
+          (database) => database.reached(),
+          'from',
+        );
+  if (reached > 0n) return reached;
+  throw new StoreUnusableError(
+    storeName({ db: address, server: undefined }),
+    'it has no fence with a token. Check --from, and name a fence of another name with --fence. If the tokens are in a column or a document, pass the highest as --at-least',
+  );
 }

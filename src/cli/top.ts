@@ -1,9 +1,10 @@
 import { type Clock, sleep, systemClock } from '../clock.ts';
 import type { LockState } from '../protocol/service.ts';
 import { EXIT } from './exit-codes.ts';
-import { lockTable } from './lock-table.ts';
+import { type LockTableOptions, lockTable } from './lock-table.ts';
+import { withLook } from './look.ts';
 import type { Parsed } from './options.ts';
-import { storeName, withPawl } from './store.ts';
+import { storeName } from './store.ts';
 import { cut, widthOf } from './terminal.ts';
 import { printable } from './text.ts';
 
@@ -29,7 +30,7 @@ const CHECK_EVERY_MS = 100;
 export async function top({ options, positionals }: Parsed<'top'>): Promise<number> {
   const { every: everyMs, once, count = Number.POSITIVE_INFINITY } = options;
   const { stdout } = process;
-  return withPawl(options, async (pawl) => {
+  return withLook(options, async (look) => {
     let left = once ? 1 : count;
     const stop = () => {
       left = 0;
@@ -38,18 +39,15 @@ export async function top({ options, positionals }: Parsed<'top'>): Promise<numb
     process.once('SIGTERM', stop);
     // The output has an error when the program that reads it has ended.
     stdout.once('error', stop);
-    const list = async () => {
-      const states: LockState[] = [];
-      for await (const state of pawl.list(positionals[0] ?? '')) states.push(state);
-      return states;
-    };
-    const show = (states: readonly LockState[], counted: ReadonlyMap<string, string> | undefined) => {
+    const list = () => look.locks(positionals[0] ?? '');
+    const show = async (states: readonly LockState[], counted: ReadonlyMap<string, string> | undefined) => {
       // The first screen does not know yet how often locks are granted. An empty column keeps the other columns in place until
       // then.
       const rates = counted ?? (once ? undefined : new Map(states.map(({ name }) => [name, ''])));
       const width = widthOf(stdout);
       const rows = width === undefined ? states.length : Math.max(1, (stdout.rows || 24) - OTHER_LINES);
       const lines = screen(states, {
+        troubles: await look.troubles(busiestOf(states, rows)),
         width,
         rows,
         rates,
@@ -78,7 +76,7 @@ export async function follow(
   clock: Clock,
   everyMs: number,
   list: () => Promise<readonly LockState[]>,
-  show: (states: readonly LockState[], rates: ReadonlyMap<string, string> | undefined) => void,
+  show: (states: readonly LockState[], rates: ReadonlyMap<string, string> | undefined) => unknown,
   goesOn: () => boolean,
 ): Promise<void> {
   const counter = new GrantCounter();
@@ -90,7 +88,7 @@ export async function follow(
     const nowMs = clock.monotonicMs();
     counter.look(states, nowMs);
     if (nowMs >= showAtMs) {
-      show(states, counter.take(nowMs));
+      await show(states, counter.take(nowMs));
       showAtMs = nowMs + everyMs;
     }
     // The estimate must not follow one slow reading, such as the first. Otherwise the next pause would be long, and grants would
@@ -109,9 +107,23 @@ interface ScreenOptions {
   /** How many locks to show. */
   readonly rows: number;
   readonly rates: ReadonlyMap<string, string> | undefined;
+  readonly troubles?: LockTableOptions['troubles'];
   readonly store: string;
   /** The current time, in ms since the epoch. */
   readonly nowMs: number;
+}
+
+/** The first `most` locks in use, the longest queue first. */
+function busiestOf(states: readonly LockState[], most: number): LockState[] {
+  return states
+    .filter(isInUse)
+    .sort((a, b) => b.waiting - a.waiting || (a.name < b.name ? -1 : 1))
+    .slice(0, most);
+}
+
+/** A job is listed also while nobody runs it. */
+function isInUse({ holders, waiting }: LockState): boolean {
+  return holders.length + waiting > 0;
 }
 
 /** The lines of one screen of `pawl top`. The locks with the longest queues come first. */
@@ -119,12 +131,11 @@ export function screen(states: readonly LockState[], options: ScreenOptions): st
   const { width, rows, store } = options;
   const held = states.filter(({ holders }) => holders.length > 0).length;
   const waiting = states.reduce((sum, state) => sum + state.waiting, 0);
-  const locks = states.length === 1 ? '1 lock' : `${states.length} locks`;
+  const inUse = states.filter(isInUse).length;
+  const locks = inUse === 1 ? '1 lock' : `${inUse} locks`;
   const title = `pawl top: ${locks} in use, ${held} held, ${waiting} waiting in ${printable(store)}`;
-  const busiest = states
-    .toSorted((a, b) => b.waiting - a.waiting || (a.name < b.name ? -1 : 1))
-    .slice(0, rows);
-  const hidden = states.length - busiest.length;
+  const busiest = busiestOf(states, rows);
+  const hidden = inUse - busiest.length;
   return [
     width === undefined ? title : cut(title, width),
     '',

@@ -14,7 +14,7 @@ const UNSEEN_MS = 1000;
 
 export async function* listLocks(
   clock: Clock,
-  service: LockService,
+  service: Pick<LockService, 'ask'>,
   prefix: string,
 ): AsyncGenerator<LockState, void, void> {
   if (prefix !== '') checkName(prefix, 'prefix');
@@ -29,7 +29,7 @@ export async function* listLocks(
 
 export async function* listJobs(
   clock: Clock,
-  service: LockService,
+  service: Pick<LockService, 'ask'>,
   prefix: string,
 ): AsyncGenerator<JobState, void, void> {
   if (prefix !== '') checkName(prefix, 'prefix');

@@ -15,11 +15,16 @@ export interface OpenedStore {
   close(): Promise<void>;
 }
 
+/** With `readOnly`, the engine creates and writes nothing. */
+interface Access {
+  readonly readOnly?: boolean;
+}
+
 /** The stores that have a URL. `form` is shown in errors and in the help. */
 const STORES: readonly {
   readonly schemes: readonly string[];
   readonly form: string;
-  open(address: UrlAddress): Promise<OpenedStore>;
+  open(address: UrlAddress, access: Access): Promise<OpenedStore>;
 }[] = [
   { schemes: ['postgres', 'postgresql'], form: 'postgres://…', open: openPostgres },
   { schemes: ['mysql', 'mariadb'], form: 'mysql://…, mariadb://…', open: openMysql },
@@ -38,7 +43,7 @@ export const ADDRESS_FORMS = `a file, or ${STORES.map(({ form }) => form).join('
  * @throws InvalidArgumentError if the address has no known form; StoreUnusableError if the driver is not installed; and what the
  * engine throws.
  */
-export async function openStore(text: string): Promise<OpenedStore> {
+export async function openStore(text: string, access: Access = {}): Promise<OpenedStore> {
   const address = readAddress('address', text);
   if (address.scheme === undefined) {
     const { sqliteEngine } = await import('./sqlite/index.ts');
@@ -46,7 +51,7 @@ export async function openStore(text: string): Promise<OpenedStore> {
   }
   const store = STORES.find(({ schemes }) => schemes.includes(address.scheme));
   if (store === undefined) throw wrongAddress('address', ADDRESS_FORMS, address.url);
-  return store.open(address);
+  return store.open(address, access);
 }
 
 function alone(engine: Engine): OpenedStore {
@@ -61,39 +66,43 @@ async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
   return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
 }
 
-async function openMysql({ url }: UrlAddress): Promise<OpenedStore> {
+async function openMysql({ url }: UrlAddress, access: Access): Promise<OpenedStore> {
   warnOfIgnoredParameters('mysql', url);
-  return alone(await (await import('./mysql/index.ts')).mysqlEngine({ client: url }));
+  return alone(await (await import('./mysql/index.ts')).mysqlEngine({ client: url, ...access }));
 }
 
-async function openMongodb(address: UrlAddress): Promise<OpenedStore> {
+async function openMongodb(address: UrlAddress, access: Access): Promise<OpenedStore> {
   const { clientFor } = await import('./mongodb/from-address.ts');
   const { mongodbEngine } = await import('./mongodb/index.ts');
   const client = await clientFor('address', address);
   if (!/:\/\/[^/]*\/test(\?|$)/.test(address.url)) warnOfMongodbDatabase(client.db().databaseName);
-  return alone(await mongodbEngine({ client }));
+  return alone(await mongodbEngine({ client, ...access }));
 }
 
-async function openRedis(address: UrlAddress): Promise<OpenedStore> {
+async function openRedis(address: UrlAddress, access: Access): Promise<OpenedStore> {
   warnOfIgnoredParameters('redis', address.url);
-  return (await import('./redis/from-address.ts')).openRedis(address);
+  return (await import('./redis/from-address.ts')).openRedis(address, access);
 }
 
-async function openEtcd({ url }: UrlAddress): Promise<OpenedStore> {
+async function openEtcd({ url }: UrlAddress, access: Access): Promise<OpenedStore> {
   const { scheme, user, password, hosts, path } = addressParts(url);
   const { etcdEngine } = await import('./etcd/index.ts');
   const endpoints = hosts.map((host) => `${scheme === 'etcds' ? 'https' : 'http'}://${host}`);
   const account = user === undefined ? {} : { user, password: password ?? '' };
-  return alone(await etcdEngine({ endpoints, ...account, ...(path === '' ? {} : { prefix: path }) }));
+  return alone(
+    await etcdEngine({ endpoints, ...access, ...account, ...(path === '' ? {} : { prefix: path }) }),
+  );
 }
 
-async function openZookeeper({ url }: UrlAddress): Promise<OpenedStore> {
+async function openZookeeper({ url }: UrlAddress, access: Access): Promise<OpenedStore> {
   const { user, password, hosts, path, minTtlMs } = addressParts(url);
   const { zookeeperEngine } = await import('./zookeeper/index.ts');
   const connect = `${hosts.join(',')}${path === '' ? '' : `/${path}`}`;
   const auth =
     user === undefined ? {} : { auth: { scheme: 'digest', credentials: `${user}:${password ?? ''}` } };
-  return alone(zookeeperEngine({ connect, ...auth, ...(minTtlMs === undefined ? {} : { minTtlMs }) }));
+  return alone(
+    zookeeperEngine({ connect, ...access, ...auth, ...(minTtlMs === undefined ? {} : { minTtlMs }) }),
+  );
 }
 
 /** The parts of an address of an etcd or ZooKeeper store. */

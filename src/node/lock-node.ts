@@ -21,15 +21,14 @@ import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, Reply, SignGrant } from '../protocol/service.ts';
 import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
 import { Committer } from './committer.ts';
-import { findHolder, holderState, inspectLock, listLocks, positionOf } from './inspection.ts';
-import { listJobs } from './jobs.ts';
+import { findHolder, holderState, positionOf } from './inspection.ts';
 import { Listening } from './listening.ts';
 import { OwnSessions } from './own-sessions.ts';
+import { answerQuestion } from './questions.ts';
 import { RefusalHistory } from './refusals.ts';
 import { Renewals } from './renewals.ts';
 import { SessionCleanup } from './session-cleanup.ts';
 import { newSessionId, type SessionLabel, ttlOf } from './session-ids.ts';
-import { readTroubles } from './troubles.ts';
 import { WaitingRoom } from './waiting-room.ts';
 
 export interface LockNodeOptions {
@@ -196,15 +195,10 @@ export class LockNode implements LockService {
       case 'noteRefusal':
         return this.#refusals.note(call, this.#clock.wallMs());
       case 'troubles':
-        return readTroubles(engine, call.names, this.#clock.wallMs());
       case 'inspect':
-        return inspectLock(engine, call.name, this.#clock.wallMs());
-      case 'list': {
-        const locks = await listLocks(engine, call, this.#clock.wallMs());
-        return { locks, more: locks.length === call.limit };
-      }
+      case 'list':
       case 'jobs':
-        return listJobs(engine, call, this.#clock.wallMs());
+        return answerQuestion(engine, call, this.#clock);
       case 'position':
         return positionOf(engine, call, call.name);
     }

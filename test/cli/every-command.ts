@@ -15,7 +15,8 @@ export async function everyCommandWorks(
 ): Promise<void> {
   expect(await bench.run('migrate', '--db', address)).toMatchObject({
     code: 0,
-    stdout: `The ${name} store is ready.\n`,
+    stdout: expect.stringContaining(`The ${name} store is ready.\n`),
+    stderr: '',
   });
   const run = await bench.run('run', 'deploy', '--db', address, '--', 'sh', '-c', 'echo "$PAWL_TOKEN"');
   expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringMatching(/^\d+\n$/) });

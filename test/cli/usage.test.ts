@@ -177,7 +177,7 @@ describe('the database', () => {
   it('that cannot be in the state directory: exit 69 and a code', async () => {
     writeFileSync(bench.path('state'), 'no directory');
     const env = { PAWL_DB: undefined, XDG_STATE_HOME: bench.path('state') };
-    const { code, stderr } = await bench.start(['ls', '--json'], env).ended;
+    const { code, stderr } = await bench.start(['migrate', '--json'], env).ended;
     expect(JSON.parse(stderr)).toMatchObject({ error: { code: 'PAWL_STORE_UNUSABLE' } });
     expect(code).toBe(69);
   });

@@ -1,10 +1,10 @@
 import type { GuardMode, GuardReport, UnfencedWrites } from '../../fences/guard.ts';
 import { EXIT } from '../exit-codes.ts';
 import type { Parsed } from '../options.ts';
-import { withPawl } from '../store.ts';
 import { print } from '../terminal.ts';
 import { printable, toJson } from '../text.ts';
 import { UsageError } from '../usage-error.ts';
+import { clean } from './clean.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
 import { withDatabase } from './with-database.ts';
 
@@ -42,21 +42,10 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
     };
   },
   clean: (options) => {
-    only('clean', options, []);
-    const { locks, server } = options;
-    if (locks === undefined && server === undefined)
+    only('clean', options, ['once-older-than']);
+    if ((options.locks ?? options.server ?? options['once-older-than']) === undefined)
       throw new UsageError('--locks is missing. Write: pawl fence clean --db DATABASE --locks STORE');
-    return async (database) => {
-      const oldest = await withPawl({ db: locks, server }, (pawl) => pawl.oldestToken());
-      // The tokens of a wrong store may be far higher. Then the fence would refuse every holder of the right store, for ever.
-      const cap = (await database.highest()) + 1n;
-      const below = oldest < cap ? oldest : cap;
-      const removed = await database.forget(below);
-      return {
-        data: { removed, below },
-        text: `The fence forgot ${removed} ${removed === 1 ? 'resource' : 'resources'}. It refuses tokens below ${below} from now on.\n`,
-      };
-    };
+    return (database) => clean(database, options);
   },
 };
 
@@ -104,7 +93,13 @@ function modeOf({ audit, enforce }: Options): GuardMode {
 /** Refuses options that the action does not use, since the user has probably made a mistake. @throws UsageError */
 function only(action: string, options: Options, allowed: readonly string[]): void {
   const { table, resource, audit, enforce } = options;
-  for (const [name, value] of Object.entries({ table, resource, audit, enforce })) {
+  for (const [name, value] of Object.entries({
+    table,
+    resource,
+    audit,
+    enforce,
+    'once-older-than': options['once-older-than'],
+  })) {
     if (value === undefined || value === false || allowed.includes(name)) continue;
     throw new UsageError(`pawl fence ${action} does not use --${name}. Leave it out.`);
   }

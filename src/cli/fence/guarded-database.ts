@@ -2,6 +2,12 @@ import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
 import type { Token } from '../../token.ts';
 import { UsageError } from '../usage-error.ts';
 
+interface OnceRecords {
+  /** Also creates the table, if it is missing. */
+  unfinished(): unknown;
+  deleteOlderThan(ageMs: number): number | Promise<number>;
+}
+
 /** A database whose tables can have guards. A guard is a trigger that checks the token of each write. */
 export interface GuardedDatabase {
   install(options: GuardOptions): Promise<void>;
@@ -16,6 +22,12 @@ export interface GuardedDatabase {
   forget(below: Token): Promise<number>;
   /** The highest token that the fence has accepted for any resource. 0 if it has none. */
   highest(): Promise<bigint>;
+  /** Like {@link highest}, but the limit of {@link forget} counts too, and a missing fence is not created. */
+  reached(): Promise<bigint>;
+  /** Creates or upgrades the fence. */
+  migrate(): Promise<void>;
+  /** The records of `once`, under their default name. */
+  once(): Promise<OnceRecords>;
 }
 
 /** The methods for a kind of database that has a fence, but no guards. */

@@ -23,6 +23,17 @@ export async function withMongodb<T>(
         const highest = await client.db().collection(collection).findOne({}, options);
         return parseSortable(highest?.token) ?? 0n;
       },
+      reached: async () => {
+        const most = { $group: { _id: null, most: { $max: { $max: ['$token', '$floor'] } } } };
+        const found = await client
+          .db()
+          .collection(collection)
+          .aggregate([most], { readPreference: 'primary' })
+          .next();
+        return parseSortable(found?.most) ?? 0n;
+      },
+      migrate: () => fence.migrate(client),
+      once: async () => (await import('../../fences/once/index.ts')).mongodbOnceStore(client),
     });
   } catch (error) {
     // Some errors of the driver have no code, such as that no server answers.

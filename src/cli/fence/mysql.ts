@@ -25,6 +25,19 @@ export async function withMysql<T>(
         );
         return firstToken(table, rows as { highest: string }[]) ?? 0n;
       },
+      reached: async () => {
+        try {
+          const [rows] = await pool.query(
+            `SELECT CAST(COALESCE(MAX(token), 0) AS CHAR) AS highest FROM ${table}`,
+          );
+          return firstToken(table, rows as { highest: string }[]) ?? 0n;
+        } catch (error) {
+          if ((error as { code?: string }).code === 'ER_NO_SUCH_TABLE') return 0n;
+          throw error;
+        }
+      },
+      migrate: () => fence.migrate(pool),
+      once: async () => (await import('../../fences/once/index.ts')).mysqlOnceStore(pool),
     });
   } finally {
     await pool.end().catch(() => {});

@@ -18,6 +18,7 @@ export const DATABASE_FORMS = 'a SQLite file that is there, postgres://…, mysq
  *
  * @param address the path of a SQLite file, or the address of a database.
  * @param fence the schema (Postgres), table (SQLite, MySQL) or collection (MongoDB) of the fence; `undefined` for the default one.
+ * @param option the option that gave the address, for errors.
  * @throws InvalidArgumentError if the address has another form; StoreUnusableError if the database cannot be used or refuses a
  *   statement.
  */
@@ -25,8 +26,9 @@ export async function withDatabase<T>(
   address: string,
   fence: string | undefined,
   work: (database: GuardedDatabase) => Promise<T>,
+  option = 'db',
 ): Promise<T> {
-  const place = readAddress('db', address);
+  const place = readAddress(option, address);
   try {
     if (place.scheme === undefined) return await withSqlite(place.path, fence, work);
     if (['mysql', 'mariadb'].includes(place.scheme))
@@ -34,8 +36,8 @@ export async function withDatabase<T>(
     if (['mongodb', 'mongodb+srv'].includes(place.scheme))
       return await (await import('./mongodb.ts')).withMongodb(place, fence, work);
     if (!['postgres', 'postgresql'].includes(place.scheme))
-      throw wrongAddress('db', DATABASE_FORMS, place.url);
-    checkDriverUrl('db', place);
+      throw wrongAddress(option, DATABASE_FORMS, place.url);
+    checkDriverUrl(option, place);
     return await withPostgres(place.url, fence, work);
   } catch (error) {
     // Errors of Pawl stay as they are. An error with any other code comes from the database.
@@ -45,8 +47,9 @@ export async function withDatabase<T>(
   }
 }
 
-function highestIn(table: string): string {
-  return `SELECT CAST(coalesce(max(token), 0) AS text) AS highest FROM ${table} WHERE resource <> ''`;
+/** The row without a name has the limit of `forget`. */
+function highestIn(table: string, rows = "resource <> ''"): string {
+  return `SELECT CAST(coalesce(max(token), 0) AS text) AS highest FROM ${table} WHERE ${rows}`;
 }
 
 async function withSqlite<T>(
@@ -55,14 +58,17 @@ async function withSqlite<T>(
   work: (database: GuardedDatabase) => Promise<T>,
 ): Promise<T> {
   // SQLite would create a missing file, and nobody would notice a wrong path.
-  if (!existsSync(path))
-    throw new StoreUnusableError(`"${path}"`, 'there is no such file; check the path of --db');
+  if (!existsSync(path)) throw new StoreUnusableError(`"${path}"`, 'there is no such file; check the path');
   const { guardReport, installGuard, removeGuard, sqliteFence } = await import(
     '../../fences/sqlite/index.ts'
   );
   const table = fenceTable ?? DEFAULT_TABLE;
   const own = { fenceTable: table };
   const db = openSqlite(path);
+  const highest = (rows?: string) => {
+    checkFenceTable(table);
+    return firstToken(table, hasTable(db, table) ? db.prepare(highestIn(table, rows)).all() : []) ?? 0n;
+  };
   try {
     db.exec('PRAGMA busy_timeout = 5000');
     return await work({
@@ -70,11 +76,10 @@ async function withSqlite<T>(
       remove: async (table) => removeGuard(db, { table, ...own }),
       report: async () => guardReport(db, own),
       forget: async (below) => sqliteFence(db, { table }).forget(below),
-      highest: async () => {
-        checkFenceTable(table);
-        const rows = hasTable(db, table) ? db.prepare(highestIn(table)).all() : [];
-        return firstToken(table, rows) ?? 0n;
-      },
+      highest: async () => highest(),
+      reached: async () => highest('true'),
+      migrate: async () => void sqliteFence(db, { table }),
+      once: async () => (await import('../../fences/once/index.ts')).sqliteOnceStore(db),
     });
   } finally {
     db.close();
@@ -91,6 +96,8 @@ async function withPostgres<T>(
     '../../fences/postgres/index.ts'
   );
   const own = schema === undefined ? {} : { schema };
+  const fence = postgresFence(own);
+  const table = `${schema ?? DEFAULT_SCHEMA}.token`;
   const client = new Client({ connectionString: address, application_name: 'pawl fence' });
   // If the connection breaks, the running query fails with the same error. Without this handler, the error would end the process.
   client.on('error', () => {});
@@ -100,12 +107,18 @@ async function withPostgres<T>(
       install: (options) => installGuard(client, { ...options, ...own }),
       remove: (table) => removeGuard(client, { table, ...own }),
       report: () => guardReport(client, own),
-      forget: (below) => postgresFence(own).forget(client, below),
+      forget: (below) => fence.forget(client, below),
       highest: async () => {
-        await postgresFence(own).migrate(client);
-        const table = `${schema ?? DEFAULT_SCHEMA}.token`;
+        await fence.migrate(client);
         return firstToken(table, (await client.query(highestIn(table))).rows) ?? 0n;
       },
+      reached: async () => {
+        const { rows } = await client.query('SELECT to_regclass($1) AS name', [table]);
+        if (rows[0]?.name === null) return 0n;
+        return firstToken(table, (await client.query(highestIn(table, 'true'))).rows) ?? 0n;
+      },
+      migrate: () => fence.migrate(client),
+      once: async () => (await import('../../fences/once/index.ts')).postgresOnceStore(client),
     });
   } finally {
     await client.end().catch(() => {});

@@ -1,3 +1,4 @@
+import type { Redis } from 'ioredis';
 import { StoreUnusableError } from '../../errors.ts';
 import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
 import { loadIoredis } from '../driver.ts';
@@ -6,6 +7,17 @@ import { redisEngine } from './index.ts';
 
 /** Opens `redis://…` or `rediss://…` with a connection of its own. @throws InvalidArgumentError, StoreUnusableError */
 export async function openRedis(address: UrlAddress, { readOnly = false } = {}): Promise<OpenedStore> {
+  const client = await clientFor(address);
+  const engine = redisEngine({ client, readOnly });
+  const close = async () => {
+    await engine.close();
+    client.disconnect();
+  };
+  return { engine, close };
+}
+
+/** Makes a client whose `call` fails with the cause, and never shows a password. @throws as {@link openRedis} */
+export async function clientFor(address: UrlAddress): Promise<Redis> {
   checkUrl(address);
   const { Redis } = await loadIoredis();
   const client = new Redis(address.url, { maxRetriesPerRequest: 1 });
@@ -27,12 +39,7 @@ export async function openRedis(address: UrlAddress, { readOnly = false } = {}):
   const send = client.call.bind(client);
   const call = (command: string, ...args: string[]) =>
     send(command, ...args).catch((error: unknown) => Promise.reject(trouble ?? error));
-  const engine = redisEngine({ client: Object.assign(client, { call }), readOnly });
-  const close = async () => {
-    await engine.close();
-    client.disconnect();
-  };
-  return { engine, close };
+  return Object.assign(client, { call });
 }
 
 function checkUrl(address: UrlAddress): void {

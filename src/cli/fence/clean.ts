@@ -1,0 +1,64 @@
+import type { Pawl } from '../../client/pawl.ts';
+import type { HolderState } from '../../protocol/service.ts';
+import type { Token } from '../../token.ts';
+import type { Parsed } from '../options.ts';
+import { type Place, storeName, withPawl } from '../store.ts';
+import { holderText, printable } from '../text.ts';
+import type { GuardedDatabase } from './guarded-database.ts';
+
+interface Result {
+  readonly data: object;
+  readonly text: string;
+}
+
+interface Holding {
+  readonly name: string;
+  readonly holder: HolderState;
+}
+
+/** Does `pawl fence clean`: deletes old tokens if the store of the locks is known, and old records of `once` if asked. */
+export async function clean(database: GuardedDatabase, options: Parsed<'fence'>['options']): Promise<Result> {
+  const { locks: db, server, 'once-older-than': ageMs } = options;
+  const results: Result[] = [];
+  if (db !== undefined || server !== undefined) results.push(await forgetTokens(database, { db, server }));
+  if (ageMs !== undefined) {
+    const onceRemoved = await (await database.once()).deleteOlderThan(ageMs);
+    results.push({ data: { onceRemoved }, text: `Deleted ${counted(onceRemoved, 'record')} of once.\n` });
+  }
+  return {
+    data: Object.assign({}, ...results.map(({ data }) => data)),
+    text: results.map(({ text }) => text).join(''),
+  };
+}
+
+async function forgetTokens(database: GuardedDatabase, locks: Place): Promise<Result> {
+  const { oldest, holding } = await withPawl(locks, async (pawl) => {
+    const oldest = await pawl.oldestToken();
+    return { oldest, holding: await holdingOf(pawl, oldest) };
+  });
+  const highest = await database.highest();
+  // The tokens of a wrong store may be far higher. Then the fence would refuse every holder of the right store, for ever.
+  const below = oldest <= highest ? oldest : highest + 1n;
+  const removed = await database.forget(below);
+  const text = `The fence forgot ${counted(removed, 'resource')}. It refuses tokens below ${below} from now on. The locks are those of ${printable(storeName(locks))}.\n`;
+  if (holding === undefined || highest <= below) return { data: { removed, below }, text };
+  const { name, holder } = holding;
+  return {
+    data: { removed, below, heldBackBy: name },
+    text:
+      `${text}The lock "${printable(name)}" holds back all newer tokens, because the fence must still accept its holder: ${holderText(holder)}. ` +
+      'Run this command again after that lock has changed hands. If it is a leader, restart it, or limit its terms with maxHoldMs.\n',
+  };
+}
+
+async function holdingOf(pawl: Pawl, token: Token): Promise<Holding | undefined> {
+  for await (const { name, holders } of pawl.list()) {
+    const holder = holders.find((each) => each.token === token);
+    if (holder !== undefined) return { name, holder };
+  }
+  return undefined;
+}
+
+function counted(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,76 @@
+import { IDLE } from '../core/draft.ts';
+import { JOB_PREFIX, jobKey, LOCK_PREFIX, lockKey, nameOfKey } from '../core/names.ts';
+import { decodeLock, encodeLock, type LockRecord } from '../core/records.ts';
+import type { ConditionalWrite, Engine, Entry } from '../engines/engine.ts';
+import { inHalves, listAll } from './reading.ts';
+
+/** How many jobs one commit copies. */
+const AT_ONCE = 10;
+
+/** What a store remembers of a job. A release before job records left only the tick. */
+export interface StoredJob {
+  readonly name: string;
+  readonly doneTickMs: number | undefined;
+  /** The record of the job, as it is stored. */
+  readonly record: string | undefined;
+}
+
+/** Reads all jobs of a store. Nobody may run a job meanwhile. */
+export async function storedJobs(engine: Engine): Promise<StoredJob[]> {
+  const records = new Map(
+    (await listAll(engine, JOB_PREFIX)).map(({ key, value }) => [nameOfKey(key), value]),
+  );
+  const ticks = new Map<string, number>();
+  for (const entry of await listAll(engine, LOCK_PREFIX)) {
+    const { doneTickMs } = lockIn(entry);
+    if (doneTickMs !== undefined) ticks.set(nameOfKey(entry.key), doneTickMs);
+  }
+  const names = new Set([...ticks.keys(), ...records.keys()]);
+  return [...names].map((name) => ({ name, doneTickMs: ticks.get(name), record: records.get(name) }));
+}
+
+/**
+ * Writes jobs to another store. A job that has done the same or a later tick there stays as it is, so a repeat does no harm. The
+ * holders and waiters of the jobs' locks stay too.
+ *
+ * @returns the names of the jobs that were written
+ */
+export async function copyJobs(jobs: readonly StoredJob[], to: Engine): Promise<string[]> {
+  const copied: string[] = [];
+  for (let from = 0; from < jobs.length; from += AT_ONCE)
+    copied.push(...(await inHalves(jobs.slice(from, from + AT_ONCE), (some) => copySome(some, to))));
+  return copied;
+}
+
+async function copySome(jobs: readonly StoredJob[], to: Engine): Promise<string[]> {
+  const keys = jobs.flatMap(({ name }) => [lockKey(name), jobKey(name)]);
+  const { entries } = await to.read({ keys, ranges: [] });
+  const due = jobs.filter(({ name, doneTickMs }) => {
+    const there = lockIn(entries.get(lockKey(name))).doneTickMs;
+    if (doneTickMs === undefined) return there === undefined && !entries.has(jobKey(name));
+    return there === undefined || there < doneTickMs;
+  });
+  if (due.length === 0) return [];
+  const results = await to.commit(due.map((job) => writeOf(job, entries.get(lockKey(job.name)))));
+  const isDone = (_: StoredJob, i: number) => results[i]?.kind === 'committed';
+  const again = due.filter((job, i) => !isDone(job, i));
+  return [
+    ...due.filter(isDone).map(({ name }) => name),
+    ...(again.length > 0 ? await copySome(again, to) : []),
+  ];
+}
+
+function writeOf({ name, doneTickMs, record }: StoredJob, present: Entry | undefined): ConditionalWrite {
+  const lock = { key: lockKey(name), value: encodeLock({ ...lockIn(present), doneTickMs }) };
+  return {
+    conditions: [{ key: lock.key, version: present?.version ?? null }],
+    alive: [],
+    puts: record === undefined ? [lock] : [lock, { key: jobKey(name), value: record }],
+    deletes: [],
+    messages: [],
+  };
+}
+
+function lockIn(entry: Entry | undefined): LockRecord {
+  return entry === undefined ? IDLE : decodeLock(entry.key, entry.value, entry.version);
+}
