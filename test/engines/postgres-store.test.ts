@@ -5,7 +5,8 @@ import { systemClock } from '../../src/clock.ts';
 import { encodeLock } from '../../src/core/records.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { Connections } from '../../src/engines/postgres/connections.ts';
-import { prepareSchema, STEPS } from '../../src/engines/postgres/schema.ts';
+import { prepareSchema } from '../../src/engines/postgres/preparation.ts';
+import { STEPS } from '../../src/engines/postgres/schema.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';
@@ -95,7 +96,12 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     await old.commit([put('x')]);
     const next = (schema: string) => `ALTER TABLE ${schema}.entry ADD COLUMN news text`;
     const pool = new Connections(await ownPool(store.admin), systemClock);
-    await prepareSchema(pool, store.schema, [...STEPS, next]);
+    await prepareSchema({
+      connections: pool,
+      schema: store.schema,
+      clock: systemClock,
+      steps: [...STEPS, next],
+    });
     await pool.end();
     const refusal = { code: 'PAWL_STORE_VERSION' };
     await expect(old.commit([put('x')])).rejects.toMatchObject(refusal);
@@ -118,8 +124,8 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     const [, documented = ''] = /^```sql\n(GRANT .*?)^```/ms.exec(page) ?? [];
     await admin.query(documented.replaceAll('TO app', `TO ${user}`));
     const engine = await store.open(undefined, pool);
-    await engine.raiseVersion(1000n);
-    expect(await engine.commit([put('x')])).toEqual([{ kind: 'committed', version: 1001n }]);
+    await engine.raiseVersion(2n ** 60n);
+    expect(await engine.commit([put('x')])).toEqual([{ kind: 'committed', version: 2n ** 60n + 1n }]);
 
     const rights = async () => (await engine.check()).find(({ setting }) => setting.startsWith('rights'));
     expect(await rights()).toEqual({ setting: 'rights complete', warning: null });

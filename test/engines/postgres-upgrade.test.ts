@@ -25,7 +25,7 @@ describe.skipIf(!havePostgres())('an upgrade in Postgres', () => {
     });
     await store.open();
     const after = await store.open(undefined, pool);
-    expect(await revisionOf(after)).toEqual({ setting: 'revision 1', warning: null });
+    expect(await revisionOf(after)).toEqual({ setting: 'revision 2', warning: null });
     await seeEachOther(before, after);
   });
 
@@ -72,7 +72,7 @@ describe.skipIf(!havePostgres())('an upgrade in Postgres', () => {
     await admin.query(`DROP TABLE ${schema}.session_renewed`);
     const engine = await store.open();
     expect(await engine.list('', 10)).toMatchObject([{ key: 'b' }, { key: 'broken/a' }]);
-    expect(await mustCommit(engine, put('c', 's'))).toBe(3n);
+    expect(await mustCommit(engine, put('c', 's'))).toBeGreaterThan(2n);
     // The first release can neither grant nor renew, so it holds nothing beside a newer one.
     await expect(write('d')).rejects.toThrow();
     await expect(old.keepAlive(['s'])).rejects.toThrow();

@@ -219,8 +219,6 @@ describe('the history of lost grants', () => {
       await node.ask({ method: 'acquire', session, request: `r${i}`, locks, ...options });
     }
     await time.advance(2000);
-    expect(store.list('lost/', 5000)).toHaveLength(MOST_LOST + 50);
-    await time.advance(20_000);
     expect(store.list('lost/', 5000)).toHaveLength(MOST_LOST);
     expect(store.list('lock/', 5000)).toEqual([]);
     await node.close();

@@ -81,6 +81,9 @@ export async function ownPool(client: unknown): Promise<OwnPool> {
   const own = new Pool({
     ...source.settings,
     ...(isPlain ? { ssl: false } : {}),
+    // The application's limits and formats are for its own queries.
+    statement_timeout: undefined,
+    lock_timeout: undefined,
     types: undefined,
     binary: false,
     min: 0,

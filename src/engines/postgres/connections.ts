@@ -1,5 +1,6 @@
 import type { Clock } from '../../clock.ts';
 import { messageOf } from '../failures.ts';
+import { LastAnswer } from '../last-answer.ts';
 import { cancelStatement } from './cancel.ts';
 import type { OwnPool, PostgresClient } from './connection.ts';
 import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from './failures.ts';
@@ -8,14 +9,17 @@ import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from '.
  * Lends the connections of the engine's pool, and replaces those that have failed.
  *
  * After a failover, the old primary may stay up as a read-only server. If one connection shows this, all connections are replaced.
- * The new ones go wherever the address points by then.
+ * The new ones go wherever the address points by then. The same happens if a connection has died while it was idle.
  */
 export class Connections {
   readonly #pool: OwnPool;
   readonly #clock: Clock;
   /** Counts how often all connections were replaced. */
   #generation = 0;
-  readonly #generationOf = new WeakMap<PostgresClient, number>();
+  readonly #known = new WeakMap<
+    PostgresClient,
+    { readonly generation: number; readonly lastAnswer: LastAnswer }
+  >();
   /** Called when all connections must be replaced. Whoever keeps one must give it up. */
   onOutdated = (): void => {};
 
@@ -24,7 +28,7 @@ export class Connections {
     this.#clock = clock;
   }
 
-  /** Takes a connection. Give it back with its `release`, or with {@link discard}. @throws NotConnectedError */
+  /** Takes a connection. Give it back with {@link giveBack}, or with {@link discard}. @throws NotConnectedError */
   async take(): Promise<PostgresClient> {
     for (;;) {
       let client: PostgresClient;
@@ -33,11 +37,32 @@ export class Connections {
       } catch (cause) {
         throw new NotConnectedError(messageOf(cause), { cause });
       }
-      const generation = this.#generationOf.get(client);
-      if (generation === undefined) this.#generationOf.set(client, this.#generation);
-      if (generation === undefined || generation === this.#generation) return client;
-      client.release(true);
+      if (!this.#known.has(client))
+        this.#known.set(client, { generation: this.#generation, lastAnswer: new LastAnswer(this.#clock) });
+      if (this.#isCurrent(client) && (!this.mayBeDead(client) || (await this.isAlive(client)))) return client;
+      close(client);
     }
+  }
+
+  /** Call this after each answer on a connection that is not given back. */
+  heard(client: PostgresClient): void {
+    this.#known.get(client)?.lastAnswer.heard();
+  }
+
+  giveBack(client: PostgresClient): void {
+    this.heard(client);
+    client.release();
+  }
+
+  mayBeDead(client: PostgresClient): boolean {
+    return this.#known.get(client)?.lastAnswer.isOld === true;
+  }
+
+  /** Tests a connection that runs no statement. If it is dead, the others probably are too. */
+  async isAlive(client: PostgresClient): Promise<boolean> {
+    if (await this.#known.get(client)?.lastAnswer.isAlive(() => client.query('SELECT now()'))) return true;
+    this.#replaceAllLike(client);
+    return false;
   }
 
   /** Runs one statement on any free connection. @throws NotConnectedError, or the error of `pg`. */
@@ -45,10 +70,10 @@ export class Connections {
     const client = await this.take();
     try {
       const { rows } = await client.query(text, values);
-      client.release();
+      this.giveBack(client);
       return rows;
     } catch (error) {
-      if (leavesUsable(error)) client.release();
+      if (leavesUsable(error)) this.giveBack(client);
       else this.discard(client, error);
       throw error;
     }
@@ -61,17 +86,30 @@ export class Connections {
    * @param error how the last statement failed.
    */
   discard(client: PostgresClient, error?: unknown): void {
-    const close = () => client.release(true);
-    if (isTimeout(error)) void cancelStatement(client, this.#pool.options.stream, this.#clock).then(close);
-    else close();
-    if (codeOf(error) === READ_ONLY && this.#generationOf.get(client) === this.#generation) {
-      this.#generation += 1;
-      this.onOutdated();
-    }
+    if (isTimeout(error))
+      void cancelStatement(client, this.#pool.options.stream, this.#clock).then(() => close(client));
+    else close(client);
+    if (codeOf(error) === READ_ONLY) this.#replaceAllLike(client);
   }
 
   /** Closes the connections when their statements have finished. */
   end(): Promise<void> {
     return this.#pool.end();
   }
+
+  #isCurrent(client: PostgresClient): boolean {
+    return this.#known.get(client)?.generation === this.#generation;
+  }
+
+  #replaceAllLike(client: PostgresClient): void {
+    if (!this.#isCurrent(client)) return;
+    this.#generation += 1;
+    this.onOutdated();
+  }
+}
+
+function close(client: PostgresClient): void {
+  // A dead peer never confirms the end, so the socket would keep the process running.
+  client.unref?.();
+  client.release(true);
 }

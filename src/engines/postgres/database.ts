@@ -1,22 +1,42 @@
 import { type Clock, sleep } from '../../clock.ts';
+import { unavailable } from '../failures.ts';
 import { StoreClock, type TimedAnswer } from '../store-clock.ts';
 import type { Query } from './connection.ts';
 import type { Connections } from './connections.ts';
-import { codeOf, DOUBT, READ_ONLY, toPawlError } from './failures.ts';
-import { functionName } from './functions.ts';
+import type { EntryRow } from './entries.ts';
+import { codeOf, DOUBT, isDamage, READ_ONLY, toPawlError } from './failures.ts';
+import { functionName, STEP_BACK_MS } from './functions.ts';
 import type { KeptConnection } from './kept-connection.ts';
 import { precondition } from './precondition.ts';
-import { FORMAT, knownFormatOf, prepareSchema } from './schema.ts';
+import { prepareSchema } from './preparation.ts';
+import { FORMAT } from './schema.ts';
+import { select } from './uncached.ts';
+import { keptUpBy } from './versions.ts';
 
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
 const RETRIES = 5;
 /** SQLSTATE codes of errors after which a retry can succeed: serialization failure and deadlock. */
 const RETRY_CODES = new Set(['40001', '40P01']);
-const UNDEFINED_FUNCTION = '42883';
+/** How often one statement has the store repaired. */
+const REPAIRS = 2;
 
 interface Time {
-  readonly now_ms: string;
-  readonly correction: string;
+  readonly now_ms: string | null;
+  readonly correction: string | null;
+}
+
+/** The answer of a call about a session, with the time until a search for ended sessions has something to do, in ms. */
+interface WithNextDue<T> {
+  readonly answer: T;
+  readonly next_ms: string | null;
+}
+
+interface Statement<Row> {
+  /** A SELECT. It is made for each attempt, because a repair can change the revision. */
+  readonly text: () => string;
+  readonly values: readonly unknown[];
+  /** Whether these rows show that the store is no longer as the engine has prepared it. */
+  readonly showsDamage?: (rows: readonly Row[]) => boolean;
 }
 
 /**
@@ -29,57 +49,139 @@ export class Database {
   readonly #onPool: Query;
   readonly #onKept: Query;
   readonly #connections: Connections;
+  readonly #readOnly: boolean;
   #revision = 0;
+  #wasThere = false;
+  #preparing: Promise<void> | undefined;
 
-  constructor(connections: Connections, kept: KeptConnection, clock: Clock, schema: string) {
+  constructor(
+    connections: Connections,
+    kept: KeptConnection,
+    clock: Clock,
+    schema: string,
+    readOnly: boolean,
+  ) {
     this.#clock = clock;
     this.#schema = schema;
+    this.#readOnly = readOnly;
     this.#storeClock = new StoreClock(clock);
     this.#onPool = (text, values) => connections.query(text, values);
     this.#onKept = (text, values) => kept.query(text, values);
     this.#connections = connections;
   }
 
-  /** The revision of the schema when the engine started. */
+  /** The revision of the schema when it was last prepared. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Creates or upgrades the schema. Call this first. */
-  async prepare(): Promise<void> {
-    this.#revision = await prepareSchema(this.#connections, this.#schema);
+  /** Creates, upgrades or repairs the schema. Call this first. */
+  prepare(): Promise<void> {
+    const [connections, schema, clock] = [this.#connections, this.#schema, this.#clock];
+    this.#preparing ??= prepareSchema({
+      connections,
+      schema,
+      clock,
+      readOnly: this.#readOnly,
+      wasThere: this.#wasThere,
+    })
+      .then((revision) => {
+        this.#revision = revision;
+        this.#wasThere = true;
+      })
+      .finally(() => {
+        this.#preparing = undefined;
+      });
+    return this.#preparing;
   }
 
   /** Calls an SQL function on any free connection. If the function returns a single value, it is in the column `answer`. */
   call<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
-    return this.#run<Row>(this.#onPool, name, values).catch(throwPawlError);
+    return this.#ask(this.#onPool, this.#calling<Row>(name, values));
+  }
+
+  /** Calls the SQL function `commit`. @param hasPuts whether it takes a version. */
+  async commit<Answer>(values: readonly unknown[], hasPuts: boolean): Promise<Answer> {
+    const { text } = this.#calling('commit', values);
+    const [row] = await this.#ask<{ answer: Answer }>(this.#onPool, {
+      text: () => (hasPuts ? `${text()} AND ${this.#keepsUp()}` : text()),
+      values,
+      showsDamage: isEmpty,
+    });
+    return row?.answer as Answer;
   }
 
   /** Calls the SQL function `short_commit`. It always writes, and decides on the flush itself, so it needs no precondition. */
-  async shortCommit(values: unknown[]): Promise<string | null> {
-    const text = `SELECT ${functionName(this.#schema, FORMAT, 'short_commit')}($1, $2, $3, $4) AS answer`;
-    const [row] = await this.query<{ answer: string | null }>(text, values);
+  async shortCommit(values: readonly unknown[], hasPuts: boolean): Promise<string | null> {
+    const call = `SELECT ${this.#name('short_commit')}($1, $2, $3, $4) AS answer`;
+    const text = () => {
+      if (this.#revision < 1)
+        return 'SELECT $1::text[], $2::bytea[], $3::bigint[], $4::bytea[], NULL AS answer';
+      return hasPuts ? `${call} WHERE ${this.#keepsUp()}` : call;
+    };
+    const [row] = await this.#ask<{ answer: string | null }>(this.#onPool, {
+      text,
+      values,
+      showsDamage: isEmpty,
+    });
     return row?.answer ?? null;
+  }
+
+  /** Opens or renews a session. @param announcement a channel and a payload to notify in the same round trip. */
+  async open(
+    id: string,
+    ttlMs: number,
+    announcement: readonly string[],
+  ): Promise<WithNextDue<boolean> | undefined> {
+    const notify = announcement.length > 0 ? ', pg_notify($3, $4)' : '';
+    const text = () =>
+      `SELECT answer, ${this.#nextDue()}${notify} FROM ${this.#name('open')}($1, $2) AS answer WHERE ${this.#precondition()}`;
+    return (
+      await this.#ask<WithNextDue<boolean>>(this.#onPool, { text, values: [id, ttlMs, ...announcement] })
+    )[0];
+  }
+
+  /**
+   * Renews sessions on the connection that stays open, so that the call waits neither for a free connection nor for a commit.
+   *
+   * @param range the arguments of the SQL function `read`, if entries are wanted too.
+   * @returns at least one row. `answer` has the sessions that were not renewed.
+   */
+  renew(
+    ids: readonly string[],
+    range: readonly unknown[],
+  ): Promise<(WithNextDue<string[]> & (EntryRow | { key?: null }))[]> {
+    const read =
+      range.length > 0 ? ` LEFT JOIN ${this.#name('read')}($2, $3, $4, $5) AS entries ON true` : '';
+    const text = () =>
+      `SELECT *, ${this.#nextDue()} FROM ${this.#name('renew')}($1) AS answer${read} WHERE ${this.#precondition()}`;
+    return this.#ask(this.#onKept, { text, values: [ids, ...range] });
+  }
+
+  /** Ends a session, and forgets it unless there is an entry from `lower` up to `upper`. */
+  async discard(id: string, lower: unknown, upper: unknown): Promise<void> {
+    const text = () =>
+      `SELECT ${this.#name('forget')}(ended, $2, $3) FROM ${this.#name('finish')}($1, NULL) AS ended WHERE ${this.#precondition()}`;
+    await this.#ask(this.#onPool, { text, values: [[id], lower, upper] });
   }
 
   /** The settings that decide what a crash can lose, by name. The precondition would change one of them. */
   async settings(): Promise<ReadonlyMap<string, string>> {
-    const text = `SELECT * FROM ${functionName(this.#schema, FORMAT, 'settings')}()`;
-    const rows = await this.query<{ name: string; setting: string }>(text, []);
+    const rows = await this.select<{ name: string; setting: string }>(
+      `SELECT * FROM ${this.#name('settings')}()`,
+      [],
+    );
     return new Map(rows.map(({ name, setting }) => [name, setting]));
   }
 
-  /** Runs a statement on any free connection, without the {@link precondition}. */
-  query<Row>(text: string, values: unknown[]): Promise<Row[]> {
-    return this.#send<Row>(this.#onPool, text, values).catch(throwPawlError);
+  /** Runs a SELECT on any free connection, without the {@link precondition}. */
+  select<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
+    return this.#ask(this.#onPool, { text: () => text, values });
   }
 
-  /**
-   * Like {@link call}, but on the connection that stays open. So the call does not wait for a free connection. Use this method
-   * only for functions that never wait for a commit. Otherwise a slow commit would delay renewals.
-   */
-  callAtOnce<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
-    return this.#run<Row>(this.#onKept, name, values).catch(throwPawlError);
+  /** Runs statements that are not about the store. */
+  script(text: string): Promise<unknown> {
+    return this.#retrying(() => this.#onPool(text, [])).catch(throwPawlError);
   }
 
   /**
@@ -111,39 +213,85 @@ export class Database {
    * show unless it has jumped. See `store-clock.ts`.
    */
   #timed<Row>(query: Query, name: string, values: readonly unknown[]): Promise<Row[]> {
-    const clock = `${functionName(this.#schema, FORMAT, 'clock')}() AS clock`;
+    const readClock = { ...this.#calling<Time>('clock', []), showsDamage: lacksTime };
     const ask = async (latestMs: number): Promise<TimedAnswer<Row[]>> => {
       try {
-        const value = await this.#run<Row & Time>(query, name, [...values, latestMs], `, ${clock}`);
+        const call = this.#calling<Row & Time>(
+          name,
+          [...values, latestMs],
+          `, ${this.#name('clock')}() AS clock`,
+        );
+        const value = await this.#send<Row & Time>(query, { ...call, showsDamage: lacksTime });
         return { ...timeOf(value), value };
       } catch (error) {
         if (codeOf(error) !== DOUBT) throw error;
-        return { ...timeOf(await this.#run<Time>(query, 'clock', [])), value: undefined };
+        return { ...timeOf(await this.#send(query, readClock)), value: undefined };
       }
     };
     const correct = (correction: number, aheadMs: number) =>
-      this.#run(query, 'correct', [correction, aheadMs]);
+      this.#send(query, this.#calling('correct', [correction, aheadMs]));
     return this.#storeClock.ask({ ask, correct }).catch(throwPawlError);
   }
 
-  /** @param beside more columns to select, as SQL that begins with a comma. */
-  #run<Row>(query: Query, name: string, values: readonly unknown[], beside = ''): Promise<Row[]> {
-    const places = values.map((_, i) => `$${i + 1}`).join(', ');
-    const call = `${functionName(this.#schema, FORMAT, name)}(${places})`;
-    return this.#send(
-      query,
-      `SELECT * FROM ${call} AS answer${beside} WHERE ${precondition(this.#schema, FORMAT, this.#revision)}`,
-      [...values],
-    );
+  #name(of: string): string {
+    return functionName(this.#schema, FORMAT, of);
   }
 
-  async #send<Row>(query: Query, text: string, values: unknown[]): Promise<Row[]> {
+  #precondition(): string {
+    return this.#readOnly ? 'true' : precondition(this.#schema, FORMAT, this.#revision);
+  }
+
+  /** A condition that makes sure that the next version keeps up with the clock. A restore can bring older functions back. */
+  #keepsUp(): string {
+    return this.#revision >= 2
+      ? `(SELECT ${this.#name('revision')}() >= 2)`
+      : keptUpBy(this.#name('raise'), this.#schema);
+  }
+
+  /** The column `next_ms`. A search also has work if a session was renewed before the clock was set back. */
+  #nextDue(): string {
+    const ofSessions = (value: string) => `(SELECT ${value} FROM ${this.#schema}.session)`;
+    return `(SELECT CASE WHEN ${ofSessions('max(due_ms - ttl_ms)')} > now_ms + ${STEP_BACK_MS} THEN 0 ELSE ${ofSessions('min(due_ms)')} - now_ms END
+      FROM ${this.#name('clock')}()) AS next_ms`;
+  }
+
+  /** @param beside more columns to select, as SQL that begins with a comma. */
+  #calling<Row>(name: string, values: readonly unknown[], beside = ''): Statement<Row> {
+    const call = `${this.#name(name)}(${values.map((_, i) => `$${i + 1}`).join(', ')})`;
+    return { text: () => `SELECT * FROM ${call} AS answer${beside} WHERE ${this.#precondition()}`, values };
+  }
+
+  #ask<Row>(query: Query, statement: Statement<Row>): Promise<Row[]> {
+    return this.#send(query, statement).catch(throwPawlError);
+  }
+
+  /** Runs a statement. If a part of the store is missing, the statement has had no effect. It runs again after a repair. */
+  async #send<Row>(query: Query, { text, values, showsDamage }: Statement<Row>): Promise<Row[]> {
+    for (let repairs = 0; ; repairs += 1) {
+      try {
+        const rows = await this.#retrying(() => select<Row>(query, text(), values));
+        if (!showsDamage?.(rows)) return rows;
+        if (repairs === REPAIRS)
+          throw unavailable(
+            'Postgres',
+            'the store changes while Pawl repairs it',
+            'definite',
+            undefined,
+            'Try again.',
+          );
+      } catch (error) {
+        if (!isDamage(error) || repairs === REPAIRS) throw error;
+      }
+      await this.prepare();
+    }
+  }
+
+  async #retrying<T>(send: () => Promise<T>): Promise<T> {
     for (let retries = 0; ; retries += 1) {
       try {
-        return (await query(text, values)) as Row[];
+        return await send();
       } catch (error) {
         const code = codeOf(error);
-        if (code === UNDEFINED_FUNCTION) await knownFormatOf(this.#onPool, this.#schema, FORMAT);
         // The connection was replaced, and the address may point at the new primary by now.
         if (code === READ_ONLY && retries === 0) continue;
         if (!RETRY_CODES.has(code) || retries === RETRIES) throw error;
@@ -151,6 +299,15 @@ export class Database {
       }
     }
   }
+}
+
+function isEmpty(rows: readonly unknown[]): boolean {
+  return rows.length === 0;
+}
+
+/** The store's time comes from the row of `meta`. */
+function lacksTime([time]: readonly Time[]): boolean {
+  return time?.now_ms == null;
 }
 
 function timeOf([time]: readonly Time[]): { storeMs: number; correction: number } {

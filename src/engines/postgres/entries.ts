@@ -1,4 +1,15 @@
 import type { Entry } from '../engine.ts';
+import type { Bounds } from '../key-ranges.ts';
+
+/** The arguments of the SQL function `read`. */
+export function readArguments(keys: readonly string[], bounds: readonly Bounds[]): unknown[] {
+  return [
+    keys.map((key) => Buffer.from(key)),
+    bounds.map(({ lower }) => lower),
+    bounds.map(({ upper }) => upper),
+    bounds.map(({ limit }) => limit),
+  ];
+}
 
 /** A row of the SQL function `read`. */
 export interface EntryRow {

@@ -12,12 +12,25 @@ export const INSUFFICIENT_PRIVILEGE = '42501';
 /** SQLSTATE codes that mean: the server stopped, or the connection broke, while the statement ran. */
 const CUT_OFF = /^(57P0[12]|08)/;
 
+/** SQLSTATE codes that mean: a table, the schema, a function, a primary key or the row of `meta` is missing. */
+const DAMAGE = new Set(['42P01', '3F000', '42883', '42P10', '23502']);
+/** Codes of a login that Postgres or TLS refuses however often it is tried. */
+const REFUSED_LOGIN = /^(28...|3D000|42501)$|CERT|^UNABLE_TO_VERIFY/;
+/** The same in the words of `pg`, and of PgBouncer, which has one code for all errors. */
+const REFUSED_IN_WORDS =
+  /authentication failed|no such (database|user)|SSL required|does not support SSL|^SASL: /;
+
 /** Pawl could not open a connection to Postgres, so it sent nothing. */
 export class NotConnectedError extends Error {}
 
 /** The code of an error: an SQLSTATE such as `40001`, or a system error such as `ECONNREFUSED`. Empty if the error has none. */
 export function codeOf(error: unknown): string {
   return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : '';
+}
+
+/** Whether the error may mean that a part of the store was dropped or emptied. */
+export function isDamage(error: unknown): boolean {
+  return DAMAGE.has(codeOf(error));
 }
 
 /** Whether Postgres refused the statement. If so, Postgres has changed nothing. */
@@ -40,11 +53,24 @@ export function isTimeout(error: unknown): boolean {
 export function toPawlError(error: unknown): PawlError {
   if (error instanceof PawlError) return error;
   const said = messageOf(error);
+  if (
+    error instanceof NotConnectedError &&
+    (REFUSED_LOGIN.test(codeOf(error.cause)) || REFUSED_IN_WORDS.test(said))
+  ) {
+    const detail = `${said.replace(/\.$/, '')}. Check the user, the password, the database and the TLS settings of the address`;
+    return new StoreUnusableError('The Postgres database', detail, { cause: error.cause });
+  }
   if (codeOf(error) === OUTDATED) return new StoreUnusableError('The Postgres store', said, { cause: error });
   if (codeOf(error) === READ_ONLY)
     return unavailable('Postgres', 'it is read-only', 'definite', error, 'Point the address at the primary.');
   if (codeOf(error) === INSUFFICIENT_PRIVILEGE)
-    return unavailable('Postgres', said, 'definite', error, 'Grant the rights that docs/engines.md lists.');
+    return unavailable(
+      'Postgres',
+      said,
+      'definite',
+      error,
+      'Grant the rights that docs/databases/postgres.md lists.',
+    );
   const outcome = error instanceof NotConnectedError || isRefusal(error) ? 'definite' : 'indefinite';
   return unavailable('Postgres', said, outcome, error);
 }

@@ -30,7 +30,7 @@ export function postgresFindings(settings: ReadonlyMap<string, string>): readonl
 
 /** Asks Postgres whether the engine's account has each right that it needs. */
 export async function rightsFinding(database: Database, schema: string): Promise<Finding> {
-  const rows = await database.query<{ missing: string }>(
+  const rows = await database.select<{ missing: string }>(
     `SELECT privilege || ' ON ' || $1 || '.' || name AS missing
      FROM (VALUES ('entry', $2::text[]), ('session', $2), ('meta', '{SELECT,UPDATE}')) AS needed (name, privileges), unnest(privileges) AS privilege
      WHERE NOT has_table_privilege($1 || '.' || name, privilege)
@@ -49,6 +49,6 @@ export async function rightsFinding(database: Database, schema: string): Promise
 
 export function revisionFinding(revision: number): Finding {
   const warning =
-    'locks are slower than they could be. Run "pawl migrate" with an account that may create functions';
+    'locks are slower than they could be, and wait for each other. Run "pawl migrate" with an account that owns Pawl\'s functions';
   return { setting: `revision ${revision}`, warning: revision < REVISION ? warning : null };
 }

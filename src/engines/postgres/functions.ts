@@ -1,6 +1,7 @@
 import { CLEAN_UP_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
-import { FIRST_MS, LEAST_JUMP, VERSIONS_PER_MS } from '../versions.ts';
+import { LEAST_JUMP } from '../versions.ts';
 import { DOUBT, OUTDATED } from './failures.ts';
+import { CLOCK_VERSION, keepUp } from './versions.ts';
 
 /** Shortest pause between two searches for ended sessions, in ms. */
 const SHORTEST_PAUSE_MS = 50;
@@ -42,7 +43,7 @@ END $do$;`;
  * SQL that creates Pawl's functions. The engine makes each change with one function call. Each call is one transaction with the
  * isolation level "read committed". So every statement sees all commits that happened before the statement began.
  *
- * Processes of an earlier release call these functions too, so they stay as they are. See `revisions.ts` for additions.
+ * Processes of an earlier release call these functions too, so their arguments and answers stay. A change needs a revision.
  *
  * To avoid deadlocks, all functions lock rows in the same order: first rows of `entry` by key, then rows of `session` by id.
  */
@@ -61,17 +62,17 @@ export function functions(schema: string, format: number): string {
     END IF;`;
   return `
 -- The store's time in ms, and the correction that it contains. See store-clock.ts.
-CREATE FUNCTION ${name('clock')}(OUT now_ms bigint, OUT correction bigint) LANGUAGE sql AS $$
+CREATE OR REPLACE FUNCTION ${name('clock')}(OUT now_ms bigint, OUT correction bigint) LANGUAGE sql AS $$
   SELECT ${wallMs} + m.correction_ms, m.correction_ms FROM ${schema}.meta m
 $$;
 
 -- Sets the store's time back, if the correction is still the one that the caller saw.
-CREATE FUNCTION ${name('correct')}(seen bigint, ahead_ms bigint) RETURNS void LANGUAGE sql AS $$
+CREATE OR REPLACE FUNCTION ${name('correct')}(seen bigint, ahead_ms bigint) RETURNS void LANGUAGE sql AS $$
   UPDATE ${schema}.meta SET correction_ms = seen - ahead_ms WHERE correction_ms = seen
 $$;
 
 -- Opens or renews a session. Returns false if it has expired.
-CREATE FUNCTION ${name('open')}(of_id text, of_ttl_ms bigint) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${name('open')}(of_id text, of_ttl_ms bigint) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   now_ms constant bigint := ${nowMs};
 BEGIN
@@ -81,7 +82,7 @@ BEGIN
 END $$;
 
 -- Renews sessions. Returns those that have expired. Also returns those that another transaction has locked, because it does not wait for them.
-CREATE FUNCTION ${name('renew')}(ids text[]) RETURNS text[] LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
+CREATE OR REPLACE FUNCTION ${name('renew')}(ids text[]) RETURNS text[] LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
 DECLARE
   now_ms constant bigint := ${nowMs};
   renewed constant text[] := ARRAY(
@@ -93,7 +94,7 @@ BEGIN
 END $$;
 
 -- The time until each of these sessions expires, in ms. Ended sessions are missing.
-CREATE FUNCTION ${name('left')}(ids text[]) RETURNS TABLE (id text, left_ms bigint) LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION ${name('left')}(ids text[]) RETURNS TABLE (id text, left_ms bigint) LANGUAGE sql STABLE AS $$
   SELECT s.id, s.due_ms - now_ms FROM ${schema}.session s, ${nowMs} AS clock (now_ms)
   WHERE s.id = ANY (ids) AND NOT s.ended AND s.due_ms > now_ms
 $$;
@@ -103,7 +104,7 @@ $$;
 --
 -- A session is reported as ended only after this function has ended it. The function waits for commits that depend on the session, because they
 -- lock its row. So the engine that cleans up after a session finds everything that was committed for it.
-CREATE FUNCTION ${name('finish')}(ids text[], latest_ms bigint) RETURNS text[] LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${name('finish')}(ids text[], latest_ms bigint) RETURNS text[] LANGUAGE plpgsql AS $$
 DECLARE
   now_ms constant bigint := ${nowMs};
   due text[];
@@ -125,7 +126,7 @@ END $$;
 
 -- Ends expired sessions. Returns ended sessions for the caller to clean up after, and the time until the next look in ms. It does not wait for
 -- commits: a session that a commit has locked is left for the next look.
-CREATE FUNCTION ${name('look')}(latest_ms bigint, OUT taken text[], OUT next_ms bigint) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${name('look')}(latest_ms bigint, OUT taken text[], OUT next_ms bigint) LANGUAGE plpgsql AS $$
 DECLARE
   now_ms constant bigint := ${nowMs};
 BEGIN
@@ -144,19 +145,19 @@ BEGIN
 END $$;
 
 -- Forgets ended sessions, unless there is an entry from \`lower\` up to, but not including, \`upper\`.
-CREATE FUNCTION ${name('forget')}(ids text[], lower bytea, upper bytea) RETURNS void LANGUAGE sql AS $$
+CREATE OR REPLACE FUNCTION ${name('forget')}(ids text[], lower bytea, upper bytea) RETURNS void LANGUAGE sql AS $$
   DELETE FROM ${schema}.session WHERE id = ANY (ids) AND ended
     AND NOT EXISTS (SELECT FROM ${schema}.entry WHERE entry.key >= lower AND entry.key < upper)
 $$;
 
 -- The settings that decide what a crash or a failover can lose.
-CREATE FUNCTION ${name('settings')}() RETURNS TABLE (name text, setting text) LANGUAGE sql STABLE AS $$
+CREATE OR REPLACE FUNCTION ${name('settings')}() RETURNS TABLE (name text, setting text) LANGUAGE sql STABLE AS $$
   SELECT s.name, s.setting FROM pg_settings s
   WHERE s.name IN ('fsync', 'full_page_writes', 'synchronous_commit', 'synchronous_standby_names', 'server_version')
 $$;
 
 -- Reads keys (part 0) and ranges (part n is the n-th range). It is one statement, so it reads one snapshot.
-CREATE FUNCTION ${name('read')}(keys bytea[], lowest bytea[], below bytea[], most int[])
+CREATE OR REPLACE FUNCTION ${name('read')}(keys bytea[], lowest bytea[], below bytea[], most int[])
 RETURNS TABLE (part bigint, key bytea, value bytea, version text) LANGUAGE plpgsql STABLE ${PLANNED_ONCE} AS $$
 BEGIN
   RETURN QUERY
@@ -171,7 +172,7 @@ END $$;
 
 -- Commits a batch of writes. See commit.ts for the arguments and the answer.
 -- An expected version of 0 means that the key must not exist. NULL means that the key may have any version.
-CREATE FUNCTION ${name('commit')}(
+CREATE OR REPLACE FUNCTION ${name('commit')}(
   rounds int[], alive text[], writes int[], keys bytea[], expected bigint[], actions text[], new_values bytea[]
 ) RETURNS json LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
 DECLARE
@@ -225,6 +226,7 @@ BEGIN
       failed := ARRAY(SELECT DISTINCT writes[i] FROM unnest(differing) AS i);
     END IF;
     IF 'put' = ANY (actions) THEN
+      ${keepUp(schema)}
       -- All keys are locked here. So this version is higher than all earlier versions of these keys.
       next_version := nextval('${schema}.version');
       INSERT INTO ${schema}.entry AS e (key, value, version)
@@ -260,7 +262,7 @@ END $$;
 -- Without \`least_version\`: if another server wrote last, this one may have missed its last commits. This one can be a promoted standby, a restored
 -- backup, or a server that crashed. The start time shows that it is another server. Then versions jump ahead once, to more than any server can
 -- have used until now. A fixed number is not enough: another server may have made the same jump, and that jump may be lost too.
-CREATE FUNCTION ${name('raise')}(least_version bigint) RETURNS text LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${name('raise')}(least_version bigint) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   before bigint;
 BEGIN
@@ -268,7 +270,7 @@ BEGIN
   before := (SELECT last_value - (NOT is_called)::int FROM ${schema}.version);
   IF least_version IS NULL THEN
     UPDATE ${schema}.meta SET written_by = pg_postmaster_start_time() WHERE written_by <> pg_postmaster_start_time();
-    least_version := CASE WHEN FOUND THEN greatest(before + ${LEAST_JUMP}, (${wallMs} - ${FIRST_MS}) * ${VERSIONS_PER_MS}) ELSE before END;
+    least_version := CASE WHEN FOUND THEN greatest(before + ${LEAST_JUMP}, ${CLOCK_VERSION}) ELSE before END;
   END IF;
   IF least_version > before THEN
     PERFORM setval('${schema}.version', least_version);

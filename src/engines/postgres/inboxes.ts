@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { Version } from '../engine.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
 import type { KeptConnection } from './kept-connection.ts';
+import { select } from './uncached.ts';
 
 /** Longest notification that Pawl sends, in bytes. Postgres refuses 8,000 bytes or more. */
 const LONGEST = 7900;
@@ -44,19 +45,18 @@ export class Inboxes extends ChannelInboxes {
     while (this.#unsent.length > 0) {
       const batch = this.#unsent.splice(0);
       const columns = [batch.map(([channel]) => channel), batch.map(([, payload]) => payload)];
-      await this.#connection
-        .query(
-          `SELECT set_config('synchronous_commit', 'off', true), pg_notify(channel, payload)
-           FROM unnest($1::text[], $2::text[]) AS t (channel, payload)`,
-          columns,
-        )
-        .catch(leaveToThePoll);
+      await select(
+        (text, values) => this.#connection.query(text, values),
+        `SELECT set_config('synchronous_commit', 'off', true), pg_notify(channel, payload)
+         FROM unnest($1::text[], $2::text[]) AS t (channel, payload)`,
+        columns,
+      ).catch(leaveToThePoll);
     }
     this.#sending = undefined;
   }
 
   /** An inbox can have any name, but the name of a channel must be a short identifier. So the channel's name is a hash. */
-  protected override channelOf(inbox: string): string {
+  override channelOf(inbox: string): string {
     return `pawl_${createHash('md5').update(`${this.#schema}/${inbox}`).digest('hex')}`;
   }
   protected override listen(channel: string): Promise<void> {

@@ -22,7 +22,7 @@ import { Batch, type CommitAnswer } from './commit.ts';
 import { ownPool, type PostgresPool, type PostgresSource } from './connection.ts';
 import { Connections } from './connections.ts';
 import { Database } from './database.ts';
-import { type EntryRow, entriesByPart } from './entries.ts';
+import { type EntryRow, entriesByPart, readArguments } from './entries.ts';
 import { postgresFindings, revisionFinding, rightsFinding } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { KeptConnection } from './kept-connection.ts';
@@ -43,7 +43,7 @@ const RENEW_AGAIN_MS = 10;
 export interface PostgresEngineOptions {
   /**
    * A pool of `pg`, or a client of another library for Postgres. The engine copies its options, and opens its own connections.
-   * Their maximum number is the pool's `max`, but at least 2 and at most 5. One connection stays open. Until it is closed, the
+   * Their maximum number is the pool's `max`, but at least 2 and at most 5. One stays open while locks are in use. Until it is closed, the
    * engine listens to the pool's `error` event, so that a lost idle connection does not end your process.
    */
   readonly pool: PostgresPool | PostgresSource;
@@ -52,6 +52,8 @@ export interface PostgresEngineOptions {
    * digits and `_`. Default `pawl`.
    */
   readonly schema?: string;
+  /** Whether the engine is only for reading. It then creates nothing, and works on a standby and with the right SELECT. */
+  readonly readOnly?: boolean;
   /** The clock for this process's timers and timeouts. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -63,8 +65,8 @@ export interface PostgresEngineOptions {
  * @throws InvalidArgumentError, StoreVersionError, StoreUnusableError, EngineUnavailableError
  */
 export async function postgresEngine(options: PostgresEngineOptions): Promise<Engine> {
-  checkOptions(options, { pool: 1, schema: 1, clock: 1 });
-  const { pool, schema = 'pawl', clock = systemClock } = options;
+  checkOptions(options, { pool: 1, schema: 1, readOnly: 1, clock: 1 });
+  const { pool, schema = 'pawl', readOnly = false, clock = systemClock } = options;
   if (!/^[a-z_][a-z0-9_]{0,39}$/.test(schema)) {
     throw new InvalidArgumentError(
       'schema',
@@ -72,9 +74,9 @@ export async function postgresEngine(options: PostgresEngineOptions): Promise<En
       schema,
     );
   }
-  const engine = new PostgresEngine(new Connections(await ownPool(pool), clock), schema, clock);
+  const engine = new PostgresEngine(new Connections(await ownPool(pool), clock), schema, clock, readOnly);
   try {
-    await engine.start();
+    await engine.start(readOnly);
   } catch (error) {
     await engine.close();
     throw error;
@@ -88,24 +90,27 @@ class PostgresEngine implements Engine {
   readonly #clock: Clock;
   readonly #connections: Connections;
   readonly #schema: string;
+  readonly #kept: KeptConnection;
   readonly #database: Database;
   readonly #inboxes: Inboxes;
   readonly #ownInboxes = new OwnInboxes();
   readonly #expiryFeed: ExpiryFeed;
   #closing: Promise<void> | undefined;
 
-  constructor(connections: Connections, schema: string, clock: Clock) {
+  constructor(connections: Connections, schema: string, clock: Clock, readOnly: boolean) {
     const kept = new KeptConnection(connections, clock, (channel, payload) =>
       this.#inboxes.hear(channel, payload),
     );
     this.#clock = clock;
     this.#connections = connections;
     this.#schema = schema;
-    this.#database = new Database(connections, kept, clock, schema);
+    this.#kept = kept;
+    this.#database = new Database(connections, kept, clock, schema, readOnly);
     this.#inboxes = new Inboxes(kept, schema);
     this.#expiryFeed = new ExpiryFeed({
       clock,
       look: () => this.#look(),
+      isToldNextDue: true,
       hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
     });
   }
@@ -114,13 +119,13 @@ class PostgresEngine implements Engine {
    * Prepares the schema, and checks the isolation level of the connections. Also reads the clock of Postgres, so that the engine
    * notices later jumps of that clock.
    */
-  async start(): Promise<void> {
+  async start(readOnly: boolean): Promise<void> {
     await this.#database.prepare();
-    await this.#database.finish([]);
+    if (!readOnly) await this.#database.finish([]);
   }
 
   runInPostgres(text: string): Promise<unknown> {
-    return this.#database.query(text, []);
+    return this.#database.script(text);
   }
 
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
@@ -137,13 +142,7 @@ class PostgresEngine implements Engine {
   }
 
   async #read(keys: readonly string[], bounds: readonly Bounds[]): Promise<ReturnType<typeof entriesByPart>> {
-    const rows = await this.#call<EntryRow>('read', [
-      keys.map((key) => Buffer.from(key)),
-      bounds.map(({ lower }) => lower),
-      bounds.map(({ upper }) => upper),
-      bounds.map(({ limit }) => limit),
-    ]);
-    return entriesByPart(rows);
+    return entriesByPart(await this.#call<EntryRow>('read', readArguments(keys, bounds)));
   }
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
@@ -162,7 +161,7 @@ class PostgresEngine implements Engine {
     const short = this.#database.revision >= 1 ? shortCommit(writes) : undefined;
     if (short === undefined) return undefined;
     await this.#ready();
-    const answer = await this.#database.shortCommit(short.values);
+    const answer = await this.#database.shortCommit(short.values, writes.some(hasPuts));
     return answer === null ? undefined : [short.resultOf(answer)];
   }
 
@@ -170,7 +169,8 @@ class PostgresEngine implements Engine {
     for (;;) {
       if (writes.length === 0) return [];
       const batch = new Batch(writes);
-      const [{ answer }] = (await this.#call('commit', batch.values)) as [{ answer: CommitAnswer }];
+      await this.#ready();
+      const answer = await this.#database.commit<CommitAnswer>(batch.values, writes.some(hasPuts));
       if ('versions' in answer) return batch.results(answer);
       if ('behind' in answer) await this.#call('raise', [null]);
       else {
@@ -181,31 +181,48 @@ class PostgresEngine implements Engine {
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
+    const isShort = ttlMs < PROMPT_MS;
+    const announcement = isShort ? [this.#inboxes.channelOf(SHORT_SESSIONS), `0 ${ttlMs}`] : [];
+    // The first renewal has no time to find out that its connection is dead.
+    await this.#kept.check();
     for (;;) {
-      const [row] = await this.#call<{ answer: boolean }>('open', [id, ttlMs]);
+      await this.#ready();
+      const row = await this.#database.open(id, ttlMs, announcement);
+      this.#noteNextDue(row?.next_ms);
       if (row?.answer === true) break;
       if ((await this.#database.finish([id])).length > 0) return false;
     }
-    if (ttlMs < PROMPT_MS) {
-      this.#expiryFeed.expect(ttlMs);
-      this.#inboxes.send(SHORT_SESSIONS, String(ttlMs), 0n);
-    }
+    if (isShort) this.#expiryFeed.expect(ttlMs);
     return true;
   }
 
   async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
+    return (await this.#renew(ids, [])).alive;
+  }
+
+  async keepAliveAndList(id: string, prefix: string, limit: number): Promise<readonly Entry[] | undefined> {
+    const { alive, rows } = await this.#renew([id], readArguments([], [boundsOf(prefix, limit)]));
+    return alive.has(id) ? (entriesByPart(rows).get(1) ?? []) : undefined;
+  }
+
+  async #renew(ids: readonly string[], range: unknown[]): Promise<{ alive: Set<string>; rows: EntryRow[] }> {
     const alive = new Set(ids);
     for (let left = ids; left.length > 0; ) {
       this.#checkOpen();
-      const [row] = await this.#database.callAtOnce<{ answer: string[] }>('renew', [left]);
-      const due = row?.answer ?? [];
-      if (due.length === 0) break;
+      const rows = await this.#database.renew(left, range);
+      this.#noteNextDue(rows[0]?.next_ms);
+      const due = rows[0]?.answer ?? left;
+      if (due.length === 0) return { alive, rows: rows.flatMap((row) => (row.key ? [row] : [])) };
       for (const id of await this.#database.finish(due)) alive.delete(id);
       left = due.filter((id) => alive.has(id));
       // Another transaction has locked these sessions, to renew or end them. So wait and try again.
       if (left.length > 0) await sleep(this.#clock, RENEW_AGAIN_MS, { keepProcess: false });
     }
-    return alive;
+    return { alive, rows: [] };
+  }
+
+  #noteNextDue(nextMs: string | null | undefined): void {
+    this.#expiryFeed.noteNextDue(nextMs == null ? undefined : Number(nextMs));
   }
 
   async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
@@ -230,6 +247,12 @@ class PostgresEngine implements Engine {
   async forgetSessions(ids: readonly string[], unless?: string): Promise<void> {
     const { lower, upper } = unless === undefined ? { lower: null, upper: null } : boundsOf(unless, 1);
     await this.#call('forget', [ids, lower, upper]);
+  }
+
+  async discardSession(id: string, unless: string): Promise<void> {
+    const { lower, upper } = boundsOf(unless, 1);
+    await this.#ready();
+    await this.#database.discard(id, lower, upper);
   }
 
   subscribe(inbox: string, listener: (message: string, version: Version) => void): () => void {
@@ -280,4 +303,8 @@ class PostgresEngine implements Engine {
   #checkOpen(): void {
     if (this.#closing !== undefined) throw new ClosedError('The Postgres engine');
   }
+}
+
+function hasPuts({ puts }: ConditionalWrite): boolean {
+  return puts.length > 0;
 }

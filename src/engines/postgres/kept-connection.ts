@@ -10,6 +10,8 @@ const CLOSE_LIMIT_MS = 250;
 interface Line {
   /** Runs a statement when all earlier statements on this connection have finished. The driver runs only one at a time. */
   readonly query: Query;
+  /** Tests the connection if it has been silent, and closes it if it is dead. */
+  check(): Promise<unknown> | undefined;
   /**
    * Closes this connection when its running statement has finished. PgBouncer would otherwise close its connection to the server.
    * The next statement opens a new connection.
@@ -45,8 +47,15 @@ export class KeptConnection {
 
   /** Runs a statement on this connection. @throws NotConnectedError, or the error of `pg`. */
   async query(text: string, values: unknown[] = []): Promise<unknown[]> {
+    const checking = this.check();
+    if (checking !== undefined) await checking;
     if (this.#closed) throw new NotConnectedError('it was closed');
     return (await this.#reconnection.get()).query(text, values);
+  }
+
+  /** Gives the connection up if it has died in silence. @returns `undefined` if there is no reason to doubt it. Never rejects. */
+  check(): Promise<unknown> | undefined {
+    return this.#line?.check();
   }
 
   /** Subscribes to a channel. Resolves when the subscription is active. @param channel an SQL identifier. */
@@ -55,9 +64,13 @@ export class KeptConnection {
     await this.query(`LISTEN ${channel}`);
   }
 
+  /** Ends a subscription. After the last one, closes the connection. */
   async unlisten(channel: string): Promise<void> {
     this.#channels.delete(channel);
-    await this.query(`UNLISTEN ${channel}`);
+    // The other subscriptions often end in the same moment.
+    await Promise.resolve();
+    if (this.#channels.size === 0) await this.#line?.close();
+    else if (!this.#channels.has(channel)) await this.query(`UNLISTEN ${channel}`);
   }
 
   async close(): Promise<void> {
@@ -85,13 +98,23 @@ export class KeptConnection {
       if (failure !== undefined)
         throw new NotConnectedError('the connection was lost', { cause: failure.error });
       try {
-        return (await client.query(text, values)).rows;
+        const { rows } = await client.query(text, values);
+        this.#connections.heard(client);
+        return rows;
       } catch (error) {
         if (!leavesUsable(error)) drop(error);
         throw error;
       }
     };
+    const dropIfDead = async () => {
+      if (failure === undefined && !(await this.#connections.isAlive(client))) drop();
+    };
     const line: Line = {
+      check: () => {
+        if (!this.#connections.mayBeDead(client)) return undefined;
+        last = last.then(dropIfDead);
+        return last;
+      },
       query: (text, values) => {
         const answer = last.then(() => run(text, values));
         last = answer.catch(leaveToTheCaller);

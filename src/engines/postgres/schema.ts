@@ -1,18 +1,10 @@
-import { StoreUnusableError, StoreVersionError } from '../../errors.ts';
-import type { Query } from './connection.ts';
-import type { Connections } from './connections.ts';
-import { codeOf, INSUFFICIENT_PRIVILEGE, toPawlError } from './failures.ts';
-import { dropFunctions, functions } from './functions.ts';
-import { REVISION, revise, revisionOf } from './revisions.ts';
-
-/** Longest time for one statement of an upgrade, in ms. */
-const UPGRADE_LIMIT_MS = 600_000;
-/** If the client of an upgrade is silent for this long, in ms, Postgres rolls the upgrade back and so frees its locks. */
-const SILENCE_LIMIT_MS = 10_000;
+import { dropFunctions, functionName } from './functions.ts';
+import type { Inspection } from './inspection.ts';
+import { REVISION, revise } from './revisions.ts';
 
 /**
- * The steps that create and upgrade Pawl's tables. Step n changes format n into format n + 1. A new store runs all steps, and an
- * old store runs the missing ones. Never change a published step.
+ * The steps that upgrade Pawl's tables. Step n changes format n into format n + 1. An old store runs the missing ones, and a
+ * new one gets their result from {@link missingTables}. Never change a published step.
  *
  * Text is stored as UTF-8 bytes. Postgres' own text type cannot contain a NUL character, and its order depends on the collation.
  */
@@ -47,93 +39,92 @@ CREATE INDEX session_renewed ON ${schema}.session ((due_ms - ttl_ms));`,
 /** The format of the tables that this version of Pawl uses. */
 export const FORMAT = STEPS.length;
 
-/**
- * Creates Pawl's tables and SQL functions, or upgrades them if they are from an older Pawl. Several engines may do this at the
- * same time.
- *
- * @param steps see {@link STEPS}.
- * @returns the revision of the store.
- * @throws StoreVersionError if the tables are from a newer Pawl, StoreUnusableError if the account may not change the tables,
- * EngineUnavailableError
- */
-export async function prepareSchema(
-  connections: Connections,
-  schema: string,
-  steps = STEPS,
-): Promise<number> {
-  const query: Query = (text, values) => connections.query(text, values);
+/** SQL that creates those tables, keys and indexes of the present format that do not exist. */
+function missingTables(schema: string): string {
+  const keyIfMissing = (table: string, column: string) => `
+  IF NOT EXISTS (SELECT FROM pg_index WHERE indrelid = '${schema}.${table}'::regclass AND indisprimary) THEN
+    ALTER TABLE ${schema}.${table} ADD PRIMARY KEY (${column});
+  END IF;`;
+  return `
+CREATE TABLE IF NOT EXISTS ${schema}.meta (
+  id int PRIMARY KEY CHECK (id = 1),
+  format int NOT NULL,
+  written_by timestamptz NOT NULL DEFAULT pg_postmaster_start_time(),
+  correction_ms bigint NOT NULL DEFAULT 0
+);
+CREATE TABLE IF NOT EXISTS ${schema}.entry (key bytea PRIMARY KEY, value bytea NOT NULL, version bigint NOT NULL);
+CREATE TABLE IF NOT EXISTS ${schema}.session (
+  id text PRIMARY KEY,
+  ttl_ms bigint NOT NULL,
+  due_ms bigint NOT NULL DEFAULT 0,
+  ended boolean NOT NULL DEFAULT false
+);
+DO $do$ BEGIN${keyIfMissing('meta', 'id')}${keyIfMissing('entry', 'key')}${keyIfMissing('session', 'id')}
+  IF to_regclass('${schema}.session_due') IS NULL THEN
+    CREATE INDEX session_due ON ${schema}.session (due_ms);
+  END IF;
+  IF to_regclass('${schema}.session_renewed') IS NULL THEN
+    CREATE INDEX session_renewed ON ${schema}.session ((due_ms - ttl_ms));
+  END IF;
+  IF to_regclass('${schema}.version') IS NULL THEN
+    CREATE SEQUENCE ${schema}.version;
+    PERFORM setval('${schema}.version', max(version)) FROM ${schema}.entry HAVING max(version) > 0;
+  END IF;
+END $do$;`;
+}
+
+/** SQL that gives an emptied store its row again. It needs only the rights of an application. */
+function missingRow(schema: string, format: number): string {
+  return format === 1
+    ? `INSERT INTO ${schema}.meta VALUES (1, 1, 0);`
+    : `INSERT INTO ${schema}.meta (id, format) VALUES (1, ${format}) ON CONFLICT DO NOTHING;`;
+}
+
+/** The statements that make a whole store of the latest format and revision from what was found. @param steps see {@link STEPS}. */
+export function changesFor(schema: string, found: Inspection, steps = STEPS): string[] {
   const format = steps.length;
-  let revision: number | undefined;
-  try {
-    if ((await knownFormatOf(query, schema, format)) === format)
-      revision = await revisionOf(query, schema, format);
-    if (revision !== undefined && revision >= REVISION) return revision;
-    return await alone(connections, schema, (patiently) => upgrade(patiently, schema, steps));
-  } catch (error) {
-    if (codeOf(error) !== INSUFFICIENT_PRIVILEGE) throw toPawlError(error);
-    if (revision !== undefined) return revision;
-    const detail = `it is empty or from an older Pawl, or this account has no rights in it (${(error as Error).message}). Run "pawl migrate" once with an account that may change it, and grant the rights that docs/engines.md lists`;
-    throw new StoreUnusableError(`The schema "${schema}"`, detail, { cause: error });
+  // An account without the right to create schemas can still use an existing one.
+  const changes = found.hasSchema ? [] : [`CREATE SCHEMA ${schema}`];
+  const isOld = found.format > 0 && found.format < format && found.hasTables;
+  if (!isOld && !found.hasObjects) changes.push(missingTables(schema));
+  if (!found.hasRow) changes.push(missingRow(schema, isOld ? found.format : format));
+  if (isOld) {
+    changes.push(...steps.slice(found.format).map((step) => step(schema)));
+    changes.push(dropFunctions(schema), `UPDATE ${schema}.meta SET format = ${format}`);
   }
+  // Without the row, the revision is not known yet.
+  if (isOld || !found.hasObjects || (found.hasRow && found.mayRevise && found.revision < REVISION))
+    changes.push(revise(schema, format));
+  return changes;
 }
 
-/** Runs `work` in one transaction, while no other engine changes the schema. If it fails or is killed, it has changed nothing. */
-async function alone<T>(
-  connections: Connections,
-  schema: string,
-  work: (query: Query) => Promise<T>,
-): Promise<T> {
-  const client = await connections.take();
-  const query: Query = async (text, values = []) =>
-    (await client.query({ text, values, query_timeout: UPGRADE_LIMIT_MS })).rows;
-  try {
-    await query(
-      `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = ${SILENCE_LIMIT_MS}`,
-    );
-    await query('SELECT pg_advisory_xact_lock(hashtext($1))', [`pawl ${schema}`]);
-    // Another engine may have done the upgrade while this engine waited. Postgres notices new tables only when it opens a table.
-    await query('SELECT FROM pg_catalog.pg_namespace LIMIT 1');
-    const result = await work(query);
-    await query('COMMIT');
-    client.release();
-    return result;
-  } catch (error) {
-    // The connection still has an open transaction.
-    connections.discard(client, error);
-    throw error;
-  }
+/** SQL that makes other transactions wait before they change this schema. */
+export function lockSchema(schema: string): string {
+  return `pg_advisory_xact_lock(hashtext('pawl ${schema}'))`;
 }
 
-/** @returns the revision of the store afterwards. */
-async function upgrade(query: Query, schema: string, steps: typeof STEPS): Promise<number> {
-  const format = steps.length;
-  const found = await knownFormatOf(query, schema, format);
-  if (found < format) {
-    // An account without the right to create schemas can still use an existing one.
-    const there = await query('SELECT FROM pg_namespace WHERE nspname = $1', [schema]);
-    if (there.length === 0) await query(`CREATE SCHEMA ${schema}`);
-    for (const step of steps.slice(found)) await query(step(schema));
-    await query(dropFunctions(schema));
-    await query(functions(schema, format));
-    await query(`UPDATE ${schema}.meta SET format = ${format}`);
-  }
-  const revision = await revisionOf(query, schema, format);
-  if (revision < REVISION) await query(revise(schema, format, revision));
-  return Math.max(revision, REVISION);
-}
-
-/** The format of the tables, or 0 if there are none. @throws StoreVersionError if it is higher than `known`. */
-export async function knownFormatOf(query: Query, schema: string, known: number): Promise<number> {
-  const found = await formatOf(query, schema);
-  if (found > known) throw new StoreVersionError(`The schema "${schema}"`, found, known);
-  return found;
-}
-
-async function formatOf(query: Query, schema: string): Promise<number> {
-  const [table] = (await query(`SELECT to_regclass('${schema}.meta')::text AS name`)) as {
-    name: string | null;
-  }[];
-  if (table?.name == null) return 0;
-  const [meta] = (await query(`SELECT format FROM ${schema}.meta`)) as { format: number }[];
-  return meta?.format ?? 0;
+/** A script that creates the store, or completes it. It can run again, and refuses a store that it would damage. */
+export function schemaSql(schema = 'pawl'): string {
+  const revision = `${functionName(schema, FORMAT, 'revision')}()`;
+  return `BEGIN;
+DO $do$ BEGIN
+  PERFORM ${lockSchema(schema)};
+  IF to_regnamespace('${schema}') IS NULL THEN
+    CREATE SCHEMA ${schema};
+  END IF;
+  IF to_regclass('${schema}.meta') IS NOT NULL THEN
+    IF EXISTS (SELECT FROM ${schema}.meta WHERE format <> ${FORMAT}) THEN
+      RAISE 'The store in the schema ${schema} does not have format ${FORMAT}. Run "pawl migrate" of the newest Pawl';
+    END IF;
+  END IF;
+  IF to_regprocedure('${revision}') IS NOT NULL THEN
+    IF ${revision} > ${REVISION} THEN
+      RAISE 'The store in the schema ${schema} is newer than this script';
+    END IF;
+  END IF;
+END $do$;${missingTables(schema)}
+${missingRow(schema, FORMAT)}
+${revise(schema, FORMAT)}
+COMMIT;
+`;
 }

@@ -1,6 +1,7 @@
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 import { byteaArray } from './commit.ts';
 import { functionName, PLANNED_ONCE, SEES_THE_LATEST, STEP_BACK_MS } from './functions.ts';
+import { keepUp, lastVersion } from './versions.ts';
 
 /*
  * The grant of a free lock only creates keys, and the release of a lock without waiters only deletes keys. The SQL function
@@ -17,7 +18,6 @@ const MOST_KEYS = 128;
  * It returns the version, or the numbers of the keys that differ as `{1,2}`, or NULL if `commit` must decide.
  */
 export function shortCommitFunction(schema: string, format: number): string {
-  const lastVersion = `coalesce(pg_sequence_last_value('${schema}.version'), 0)`;
   return `
 CREATE OR REPLACE FUNCTION ${functionName(schema, format, 'short_commit')}(alive text[], keys bytea[], expected bigint[], new_values bytea[])
 RETURNS text LANGUAGE plpgsql ${PLANNED_ONCE} AS $$
@@ -37,10 +37,12 @@ BEGIN
       ORDER BY e.key FOR UPDATE
     );
   ELSE
+    ${keepUp(schema)}
+    -- During a restore, the table may lack its key. Then this statement must fail.
     -- The statement takes the version while it has its lock on the table. So the function \`raise\` cannot run in between.
     WITH made AS (
       INSERT INTO ${schema}.entry (key, value, version)
-      SELECT unnest(keys), unnest(new_values), (SELECT nextval('${schema}.version')) ON CONFLICT DO NOTHING RETURNING key
+      SELECT unnest(keys), unnest(new_values), (SELECT nextval('${schema}.version')) ON CONFLICT (key) DO NOTHING RETURNING key
     ) SELECT ARRAY(TABLE made) INTO matching;
     next_version := currval('${schema}.version');
   END IF;
@@ -63,9 +65,9 @@ BEGIN
     DELETE FROM ${schema}.entry e WHERE e.key = ANY (keys);
     -- Deletes grant nothing, so they need no flush.
     ignored := set_config('synchronous_commit', 'off', true);
-    RETURN ${lastVersion};
+    RETURN ${lastVersion(schema)};
   END IF;
-  IF ${lastVersion} <> next_version THEN
+  IF ${lastVersion(schema)} <> next_version THEN
     -- Before the keys were locked, another commit may have written them with a higher version, and a third may have deleted them.
     next_version := nextval('${schema}.version');
     UPDATE ${schema}.entry e SET version = next_version WHERE e.key = ANY (keys);

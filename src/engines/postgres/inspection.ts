@@ -1,0 +1,82 @@
+import { StoreVersionError } from '../../errors.ts';
+import type { Query } from './connection.ts';
+import { functionName } from './functions.ts';
+import { select } from './uncached.ts';
+
+/** What a schema has of a store. */
+export interface Inspection {
+  readonly hasSchema: boolean;
+  /** The format of the tables. 0 if nothing shows it. */
+  readonly format: number;
+  /** 0 if the store has none, or if this account may not call functions that are newer than its grants. */
+  readonly revision: number;
+  readonly hasTables: boolean;
+  /** Whether a table has no primary key. A restore adds these last. */
+  readonly lacksKeys: boolean;
+  /** Whether all tables, the sequence and the functions of the expected format exist. */
+  readonly hasObjects: boolean;
+  /** Whether the table `meta` has its row. */
+  readonly hasRow: boolean;
+  /** Whether this account may replace the functions. */
+  readonly mayRevise: boolean;
+}
+
+interface Catalog {
+  readonly has_schema: boolean;
+  readonly has_meta: boolean;
+  readonly has_sequence: boolean;
+  readonly has_revision: boolean | null;
+  readonly may_revise: boolean | null;
+  readonly is_first: boolean;
+  readonly tables: number;
+  readonly keys: number;
+  readonly format: number | null;
+}
+
+/** Looks at a schema, and changes nothing. @throws StoreVersionError if its format is higher than `known`; errors of `pg` */
+export async function inspect(query: Query, schema: string, known: number): Promise<Inspection> {
+  const revision = `${functionName(schema, known, 'revision')}()`;
+  const [catalog] = (await select(
+    query,
+    `SELECT place IS NOT NULL AS has_schema, tables[1] IS NOT NULL AS has_meta, to_regclass($1 || '.version') IS NOT NULL AS has_sequence,
+       has_function_privilege(to_regprocedure($2), 'EXECUTE') AS has_revision, cardinality(array_remove(tables, NULL)) AS tables,
+       (SELECT count(*)::int FROM pg_index WHERE indrelid = ANY (tables) AND indisprimary) AS keys,
+       EXISTS (SELECT FROM pg_attribute WHERE attrelid = ANY (tables) AND attname = 'expires_at') AS is_first, commits.*
+     FROM to_regnamespace($1) AS place,
+       LATERAL (SELECT ARRAY[to_regclass($1 || '.meta'), to_regclass($1 || '.entry'), to_regclass($1 || '.session')]::oid[] AS tables) AS named,
+       LATERAL (
+         SELECT max(split_part(proname, '_', 2)::int) AS format,
+           bool_and(pg_has_role(proowner, 'USAGE')) AND has_schema_privilege(place, 'CREATE') AS may_revise
+         FROM pg_proc WHERE pronamespace = place AND proname ~ '^pawl_[0-9]{1,9}_commit$'
+       ) AS commits`,
+    [schema, revision],
+  )) as [Catalog];
+  const text = `SELECT format, ${catalog.has_revision ? revision : 0} AS revision FROM ${schema}.meta`;
+  const [row] = catalog.has_meta ? await select<{ format: number; revision: number }>(query, text) : [];
+  const format = row?.format ?? (catalog.is_first ? 1 : (catalog.format ?? 0));
+  if (format > known) throw new StoreVersionError(`The schema "${schema}"`, format, known);
+  return {
+    hasSchema: catalog.has_schema,
+    format,
+    revision: row?.revision ?? 0,
+    hasTables: catalog.tables === 3,
+    lacksKeys: catalog.keys < catalog.tables,
+    hasObjects: catalog.keys === 3 && catalog.has_sequence && catalog.format === known,
+    hasRow: row !== undefined,
+    mayRevise: catalog.may_revise === true,
+  };
+}
+
+/**
+ * Whether a tool that can restore a dump is at work in this database.
+ *
+ * @returns `maybe` if `psql` is connected under an account whose activity this one may not see.
+ */
+export async function isRestoring(query: Query): Promise<boolean | 'maybe'> {
+  const tools = await select<{ is_busy: boolean | null }>(
+    query,
+    `SELECT application_name = 'pg_restore' OR state <> 'idle' OR state_change > clock_timestamp() - interval '1 s' AS is_busy
+     FROM pg_stat_activity WHERE datname = current_database() AND application_name IN ('pg_restore', 'psql') AND pid <> pg_backend_pid()`,
+  );
+  return tools.some(({ is_busy }) => is_busy) || (tools.some(({ is_busy }) => is_busy === null) && 'maybe');
+}

@@ -1,0 +1,110 @@
+import { type Clock, sleep } from '../../clock.ts';
+import { StoreUnusableError } from '../../errors.ts';
+import { unavailable } from '../failures.ts';
+import { NoStoreError } from '../no-store.ts';
+import type { Query } from './connection.ts';
+import type { Connections } from './connections.ts';
+import { codeOf, INSUFFICIENT_PRIVILEGE, isDamage, READ_ONLY, toPawlError } from './failures.ts';
+import { type Inspection, inspect, isRestoring } from './inspection.ts';
+import { changesFor, lockSchema, STEPS } from './schema.ts';
+
+/** Longest time for one statement of an upgrade, in ms. */
+const UPGRADE_LIMIT_MS = 600_000;
+/** If the client of an upgrade is silent for this long, in ms, Postgres rolls the upgrade back and so frees its locks. */
+const SILENCE_LIMIT_MS = 10_000;
+/** Pause between two looks at a store that may be in the middle of a restore, in ms. */
+const LOOK_EVERY_MS = 100;
+/** After this many looks, a call fails. */
+const MOST_LOOKS = 30;
+/** A store that has stayed incomplete for this many looks is repaired, if only a `psql` of unknown activity speaks against it. */
+const LOOKS_IN_DOUBT = 10;
+
+export interface Preparation {
+  readonly connections: Connections;
+  readonly schema: string;
+  readonly clock: Clock;
+  /** Whether to change nothing, unless the store is too old to be read. */
+  readonly readOnly?: boolean;
+  /** Whether the caller has used the store before. */
+  readonly wasThere?: boolean;
+  readonly steps?: typeof STEPS;
+}
+
+/**
+ * Creates Pawl's tables and SQL functions, upgrades them if they are from an older Pawl, and replaces what was dropped or emptied.
+ * Several engines may do this at the same time.
+ *
+ * @returns the revision of the store.
+ * @throws StoreVersionError if the tables are from a newer Pawl, StoreUnusableError if the account may not change the tables,
+ * EngineUnavailableError
+ */
+export async function prepareSchema(preparation: Preparation): Promise<number> {
+  const { connections, schema, readOnly, steps = STEPS } = preparation;
+  let found: Inspection | undefined;
+  try {
+    found = await inspectAtRest(preparation, steps.length);
+    if (readOnly && !found.hasTables) throw new NoStoreError(`The schema "${schema}"`);
+    if ((readOnly && found.hasObjects) || changesFor(schema, found, steps).length === 0)
+      return found.revision;
+    return await alone(connections, schema, async (query) => {
+      for (const change of changesFor(schema, await inspect(query, schema, steps.length), steps))
+        await query(change);
+      return (await inspect(query, schema, steps.length)).revision;
+    });
+  } catch (error) {
+    const isForbidden = codeOf(error) === INSUFFICIENT_PRIVILEGE;
+    if (found?.hasObjects && found.hasRow && (isForbidden || codeOf(error) === READ_ONLY))
+      return found.revision;
+    if (!isForbidden) throw toPawlError(error);
+    const detail = `it is empty, incomplete or from an older Pawl, or this account has no rights in it (${(error as Error).message}). Run "pawl migrate" once with an account that may change it, and grant the rights that docs/databases/postgres.md lists`;
+    throw new StoreUnusableError(`The schema "${schema}"`, detail, { cause: error });
+  }
+}
+
+/** Inspects the schema when no restore is under way. A repair in the middle of a restore would make the restore fail. */
+async function inspectAtRest(
+  { connections, schema, clock, wasThere }: Preparation,
+  format: number,
+): Promise<Inspection> {
+  const query: Query = (text, values) => connections.query(text, values);
+  for (let looks = 1; looks <= MOST_LOOKS; looks += 1) {
+    const found = await inspect(query, schema, format).catch((error) => {
+      if (!isDamage(error)) throw error;
+    });
+    if (found !== undefined) {
+      if (found.hasRow && (found.hasObjects || (found.format < format && !found.lacksKeys))) return found;
+      if (!found.hasSchema && !wasThere) return found;
+      const restoring = await isRestoring(query);
+      if (!restoring || (restoring === 'maybe' && looks > LOOKS_IN_DOUBT && !found.lacksKeys)) return found;
+    }
+    await sleep(clock, LOOK_EVERY_MS);
+  }
+  const why = `the schema "${schema}" is incomplete, and pg_restore or psql is at work in its database`;
+  throw unavailable('Postgres', why, 'definite', undefined, 'Try again when that has ended.');
+}
+
+/** Runs `work` in one transaction, while no other engine changes the schema. If it fails or is killed, it has changed nothing. */
+async function alone<T>(
+  connections: Connections,
+  schema: string,
+  work: (query: Query) => Promise<T>,
+): Promise<T> {
+  const client = await connections.take();
+  const query: Query = async (text, values = []) =>
+    (await client.query({ text, values, query_timeout: UPGRADE_LIMIT_MS })).rows;
+  try {
+    // Another engine may do the upgrade while this engine waits. Postgres notices new tables only when it opens a table.
+    await query(
+      `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = ${SILENCE_LIMIT_MS};
+       SELECT ${lockSchema(schema)}; SELECT FROM pg_catalog.pg_namespace LIMIT 1`,
+    );
+    const result = await work(query);
+    await query('COMMIT');
+    connections.giveBack(client);
+    return result;
+  } catch (error) {
+    // The connection still has an open transaction.
+    connections.discard(client, error);
+    throw error;
+  }
+}

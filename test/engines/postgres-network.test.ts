@@ -1,0 +1,92 @@
+import { Client } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { SystemClock } from '../../src/clock.ts';
+import { connect } from '../../src/index.ts';
+import { Gateway } from './gateway.ts';
+import { PostgresDatabase } from './postgres-database.ts';
+import { PostgresFixture, put } from './postgres-fixture.ts';
+import { havePostgres } from './postgres-server.ts';
+
+/** A clock that can pretend that its machine has slept. */
+class SleepingClock extends SystemClock {
+  sleptMs = 0;
+
+  override wallMs(): number {
+    return super.wallMs() + this.sleptMs;
+  }
+}
+
+describe.skipIf(!havePostgres())('the way to Postgres', () => {
+  const database = new PostgresDatabase();
+  const postgres = new PostgresFixture(database);
+  beforeAll(() => database.create());
+  afterAll(() => postgres.stop());
+
+  it('C1: no SELECT is sent twice, so a cache can answer none', async () => {
+    const sent: string[] = [];
+    class Recording extends Client {
+      override query(statement, values) {
+        const text = statement.text ?? statement;
+        if (/^\s*(SELECT|WITH)/.test(text)) sent.push(JSON.stringify([text, statement.values ?? values]));
+        return super.query(statement, values);
+      }
+    }
+    const store = postgres.newStore();
+    const pool = postgres.connect({ Client: Recording });
+    for (const engine of [await store.open(undefined, pool), await store.open(undefined, pool)]) {
+      await engine.openSession('s', 60_000);
+      await engine.keepAlive(['s']);
+      await engine.keepAliveAndList('s', 'x', 1);
+      await engine.timesLeft(['s']);
+      await engine.commit([{ ...put('x', 's'), messages: [{ inbox: 'i', text: 'hello' }] }]);
+      await engine.list('', 10);
+      await engine.raiseVersion(1n);
+      await engine.check();
+      await engine.discardSession('other', 'x');
+      await engine.close();
+    }
+    expect(sent.length).toBeGreaterThan(25);
+    expect(new Set(sent).size).toBe(sent.length);
+    expect(sent.filter((statement) => !statement.includes('now()'))).toEqual([]);
+  });
+
+  it.each(['keepAlive', 'commit'])(
+    '%s works at once after all connections were dropped in silence',
+    async (first) => {
+      const gateway = await new Gateway(database.port).start();
+      onTestFinished(() => gateway.stop());
+      const [store, clock, heard] = [postgres.newStore(), new SleepingClock(), []];
+      const engine = await store.open(clock, postgres.connect({ port: gateway.port }));
+      engine.subscribe('inbox', (message) => heard.push(message));
+      await engine.openSession('s', 60_000);
+      await Promise.all(['a', 'b', 'c'].map((key) => engine.commit([put(key)])));
+      gateway.dropInSilence();
+      clock.sleptMs = 12_000;
+      if (first === 'commit')
+        expect(await engine.commit([put('x', 's')])).toMatchObject([{ kind: 'committed' }]);
+      expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+      await (await store.open()).commit([{ ...put('y'), messages: [{ inbox: 'inbox', text: 'hello' }] }]);
+      await expect.poll(() => heard, { timeout: 10_000 }).toEqual(['hello']);
+      expect(await engine.list('x', 1)).toHaveLength(first === 'commit' ? 1 : 0);
+    },
+  );
+
+  it("the application's time limits do not apply to Pawl's statements", async () => {
+    const engine = await postgres.newStore().open(undefined, postgres.connect({ statement_timeout: 1 }));
+    await engine.runInPostgres('SELECT pg_sleep(0.05)');
+    expect(await engine.list('', 1)).toEqual([]);
+  });
+
+  it.each([
+    ['user', database.url.replace('postgres@', 'nobody@'), 'role "nobody" does not exist'],
+    ['database', `${database.url}_not`, 'does not exist'],
+    ['wish for TLS', `${database.url}?sslmode=verify-full`, 'does not support SSL'],
+  ])('C5: a wrong %s is no outage', async (_, url, cause) => {
+    const message = expect.stringMatching(`${cause}.*Check the user`);
+    await expect(connect(url)).rejects.toMatchObject({
+      code: 'PAWL_STORE_UNUSABLE',
+      retryable: false,
+      message,
+    });
+  });
+});
