@@ -72,7 +72,7 @@ describe.skipIf(!havePostgres())('a migration in Postgres', () => {
       const engine = await migrate(schema);
       expect(await engine.list('', 10)).toEqual(entries);
       expect(await engine.keepAlive(ids)).toEqual(new Set(ids));
-      expect(await mustCommit(engine, put('lock/d'))).toBe(6n);
+      expect(await mustCommit(engine, put('lock/d'))).toBeGreaterThan(5n);
       await engine.close();
     }
   }, 300_000);

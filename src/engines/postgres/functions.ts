@@ -270,7 +270,7 @@ BEGIN
   before := (SELECT last_value - (NOT is_called)::int FROM ${schema}.version);
   IF least_version IS NULL THEN
     UPDATE ${schema}.meta SET written_by = pg_postmaster_start_time() WHERE written_by <> pg_postmaster_start_time();
-    least_version := CASE WHEN FOUND THEN greatest(before + ${LEAST_JUMP}, ${CLOCK_VERSION}) ELSE before END;
+    least_version := CASE WHEN FOUND THEN greatest(before, ${CLOCK_VERSION}) + ${LEAST_JUMP} ELSE before END;
   END IF;
   IF least_version > before THEN
     PERFORM setval('${schema}.version', least_version);
