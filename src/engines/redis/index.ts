@@ -31,7 +31,7 @@ import { Inboxes, type OpenSubscriber } from './inboxes.ts';
 import { hasOnePlace } from './legacy/key-prefix.ts';
 import { FORMAT, PREPARE, READ_FORMAT } from './prepare.ts';
 import { rightsFinding, TRY_RIGHTS } from './rights.ts';
-import { CORRECT, END, FORGET, KEEP_ALIVE, LOOK, OPEN, RAISE, READ, TIMES_LEFT } from './scripts.ts';
+import { CORRECT, DISCARD, END, FORGET, KEEP_ALIVE, LOOK, OPEN, RAISE, READ, TIMES_LEFT } from './scripts.ts';
 
 export type { RedisSubscriber } from '../../adapters/ioredis.ts';
 export { redisGuarantees } from '../guarantees.ts';
@@ -81,6 +81,11 @@ export function redisEngine(options: RedisEngineOptions): Engine {
   return new RedisEngine(client, client.openSubscriber, `{${prefix}}`, clock, readOnly);
 }
 
+/** Reads a script's next due time. A client may give numbers as text. */
+function dueIn(answer: number | string): number | undefined {
+  return Number(answer) < 0 ? undefined : Number(answer);
+}
+
 class RedisEngine implements Engine {
   readonly guarantees = redisGuarantees;
   /** With two commits under way, Redis runs one while this process prepares the other. */
@@ -121,8 +126,9 @@ class RedisEngine implements Engine {
       clock,
       look: async () => {
         const [ended, nextMs] = await this.#runTimed<[string[], number]>(LOOK, () => []);
-        return { ended, nextMs: Number(nextMs) < 0 ? undefined : Number(nextMs) };
+        return { ended, nextMs: dueIn(nextMs) };
       },
+      isToldNextDue: true,
       hearOfShortSessions: (listener) => this.#inboxes.subscribe(SHORT_SESSIONS, listener),
     });
     this.#storeClock = new StoreClock(clock);
@@ -174,11 +180,25 @@ class RedisEngine implements Engine {
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
     const channel = this.#channels + SHORT_SESSIONS;
-    return Number(await this.#runTimed<number>(OPEN, () => [id, ttlMs, channel])) === 1;
+    const [opened, nextMs] = await this.#runTimed<[number, number]>(OPEN, () => [id, ttlMs, channel]);
+    this.#expiryFeed.noteNextDue(dueIn(nextMs));
+    return Number(opened) === 1;
   }
 
   async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
-    return new Set(await this.#runTimed<string[]>(KEEP_ALIVE, () => ids));
+    return new Set((await this.#renew(ids, '', 0)).alive);
+  }
+
+  async keepAliveAndList(id: string, prefix: string, limit: number): Promise<readonly Entry[] | undefined> {
+    const { alive, list } = await this.#renew([id], prefix, limit);
+    return alive.length === 0 ? undefined : toEntries(list);
+  }
+
+  async #renew(ids: readonly string[], prefix: string, limit: number) {
+    const args = () => [...rangeOf(prefix, limit), ...ids];
+    const [alive, nextMs, list] = await this.#runTimed<[string[], number, string[]]>(KEEP_ALIVE, args);
+    this.#expiryFeed.noteNextDue(dueIn(nextMs));
+    return { alive, list };
   }
 
   async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {
@@ -197,6 +217,10 @@ class RedisEngine implements Engine {
 
   async forgetSessions(ids: readonly string[], unless = ''): Promise<void> {
     await this.#run(FORGET, [unless, ...ids]);
+  }
+
+  async discardSession(id: string, unless: string): Promise<void> {
+    await this.#run(DISCARD, [unless, id]);
   }
 
   subscribe(inbox: string, listener: (message: string, version: Version) => void): () => void {

@@ -109,7 +109,31 @@ end
 
 const TIMED = timed();
 
-const RENEW = `
+/** `next_due` returns the time until {@link LOOK} has something to do, in ms, or -1 if there are no sessions. */
+const NEXT_DUE = `
+local function next_due()
+  local next = math.huge
+  for _, times in ipairs({ EXPIRY, ENDED }) do
+    local first = call('ZRANGE', times, 0, 0, 'WITHSCORES')
+    if first[2] then next = math.min(next, math.max(0, first[2] - now)) end
+  end
+  return next < math.huge and next or -1
+end
+`;
+
+/** `range_of` returns a flat list: key, stored text, key, stored text, and so on. */
+const RANGE_OF = `
+local function range_of(from, to, limit)
+  local list = {}
+  for _, key in ipairs(call('ZRANGEBYLEX', INDEX, from, to, 'LIMIT', 0, limit)) do
+    list[#list + 1] = key
+    list[#list + 1] = call('HGET', VALUES, key)
+  end
+  return list
+end
+`;
+
+const RENEW = `${NEXT_DUE}
 local function renew(id, ttl)
   take_over()
   call('ZADD', EXPIRY, now + ttl, id)
@@ -137,20 +161,13 @@ end
  * Returns first a list with the stored text of each key, or false if the key does not exist. Then comes a flat list for each
  * range: key, stored text, key, stored text, and so on. A stored text is a version, a colon and the value.
  */
-export const READ = `${PRELUDE}
+export const READ = `${PRELUDE}${RANGE_OF}
 if ARGV[2] ~= '1' then ${ONLY_ON_PRIMARY} end
 local query = cjson.decode(ARGV[1])
 local values = {}
 for i, key in ipairs(query.k) do values[i] = call('HGET', VALUES, key) end
 local answer = { values }
-for _, range in ipairs(query.r) do
-  local list = {}
-  for _, key in ipairs(call('ZRANGEBYLEX', INDEX, range[1], range[2], 'LIMIT', 0, range[3])) do
-    list[#list + 1] = key
-    list[#list + 1] = call('HGET', VALUES, key)
-  end
-  answer[#answer + 1] = list
-end
+for _, range in ipairs(query.r) do answer[#answer + 1] = range_of(unpack(range)) end
 return answer
 `;
 
@@ -160,31 +177,34 @@ return answer
  * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the session's id; 3 its TTL in ms; 4 the channel on which engines
  * announce sessions with a short TTL.
  *
- * Returns 1, or 0 if a session with this id has ended.
+ * Returns { 1, or 0 if a session with this id has ended; the next due time (see NEXT_DUE) }.
  */
 export const OPEN = `${TIMED}${CHECK_CLOCK}${RENEW}
-if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, 0 } end
+if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, { 0, next_due() } } end
 call('HSET', TTLS, ARGV[2], ARGV[3])
 renew(ARGV[2], ARGV[3])
 if tonumber(ARGV[3]) < ${PROMPT_MS} then redis.pcall('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
-return { now, correction, 1 }
+return { now, correction, { 1, next_due() } }
 `;
 
 /**
- * Renews sessions. Returns the ids of those that were alive.
+ * Renews sessions, and reads a range of keys.
  *
- * ARGV: 1 the latest possible time (see CHECK_CLOCK); then the ids of the sessions.
+ * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 to 4 a range as for READ, whose limit may be 0; then the ids of the
+ * sessions.
+ *
+ * Returns { the ids of those that were alive, the next due time (see NEXT_DUE), the list of the range }.
  */
-export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}${RENEW}
+export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}${RENEW}${RANGE_OF}
 ${EVEN_IF_FULL}
 local living = {}
-for i = 2, #ARGV do
+for i = 5, #ARGV do
   if alive(ARGV[i]) then
     renew(ARGV[i], call('HGET', TTLS, ARGV[i]))
     living[#living + 1] = ARGV[i]
   end
 end
-return { now, correction, living }
+return { now, correction, { living, next_due(), ARGV[4] == '0' and {} or range_of(unpack(ARGV, 2, 4)) } }
 `;
 
 /**
@@ -207,35 +227,36 @@ finish(ARGV[1])
 return 1
 `;
 
-/**
- * Forgets ended sessions after their locks were removed. Does nothing if the store still has a key with the given prefix.
- *
- * ARGV: 1 the prefix, or "" to check no keys; then the ids of the sessions.
- */
-export const FORGET = `${PRELUDE}
+const FORGET_SESSIONS = `
 if ARGV[1] ~= '' and #call('ZRANGEBYLEX', INDEX, '[' .. ARGV[1], '[' .. ARGV[1] .. '\\255', 'LIMIT', 0, 1) > 0 then return 0 end
 for i = 2, #ARGV do call('ZREM', ENDED, ARGV[i]) end
 return 1
 `;
 
 /**
+ * Forgets ended sessions after their locks were removed. Does nothing if the store still has a key with the given prefix.
+ *
+ * ARGV: 1 the prefix, or "" to check no keys; then the ids of the sessions.
+ */
+export const FORGET = `${PRELUDE}${FORGET_SESSIONS}`;
+
+/** {@link END} and then {@link FORGET}, with the arguments of the latter. */
+export const DISCARD = `${PRELUDE}
+finish(ARGV[2])${FORGET_SESSIONS}`;
+
+/**
  * Ends expired sessions. Returns ended sessions whose locks the caller must remove.
  *
  * ARGV: 1 the latest possible time (see CHECK_CLOCK).
  *
- * Returns { ids of sessions, time until the next call is useful in ms }. The time is -1 if there are no sessions.
+ * Returns { ids of sessions, the next due time (see NEXT_DUE) }.
  */
-export const LOOK = `${TIMED}${CHECK_CLOCK}
+export const LOOK = `${TIMED}${CHECK_CLOCK}${NEXT_DUE}
 for _, id in ipairs(call('ZRANGEBYSCORE', EXPIRY, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})) do finish(id) end
 local taken = call('ZRANGEBYSCORE', ENDED, '-inf', now, 'LIMIT', 0, ${TAKEN_AT_ONCE})
 if #taken > 0 then ${EVEN_IF_FULL} end
 for _, id in ipairs(taken) do call('ZADD', ENDED, now + ${CLEAN_UP_MS}, id) end
-local next = math.huge
-for _, times in ipairs({ EXPIRY, ENDED }) do
-  local first = call('ZRANGE', times, 0, 0, 'WITHSCORES')
-  if first[2] then next = math.min(next, math.max(0, first[2] - now)) end
-end
-return { now, correction, { taken, next < math.huge and next or -1 } }
+return { now, correction, { taken, next_due() } }
 `;
 
 /**
