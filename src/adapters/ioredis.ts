@@ -21,6 +21,8 @@ interface Emitter {
 
 interface Command {
   getKeys(): unknown[];
+  /** Called each time that the command is written to a socket. */
+  toWritable(socket: { readonly writable?: boolean }): string | Buffer;
 }
 
 export interface Duplicating {
@@ -69,16 +71,35 @@ function senderOf(client: IoRedis): RedisHandle['send'] {
   const isPlain = !client.options.keyPrefix && client.isCluster !== true;
   return async (command, options) => {
     const [name, wire, key] = [command[0], command.slice(1).map(toWire), options?.key];
-    if (isPlain) return await client.call(name, wire).catch(withoutPassword);
+    if (isPlain && !options?.atMostOnce) return await client.call(name, wire).catch(withoutPassword);
+    const lost = { isLost: false };
     // `call` would add the prefix to the keys that its version knows of, and route by them. This caller prevents both.
     const exact: Caller = {
       options: {},
       sendCommand: (command) => {
         if (key !== undefined) command.getKeys = () => [toWire(key)];
+        if (options?.atMostOnce) sendAtMostOnce(command, lost);
         return client.sendCommand(command);
       },
     };
-    return callOf(client).call(exact, name.toLowerCase(), wire).catch(withoutPassword);
+    return callOf(client)
+      .call(exact, name.toLowerCase(), wire)
+      .catch(withoutPassword)
+      .finally(() => {
+        if (lost.isLost) throw new Error('The connection to Redis ended before the answer');
+      });
+  };
+}
+
+/** ioredis sends unanswered commands again after it has reconnected, and waits for an answer to each. So a PING takes the place. */
+function sendAtMostOnce(command: Command, lost: { isLost: boolean }): void {
+  const write = command.toWritable.bind(command);
+  let last: { readonly writable?: boolean } | undefined;
+  command.toWritable = (socket) => {
+    // After a redirection in a cluster, the first socket is still open.
+    lost.isLost ||= last?.writable === false;
+    last = socket;
+    return lost.isLost ? '*1\r\n$4\r\nPING\r\n' : write(socket);
   };
 }
 

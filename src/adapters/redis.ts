@@ -11,6 +11,8 @@ export interface SendOptions {
   readonly key?: RedisArgument | undefined;
   /** The answer is for the user, so the client's type mapping applies. Otherwise text comes back as a string. */
   readonly forUser?: boolean;
+  /** Running the command twice would do harm. So after a lost connection it fails, where the library would send it again. */
+  readonly atMostOnce?: boolean;
 }
 
 /** A user's Redis client, whatever its library. */
@@ -72,10 +74,10 @@ export async function runScript(
   script: string,
   keys: readonly RedisArgument[],
   args: readonly RedisArgument[],
-  { forUser = false } = {},
+  { forUser = false, atMostOnce = false } = {},
 ): Promise<unknown> {
   const digest = digestOf(script);
-  const options = { key: keys[0], forUser };
+  const options = { key: keys[0], forUser, atMostOnce };
   try {
     return await redis.send(['EVALSHA', digest, keys.length, ...keys, ...args], options);
   } catch (error) {

@@ -1,6 +1,8 @@
-import type { Redis } from 'ioredis';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveRedis } from '../engines/redis-server.ts';
 import { withRedis } from './with-redis.ts';
@@ -11,7 +13,7 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
   let redis: Redis;
   let pawl;
   let lease;
-  withRedis((client) => {
+  const server = withRedis((client) => {
     redis = client;
   });
   beforeEach(async () => {
@@ -46,6 +48,118 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
     await expect(lease.transaction(redis, () => lease.transaction(redis, add))).rejects.toThrow(usage);
     await expect(lease.transaction(redis, (tx) => lease.transaction(tx, add))).rejects.toThrow(usage);
     expect(await redis.get('total')).toBeNull();
+  });
+
+  const nodeRedis = async () => {
+    const client = await createClient({ url: `redis://127.0.0.1:${server.port}` }).connect();
+    onTestFinished(() => client.destroy());
+    return client;
+  };
+  const ioredis = (options = {}) => {
+    const client = new Redis(server.port, '127.0.0.1', options).on('error', () => {});
+    onTestFinished(() => client.disconnect());
+    return client;
+  };
+
+  it.each([
+    [ioredis, (tx) => tx.set('total', 1)],
+    [ioredis, (tx) => tx.incr('total').catch(() => {})],
+    [ioredis, (tx) => void tx.incr('total')],
+    [ioredis, (tx) => tx.call('SET', 'total', 1)],
+    [ioredis, (tx) => tx.eval("return redis.call('SET', 'total', 1)", 0)],
+    [ioredis, (tx) => tx.multi().get('total').set('total', 1).exec()],
+    [ioredis, (tx) => tx.pipeline([['set', 'total', 1]]).exec()],
+    [ioredis, (tx) => tx.sort('list', 'STORE', 'total')],
+    [ioredis, (tx) => tx.on('end', () => {}).getset('total', 1)],
+    [nodeRedis, (tx) => tx.sendCommand(['SET', 'total', '1'])],
+    [nodeRedis, (tx) => tx.zAddIncr('total', { score: 1, value: 'a' })],
+    [nodeRedis, (tx) => tx.withTypeMapping({}).INCR('total')],
+    [nodeRedis, (tx) => tx.multi().addCommand(['INCR', 'total']).execAsPipeline()],
+    [nodeRedis, (tx) => tx.json.set('total', '$', 1)],
+  ])('S7: tx refuses to write, and the transaction fails: %#', async (open, write) => {
+    await redis.rpush('list', 1);
+    const work = async (tx) => {
+      await write(tx);
+      return [['SET', 'other', 1]];
+    };
+    await expect(lease.transaction(await open(), work)).rejects.toThrow(/tx can only read/);
+    expect(await redis.exists('total', 'other')).toBe(0);
+  });
+
+  it('tx reads in every form, also a command that only Redis knows as a read', async () => {
+    await redis.set('total', 5);
+    await redis.zadd('scores', 1, 'a');
+    await lease.transaction(redis, async (tx) => {
+      expect(await tx.multi().get('total').zcard('scores').exec()).toEqual([
+        [null, '5'],
+        [null, 1],
+      ]);
+      expect(await tx.getBuffer('total')).toEqual(Buffer.from('5'));
+      expect(await tx.call('touch', 'total')).toBe(1);
+      expect((await tx.scanStream({ match: 'sco*' }).toArray()).flat()).toEqual(['scores']);
+      return [];
+    });
+    await lease.transaction(await nodeRedis(), async (tx) => {
+      expect(await tx.zRangeWithScores('scores', 0, -1)).toEqual([{ score: 1, value: 'a' }]);
+      expect(await tx.multi().get('total').exec()).toEqual(['5']);
+      expect(await tx.sendCommand(['GET', 'total'])).toBe('5');
+      return [];
+    });
+  });
+
+  it('the transaction of another lock can take tx as its client', async () => {
+    await lease.transaction(redis, async (tx) => {
+      await pawl.transaction('other', tx, add);
+      return [];
+    });
+    expect(await redis.get('total')).toBe('1');
+  });
+
+  it('S8: writes nothing if Redis has lost the token since the work began to read', async () => {
+    const work = async (tx) => {
+      const commands = await add(tx);
+      await redis.del(redisFence(redis).keyOf('total'));
+      return commands;
+    };
+    await expect(lease.transaction(redis, work)).rejects.toMatchObject({ code: 'PAWL_TRANSACTION_ENDED' });
+    expect(await redis.get('total')).toBeNull();
+  });
+
+  it('C5: a client that reconnects before the answer does not run the commands twice', async () => {
+    const client = ioredis({ retryStrategy: () => 10 });
+    await lease.transaction(client, () => []);
+    const written = lease.transaction(client, () => {
+      client.stream.pause();
+      return [['INCR', 'total']];
+    });
+    await expect.poll(() => redis.get('total')).toBe('1');
+    client.stream.destroy();
+    await expect(written).rejects.toMatchObject({ code: 'PAWL_WRITE_UNKNOWN' });
+    expect(await client.get('total')).toBe('1');
+  });
+
+  it.each([undefined, null, 'QUEUED', [], 1.5])('S7: the answer %j proves nothing', async (answer) => {
+    let isBroken = false;
+    const fence = redisFence({ call: async (name, args) => (isBroken ? answer : redis.call(name, args)) });
+    await fence.raise('total', 1n);
+    isBroken = true;
+    await expect(fence.raise('total', 1n)).rejects.toThrow(usage);
+    await expect(fence.highest('total')).rejects.toThrow(usage);
+    await expect(fence.forget(1n)).rejects.toThrow(usage);
+    await expect(fence.commands('total', 1n, [['INCR', 'total']])).rejects.toMatchObject({
+      outcome: 'indefinite',
+    });
+  });
+
+  it('works on after a FLUSHALL, and warns that its tokens are gone', async () => {
+    const [fence, warn] = [redisFence(redis, { prefix: 'flushed' }), vi.spyOn(process, 'emitWarning')];
+    onTestFinished(() => warn.mockRestore());
+    await fence.raise('total', 9n);
+    expect(warn).not.toHaveBeenCalled();
+    await redis.flushall();
+    for (const token of [2n, 3n]) await fence.raise('total', token);
+    expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'PAWL_FENCE_TOKENS_GONE' }]]);
+    expect(await redis.get('flushed:layout')).toBe('1.1');
   });
 
   it('S7: tx sends nothing after the work', async () => {

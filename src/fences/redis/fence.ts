@@ -2,14 +2,22 @@ import { handleOf } from '../../adapters/list.ts';
 import {
   type RedisArgument,
   type RedisCommand,
+  type RedisHandle,
   refusalOf,
   runScript,
   scanKeys,
 } from '../../adapters/redis.ts';
 import { parseToken, type Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
-import { FenceBusyError, FencedCommandError, FenceUsageError, TokenJumpError } from '../errors.ts';
+import {
+  FenceBusyError,
+  FencedCommandError,
+  FenceUsageError,
+  TokenJumpError,
+  TransactionEndedError,
+} from '../errors.ts';
 import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
+import { noProof, warnOfLostTokens } from '../proof.ts';
 import { staleToken } from '../stale-token.ts';
 import { BatchKeys, checkBatch } from './batch.ts';
 import type { RedisClient } from './client.ts';
@@ -73,11 +81,24 @@ export interface RedisFence {
  * @throws FenceUsageError if an option is invalid
  */
 export function redisFence(client: RedisClient, options: RedisFenceOptions = {}): RedisFence {
+  return openRedisFence(client, options).fence;
+}
+
+/** A fence, and what transactions need of it. */
+export interface OpenRedisFence {
+  readonly fence: RedisFence;
+  readonly redis: RedisHandle;
+  /** Like `commands`, but the token must be stored already. @throws TransactionEndedError if Redis has lost it */
+  afterRaise(resource: string, bearer: Bearer, commands: readonly RedisCommand[]): Promise<unknown[]>;
+}
+
+export function openRedisFence(client: RedisClient, options: RedisFenceOptions): OpenRedisFence {
   checkRules(options, { prefix: 1 });
   const { prefix = 'pawl-fence', ...rules } = options;
   const redis = handleOf(client);
   if (redis?.dialect !== 'redis') {
-    throw new FenceUsageError('redis', 'A Redis fence needs a client of ioredis or of node-redis.');
+    const why = redis?.dialect === 'unsupported' ? ` ${redis.reason}` : '';
+    throw new FenceUsageError('redis', `A Redis fence needs a client of ioredis or of node-redis.${why}`);
   }
   if (typeof prefix !== 'string' || prefix === '' || /[{}|]/.test(prefix)) {
     throw new FenceUsageError('redis', 'The prefix of a fence must be a text without "{", "}" and "|".');
@@ -96,6 +117,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
         ? unreadable(resource, key, refusalOf(error))
         : error;
     });
+    if (typeof found !== 'string' || found === 'QUEUED') throw noProof(resource, 'Redis');
     checkLayout(resource, found, `The key "${key}"`);
     createsUnprefixed = await hasUnprefixedTokens(redis, prefix);
     isOpen = true;
@@ -107,6 +129,7 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     resource: string,
     keys: readonly RedisArgument[],
     args: readonly RedisArgument[],
+    atMostOnce = false,
   ): Promise<[outcome: string, rest: unknown[]]> => {
     const sources = sourcesOf(redis, prefix, resource, createsUnprefixed);
     // While a slot moves, a cluster runs a script only if all keys that it declares are on one node.
@@ -116,11 +139,9 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
       script,
       [sources.key, ...others],
       [JSON.stringify(sources), ...args],
-      {
-        forUser: true,
-      },
+      { forUser: true, atMostOnce },
     );
-    const [outcome, ...rest] = answer as unknown[];
+    const [outcome, ...rest]: unknown[] = Array.isArray(answer) ? answer : [];
     if (String(outcome) === 'unreadable') throw unreadable(resource, String(rest[0]), rest[1]);
     return [String(outcome), rest];
   };
@@ -129,27 +150,43 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     resource: string,
     bearer: Bearer,
     batch: readonly RedisCommand[],
+    isRaised = false,
   ): Promise<unknown[]> => {
     checkResource(resource);
     const { token, floor } = claimOf(resource, bearer, rules);
     checkBatch(resource, batch);
     if (!isOpen) await open(resource);
     const resolved = await batchKeys.resolve(resource, batch);
-    const args = [`${token}`, `${floor}`, ...resolved.commands.flatMap((parts) => [parts.length, ...parts])];
-    const [outcome, rest] = await run(FENCED, resource, resolved.keys, args).catch((error) => {
-      throw (redis.isCluster && clusterRefusal(resource, batch, error)) || error;
-    });
+    const args = [
+      `${token}`,
+      `${isRaised ? token : floor}`,
+      ...resolved.commands.flatMap((parts) => [parts.length, ...parts]),
+    ];
+    const [outcome, rest] = await run(FENCED, resource, resolved.keys, args, batch.length > 0).catch(
+      (error) => {
+        throw (redis.isCluster && clusterRefusal(resource, batch, error)) || error;
+      },
+    );
     switch (outcome) {
       case 'done':
+        return rest;
+      case 'emptied':
+        isOpen = false;
+        warnOfLostTokens(`The Redis with the keys "${wholePrefix}*"`);
         return rest;
       case 'stale':
         throw staleToken(resource, bearer, token, storedToken(resource, rest[0]));
       case 'jump':
+        // An earlier holder may have written since the work has read.
+        if (isRaised)
+          throw new TransactionEndedError(resource, new Error('Redis has lost the token, as in a failover'));
         throw new TokenJumpError(resource, token, parseToken(String(rest[0])));
-      default: {
+      case 'failed': {
         const index = Number(rest[0]);
         throw new FencedCommandError(resource, index, String(batch[index]?.[0]), String(rest[1]));
       }
+      default:
+        throw noProof(resource, 'Redis', batch.length > 0 ? 'indefinite' : undefined);
     }
   };
 
@@ -159,7 +196,8 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
 
   const highest = async (resource: string): Promise<Token | undefined> => {
     checkResource(resource);
-    const [, [found]] = await run(READ, resource, [], []);
+    const [outcome, [found]] = await run(READ, resource, [], []);
+    if (outcome !== 'done') throw noProof(resource, 'Redis');
     return found === undefined ? undefined : storedToken(resource, found);
   };
 
@@ -175,9 +213,8 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
       throw inCluster(prefix);
     }
     await open(prefix);
-    if (Number(await runScript(redis, RAISE_FLOOR, [wholePrefix], [`${below}`])) === 0) {
-      throw unreadable(prefix, wholePrefix);
-    }
+    const raised = String(await runScript(redis, RAISE_FLOOR, [wholePrefix], [`${below}`]));
+    if (raised !== '1') throw raised === '0' ? unreadable(prefix, wholePrefix) : noProof(prefix, 'Redis');
     let forgotten = 0;
     for await (const keys of scanKeys(redis, wholePrefix)) {
       const ofFence = keys.filter((key) => isTokenKey(wholePrefix, key));
@@ -187,7 +224,17 @@ export function redisFence(client: RedisClient, options: RedisFenceOptions = {})
     return forgotten;
   };
 
-  return { raise, commands, forget, keyOf: (resource) => keyOf(prefix, resource), highest };
+  return {
+    fence: {
+      raise,
+      commands: (resource, bearer, batch) => commands(resource, bearer, batch),
+      forget,
+      keyOf: (resource) => keyOf(prefix, resource),
+      highest,
+    },
+    redis,
+    afterRaise: (resource, bearer, batch) => commands(resource, bearer, batch, true),
+  };
 }
 
 function unreadable(resource: string, key: string, said?: unknown): FenceUsageError {

@@ -3,6 +3,8 @@ import type { RedisHandle } from '../../adapters/redis.ts';
 /** The keys that may hold the highest token of a resource. */
 export interface Sources {
   readonly key: string;
+  /** Exists since the fence's first use. */
+  readonly layout: string;
   /** Has the lowest token that `forget` still allows. It counts for resources without a key of their own. */
   readonly floor: string;
   /** The key of the release 4c317ed, if it differs. If it exists, it rises too, so that processes of that release see new tokens. */
@@ -14,7 +16,6 @@ export interface Sources {
    * count until the resource has its own key.
    */
   readonly unprefixed?: Sources & {
-    readonly layout: string;
     readonly shared: boolean;
     readonly creates: boolean;
   };
@@ -39,11 +40,12 @@ export function layoutKey(prefix: string): string {
 export function sourcesOf(redis: RedisHandle, prefix: string, resource: string, creates: boolean): Sources {
   const under = (start: string): Sources => ({
     key: keyOf(start, resource),
+    layout: layoutKey(start),
     floor: start,
     renamed: hasHashTag(resource) ? `${start}-of:${resource}` : undefined,
   });
   if (redis.keyPrefix === '') return under(prefix);
-  const unprefixed = { ...under(prefix), layout: layoutKey(prefix), shared: redis.droppedKeyPrefix, creates };
+  const unprefixed = { ...under(prefix), shared: redis.droppedKeyPrefix, creates };
   return { ...under(redis.keyPrefix + prefix), unprefixed };
 }
 

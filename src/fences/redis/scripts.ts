@@ -60,7 +60,7 @@ return { 'done', highest }`;
  * - 3: the highest accepted token must not be lower than this. 0 means no condition.
  * - From 4: for each command, the number of its parts, then the parts.
  *
- * Returns { "done", answer… }, { "stale", highest token }, { "jump", highest token or "0" }, { "unreadable", key, error of Redis
+ * Returns { "done", answer… }, the same with "emptied" if the key of the layout is gone, { "stale", highest token }, { "jump", highest token or "0" }, { "unreadable", key, error of Redis
  * or nil }, or { "failed", index of the command from 0, error of Redis }.
  */
 export const FENCED = `${HIGHEST}
@@ -70,7 +70,7 @@ if lower(highest or '0', ARGV[3]) then return { 'jump', highest or '0' } end
 if own ~= token then redis.call('SET', KEYS[1], token) end
 if mirror then redis.call('SET', mirror, token) end
 if renamed then redis.call('SET', sources.renamed, token) end
-local answers = { 'done' }
+local answers = { not own and redis.pcall('GET', sources.layout) == false and 'emptied' or 'done' }
 local at = 4
 while ARGV[at] do
   local parts = tonumber(ARGV[at])

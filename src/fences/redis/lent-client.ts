@@ -1,0 +1,129 @@
+import type { RedisHandle } from '../../adapters/redis.ts';
+import {
+  isKnownRead,
+  isModule,
+  methodCall,
+  namesInRedis,
+  type Spelled,
+} from '../../adapters/redis-methods.ts';
+import { FenceUsageError } from '../errors.ts';
+
+/** The client behind each `tx`. */
+const lenders = new WeakMap<object, object>();
+
+/** The client itself, also if `client` is the `tx` of a work. */
+export function lenderOf<C extends object>(client: C): C {
+  return (lenders.get(client) ?? client) as C;
+}
+
+/** Lends a client to the works of transactions. Redis cannot fence a command that a work sends itself, so `tx` only reads. */
+export class Lender {
+  readonly #client: object;
+  readonly #redis: RedisHandle;
+  /** What Redis has said about commands that Pawl does not know, such as those of modules. */
+  readonly #reads = new Map<string, boolean>();
+
+  constructor(client: object, redis: RedisHandle) {
+    this.#client = client;
+    this.#redis = redis;
+  }
+
+  /**
+   * Gives the work a view of the client that refuses to write, and sends nothing after the work has ended.
+   *
+   * @throws what `work` throws; FenceUsageError if it tried to write, also if it has ignored that refusal
+   */
+  async lend(resource: string, work: (tx: unknown) => unknown): Promise<unknown> {
+    let hasEnded = false;
+    const approvals: Promise<void>[] = [];
+    const send = (commands: readonly Spelled[], call: () => unknown): unknown => {
+      const unknown = commands.filter((command) => !isKnownRead(command));
+      if (!hasEnded && unknown.length === 0) return call();
+      const approval = hasEnded ? Promise.reject(ended(resource)) : this.#approve(resource, unknown);
+      approvals.push(approval);
+      const sent = approval.then(call);
+      // The transaction fails with the same error, so a call that nobody awaits need not end the process.
+      if (!hasEnded) sent.catch(() => {});
+      return sent;
+    };
+    const view = readingView(this.#client, send);
+    lenders.set(view, this.#client);
+    let batch: unknown;
+    try {
+      batch = await work(view);
+    } finally {
+      hasEnded = true;
+    }
+    await Promise.all(approvals);
+    return batch;
+  }
+
+  async #approve(resource: string, commands: readonly Spelled[]): Promise<void> {
+    for (const command of commands) {
+      const { name } = command;
+      const reads = this.#reads.get(name) ?? (await this.#ask(command));
+      if (!reads) throw writes(resource, name);
+    }
+  }
+
+  /** Without an answer, nothing shows that the command only reads. */
+  async #ask(command: Spelled): Promise<boolean> {
+    const found = await this.#redis
+      .send(['COMMAND', 'INFO', ...namesInRedis(command)])
+      .catch(() => undefined);
+    const info: unknown = Array.isArray(found) ? found.find(Array.isArray) : undefined;
+    if (!Array.isArray(info)) return false;
+    const reads = [...(info[2] as Iterable<unknown>)].includes('readonly');
+    this.#reads.set(command.name, reads);
+    return reads;
+  }
+}
+
+type Send = (commands: readonly Spelled[], call: () => unknown) => unknown;
+
+/**
+ * A view of a client, of one of its modules, or of a pipeline, whose commands go through `send`.
+ *
+ * @param batch for a pipeline: the commands that it has got so far
+ */
+function readingView(target: object, send: Send, module = '', batch?: Spelled[]): object {
+  const get = (_: object, name: string | symbol) => {
+    const member: unknown = Reflect.get(target, name);
+    if (typeof name === 'symbol' || name === 'constructor') return member;
+    if (isModule(member) && !name.startsWith('_')) return readingView(member, send, `${name}.`, batch);
+    if (typeof member !== 'function') return member;
+    return (...args: unknown[]) => {
+      const method = methodCall(module + name, args);
+      const call = () => member.apply(target, args);
+      /** A call that may return a client or a pipeline, so that the next call can follow it. */
+      const chained = (list: Spelled[] | undefined) => {
+        const result = call();
+        const isChain =
+          typeof result === 'object' && result !== null && ('exec' in result || 'multi' in result);
+        return isChain ? readingView(result, send, '', list) : result;
+      };
+      if (method.kind === 'sendBatch') return send(batch ?? [{ name, args }], () => chained(batch));
+      if (!('commands' in method)) return chained(batch);
+      if (batch === undefined && method.kind === 'commands') return send(method.commands, call);
+      const list = batch ?? [];
+      for (const command of method.commands) list.push(command);
+      return chained(list);
+    };
+  };
+  return new Proxy(target, { get });
+}
+
+function ended(resource: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The transaction on "${resource}" has ended, so its tx sent nothing. Return every write as a command of the work.`,
+  );
+}
+
+function writes(resource: string, name: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The work on "${resource}" called ${name} on tx, but in Redis, tx can only read. Nothing was written. ` +
+      "Return each write as a command, such as [['SET', key, value]]. For a script that only reads, use EVAL_RO or your own client.",
+  );
+}
