@@ -11,10 +11,17 @@ export interface MongoSession {
   endSession(): Promise<unknown>;
 }
 
+/** The answer to an update. */
+export interface MongoWritten {
+  readonly matchedCount: unknown;
+  readonly upsertedCount?: unknown;
+}
+
 /** A `Collection` of the driver `mongodb`. The interface lists only what Pawl uses. */
 export interface MongoCollection {
   find(filter: object, options: object): { toArray(): Promise<MongoDocument[]> };
-  updateOne(filter: object, update: object, options: object): Promise<{ matchedCount: unknown }>;
+  updateOne(filter: object, update: object, options: object): Promise<MongoWritten>;
+  bulkWrite(writes: readonly object[], options: object): Promise<MongoWritten>;
   updateMany(filter: object, update: object, options: object): Promise<unknown>;
   deleteMany(filter: object, options: object): Promise<{ deletedCount: unknown }>;
 }
@@ -39,7 +46,7 @@ export interface MongoHandle {
   /** Waits until the library is ready, and gives `undefined` if it has no connection. `db` is the database that it uses by default, if that can be known. */
   connect(): Promise<{ readonly client: Driver; readonly db: MongoDatabase | undefined } | undefined>;
   /** Runs the work of a transaction, so that the library can find its session. */
-  within<T>(session: MongoSession, work: () => T): T;
+  within<T>(session: MongoSession, work: () => Promise<T>): Promise<T>;
   /** The session, if the user passed one instead of a client. */
   readonly session?: MongoSession;
 }
@@ -61,6 +68,11 @@ function driverHandle(client: Driver, knowsDatabase: boolean): MongoHandle {
     connect: async () => ({ client, db: knowsDatabase ? client.db() : undefined }),
     within: (_session, work) => work(),
   };
+}
+
+/** The database that the handle of a session of this client has, if any. */
+export function databaseOfSessions(client: Driver): MongoDatabase | undefined {
+  return mayHideDatabase(client) ? undefined : client.db();
 }
 
 /** Mongoose does not pass its option `dbName` on to the client. It is usual where the connection string names no database. */
@@ -132,12 +144,14 @@ export function failureOf(
   const code = Number(failure.code);
   if (failure.hasErrorLabel('TransientTransactionError')) return 'aborted';
   if (code === INTERRUPTED) return 'killed';
-  if (code === UNAUTHORIZED) return 'denied';
+  if (code === UNAUTHORIZED || (code === ATLAS_ERROR && /not allowed to do action/.test(failure.message)))
+    return 'denied';
   if (code === MAX_TIME_EXPIRED || failure.name === 'MongoOperationTimeoutError') return 'timeout';
   return code === DUPLICATE_KEY ? 'duplicate' : undefined;
 }
 
 const UNAUTHORIZED = 13;
 const MAX_TIME_EXPIRED = 50;
+const ATLAS_ERROR = 8000;
 const DUPLICATE_KEY = 11000;
 const INTERRUPTED = 11601;

@@ -1,12 +1,30 @@
 import { type Adapter, has } from './adapter.ts';
-import type { Driver, MongoDatabase, MongoHandle } from './mongodb.ts';
+import type { Driver, MongoDatabase, MongoHandle, MongoSession } from './mongodb.ts';
 
 interface Connection {
   asPromise(): Promise<unknown>;
   getClient(): Driver | undefined;
   readonly db?: MongoDatabase;
   /** The storage exists if the user has set the option `transactionAsyncLocalStorage`. */
-  readonly base?: { readonly transactionAsyncLocalStorage?: { run<T>(store: object, work: () => T): T } };
+  readonly base?: { readonly transactionAsyncLocalStorage?: Storage };
+  transaction(this: Connection, work: (session: MongoSession) => unknown, options?: object): Promise<unknown>;
+}
+
+interface Storage {
+  run<T>(store: Fenced, work: () => T): T;
+  getStore(): Partial<Fenced> | undefined;
+}
+
+/** The same symbols in every copy of Pawl. */
+const CLIENT: unique symbol = Symbol.for('pawl.mongoose.client');
+const JOINS = Symbol.for('pawl.mongoose.joins');
+
+/** What Mongoose's storage holds during the work of a fenced transaction. */
+interface Fenced {
+  readonly session: MongoSession;
+  readonly [CLIENT]: Driver | undefined;
+  /** The errors of transactions that have joined. */
+  readonly failures: unknown[];
 }
 
 /** Takes `mongoose` itself, or one of its connections. */
@@ -26,10 +44,38 @@ export const mongoose: Adapter<MongoHandle> = {
         const [client, db] = [connection.getClient(), connection.db];
         return client && db && { client, db };
       },
-      within: (session, work) => {
+      within: async (session, work) => {
         const storage = connection.base?.transactionAsyncLocalStorage;
-        return storage === undefined ? work() : storage.run({ session }, work);
+        if (storage === undefined) return work();
+        joinNestedTransactions(connection);
+        const fenced: Fenced = { session, [CLIENT]: connection.getClient(), failures: [] };
+        const result = await storage.run(fenced, work);
+        // MongoDB has no savepoints, so only the whole transaction can undo the writes of a part that has failed.
+        if (fenced.failures.length > 0) throw fenced.failures[0];
+        return result;
       },
     };
   },
 };
+
+/**
+ * Makes `connection.transaction` inside a fenced work use the fenced session. Mongoose would start another one, which commits by
+ * itself and without a token. Everywhere else, the method stays as it is.
+ */
+function joinNestedTransactions(connection: Connection): void {
+  const prototype: Connection = Object.getPrototypeOf(connection);
+  const { transaction } = prototype;
+  if (typeof transaction !== 'function' || JOINS in transaction) return;
+  const joining: Connection['transaction'] = async function (work, options) {
+    const { session, failures, [CLIENT]: client } = this.base?.transactionAsyncLocalStorage?.getStore() ?? {};
+    if (session === undefined || client === undefined || client !== this.getClient())
+      return transaction.call(this, work, options);
+    try {
+      return await work(session);
+    } catch (error) {
+      failures?.push(error);
+      throw error;
+    }
+  };
+  prototype.transaction = Object.assign(joining, { [JOINS]: true });
+}

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { Mongoose } from 'mongoose';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { documentFence, mongodbFence } from '../../src/fences/mongodb/index.ts';
 import { connect } from '../../src/index.ts';
@@ -9,6 +9,7 @@ import { documentedPrograms, runProgram } from '../engines/server-tools.ts';
 import { fencedValue } from '../fences/fenced-value.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
 import { expectReportedRefusal } from '../fences/reported-refusal.ts';
+import { PREVIOUS } from '../releases/release.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -149,6 +150,142 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await total()).toBe(10);
   }, 30_000);
 
+  const connectWith = (options) => {
+    const other = new MongoClient(set.address, options);
+    onTestFinished(() => other.close());
+    return other;
+  };
+  const STRICT = { serverApi: { version: '1', strict: true, deprecationErrors: true } };
+  const watchWarnings = () => {
+    const warn = vi.spyOn(process, 'emitWarning');
+    onTestFinished(() => warn.mockRestore());
+    return () => warn.mock.calls.map(([, options]) => options?.code);
+  };
+
+  it('L1: also through a client that may not kill sessions', async () => {
+    const [first, inside, goOn] = [connectWith(STRICT), Promise.withResolvers(), Promise.withResolvers()];
+    const late = fence.transaction(first, 'a', 1n, async (session) => {
+      await first
+        .db()
+        .collection('invoice')
+        .updateOne({ _id: 42 }, { $set: { total: 1 } }, { session });
+      inside.resolve();
+      await goOn.promise;
+    });
+    await inside.promise;
+    await fence.raise(connectWith(STRICT), 'a', 2n);
+    goOn.resolve();
+    await expect(late).rejects.toThrow(stale);
+    expect(await total()).toBe(0);
+  }, 30_000);
+
+  it('U3: warns if it cannot end a transaction of the previous release, and shares its tokens', async () => {
+    const [old, warnings] = [(await PREVIOUS.load('pawl/fences/mongodb')).mongodbFence(), watchWarnings()];
+    const resume = await stopped((work) => old.transaction(client, 'a', 1n, work));
+    const raised = fence.raise(connectWith(STRICT), 'a', 2n);
+    await expect.poll(warnings, { timeout: 20_000 }).toContain('PAWL_FENCE_STALLED');
+    await Promise.all([resume(), raised]);
+    await expect(old.transaction(client, 'a', 1n, add(10))).rejects.toThrow(stale);
+    const again = await stopped((work) => fence.transaction(client, 'a', 2n, work));
+    await old.transaction(client, 'a', 3n, add(100));
+    await expect(again()).rejects.toThrow(stale);
+    expect(await total()).toBe(101);
+  }, 60_000);
+
+  it('S8: raise stores its token again if the primary has lost it before a majority had it', async () => {
+    await fence.raise(client, 'a', 7n);
+    const lossy = connectWith({});
+    const db = lossy.db.bind(lossy);
+    let losses = 1;
+    lossy.db = (name) => {
+      const collection = (each) => {
+        const real = db(name).collection(each);
+        const bulkWrite = real.bulkWrite.bind(real);
+        const lose = () =>
+          losses-- > 0 && tokens.updateOne({ _id: 'a' }, { $set: { token: '7'.padStart(19, '0') } });
+        return Object.assign(real, { bulkWrite: (...args) => bulkWrite(...args).finally(lose) });
+      };
+      return Object.assign(db(name), { collection });
+    };
+    await fence.raise(lossy, 'a', 8n);
+    expect([losses, await fence.highest(client, 'a')]).toEqual([-1, 8n]);
+  });
+
+  it('a transaction waits for one command before its own, and leaves no session in the lists', async () => {
+    const watched = connectWith({ monitorCommands: true });
+    await fence.transaction(watched, 'a', 1n, () => {});
+    const events = [];
+    watched.on('commandStarted', ({ commandName }) => events.push(commandName));
+    for (const token of [2n, 2n]) await fence.transaction(watched, 'a', token, () => events.push('work'));
+    const each = ['update', 'find', 'update', 'work', 'commitTransaction'];
+    expect(events.toSorted()).toEqual([...each, ...each].toSorted());
+    expect(await tokens.findOne({ _id: 'a' })).toMatchObject({ sessions: [], transactions: [] });
+  });
+
+  it('S7: refuses a token below the floor in a transaction too, and stores none that jumps', async () => {
+    await fence.forget(client, 10n);
+    await expect(fence.transaction(client, 'a', 9n, add(1))).rejects.toThrow(stale);
+    const jumped = mongodbFence({ maxJump: 5n }).transaction(client, 'b', 99n, add(1));
+    await expect(jumped).rejects.toThrow(failure('TOKEN_JUMP'));
+    expect([await total(), await fence.highest(client, 'b')]).toEqual([0, undefined]);
+  });
+
+  it('works on after its collection was dropped, and warns', async () => {
+    const warnings = watchWarnings();
+    await fence.transaction(client, 'a', 9n, add(1));
+    await tokens.drop();
+    for (const token of [2n, 3n]) await fence.transaction(client, 'a', token, add(1));
+    expect([await total(), warnings()]).toEqual([3, ['PAWL_FENCE_TOKENS_GONE']]);
+    expect(await tokens.findOne({ _id: '' })).toMatchObject({ layout: '1.1' });
+  });
+
+  it('S7, U3: a connection with another database has one fence for all calls, and for the previous release', async () => {
+    const tenant = mongoose.connection.useDb('tenant');
+    const old = (await PREVIOUS.load('pawl/fences/mongodb')).mongodbFence();
+    const calls = [
+      (token) => tenant.transaction((session) => fence.fenced(session, 'a', token)),
+      (token) => old.transaction(tenant, 'a', token, () => {}),
+      (token) => fence.raise(tenant.getClient(), 'a', token),
+    ];
+    let token = 1n;
+    for (const other of calls) {
+      await fence.transaction(tenant, 'a', ++token, () => {});
+      await expect(other(token - 1n)).rejects.toThrow(stale);
+      await other(++token);
+      await expect(fence.transaction(tenant, 'a', token - 1n, () => {})).rejects.toThrow(stale);
+    }
+  });
+
+  it('S7: with its storage of sessions, a transaction of Mongoose inside the work is part of the fenced one', async () => {
+    const other = new Mongoose().set('transactionAsyncLocalStorage', true);
+    onTestFinished(() => other.disconnect());
+    await other.connect(set.address);
+    const Entry = other.model('Entry', new other.Schema({}));
+    await Entry.init();
+    const helper = (after = () => {}) => other.connection.transaction(() => Entry.create({}).then(after));
+    const fail = () => Promise.reject(new Error('undo'));
+    await expect(fence.transaction(other, 'a', 1n, () => helper().then(fail))).rejects.toThrow('undo');
+    await expect(fence.transaction(other, 'a', 1n, () => helper(fail).catch(() => {}))).rejects.toThrow(
+      'undo',
+    );
+    await expect(helper(fail)).rejects.toThrow('undo');
+    expect(await Entry.countDocuments()).toBe(0);
+    await fence.transaction(other, 'a', 1n, () => helper());
+    await helper();
+    expect(await Entry.countDocuments()).toBe(2);
+  });
+
+  it('maxHoldMs ends a transaction whose operation hangs', async () => {
+    await using pawl = await connect(memoryEngine());
+    const hang = (session) => invoices.findOne({ $where: 'sleep(60000) || true' }, { session });
+    const held = pawl.withLock('a', { maxHoldMs: 1500 }, (lease) =>
+      lease.transaction(client, (session) => add(1)(session).then(() => hang(session))),
+    );
+    await expect(held).rejects.toThrow();
+    await invoices.updateOne({ _id: 42 }, { $inc: { total: 10 } });
+    expect(await total()).toBe(10);
+  }, 30_000);
+
   it('a holder with the same token waits, and ends nothing', async () => {
     const resume = await stopped((work) => fence.transaction(client, 'a', 1n, work));
     const second = fence.transaction(client, 'a', 1n, add(10));
@@ -273,6 +410,11 @@ describe.skipIf(!haveMongodb())('a single MongoDB server', () => {
       write: (bearer, value) => fence.update('account', bearer, 1, { $set: { value } }),
       read: async () => (await accounts.findOne({ _id: 1 }))?.value ?? 0,
     };
+  });
+
+  it.each([undefined, null, {}])('S7: the answer %j to a write proves nothing', async (answer) => {
+    const fence = documentFence({ findOne: async () => null, updateOne: async () => answer });
+    await expect(fence.raise('a', 1n, 1)).rejects.toThrow(usage);
   });
 
   it('S7: of first writes at once, none lands after a higher token', async () => {

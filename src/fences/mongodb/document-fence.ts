@@ -3,8 +3,9 @@ import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkLayout, unreadableState } from '../layout.ts';
+import { noProof } from '../proof.ts';
 import { parseSortable, sortable } from '../sortable-token.ts';
-import { DURABLY, READING } from './tokens.ts';
+import { DURABLY, hasWritten, READING } from './tokens.ts';
 
 /** Options of `documentFence`. */
 export interface DocumentFenceOptions extends BearerRules {
@@ -105,8 +106,9 @@ export function documentFence(
       };
       let duplicate: unknown;
       try {
-        const { matchedCount } = await documents.updateOne(filter, change, { ...DURABLY, upsert });
-        if (upsert || Number(matchedCount) === 1) return;
+        const written = await documents.updateOne(filter, change, { ...DURABLY, upsert });
+        if (hasWritten(resource, written, 'indefinite')) return;
+        if (upsert) throw noProof(resource, 'MongoDB');
       } catch (error) {
         if (failureOf(error) !== 'duplicate') throw error;
         duplicate = error;

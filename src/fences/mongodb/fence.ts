@@ -1,8 +1,11 @@
 import { handleOf } from '../../adapters/list.ts';
 import {
+  type Driver,
+  databaseOfSessions,
   failureOf,
   isCollectionName,
   isDatabaseName,
+  type MongoDatabase,
   type MongoHandle,
   type MongoSession,
 } from '../../adapters/mongodb.ts';
@@ -18,13 +21,19 @@ import {
   claimOf,
 } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
-import { type ResourceClaim, Store } from './store.ts';
+import { enter, type ResourceClaim, Store, type Stores } from './store.ts';
 import { runTransaction } from './transaction.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
 
+/** Databases that no transaction may write. */
+const WITHOUT_TRANSACTIONS = ['admin', 'config', 'local'];
+
 /** Options of `mongodbFence`. */
 export interface MongodbFenceOptions extends BearerRules {
-  /** The database of the fence's collection. Default: that of the connection string, or the `dbName` of Mongoose. */
+  /**
+   * The database of the fence's collection. Default: that of the connection string. If a connection of Mongoose uses another
+   * one, through `dbName` or `useDb`, the fence keeps its tokens in both.
+   */
   readonly database?: string | undefined;
   /** The collection that stores the tokens. Default: `pawl_fence`. */
   readonly collection?: string | undefined;
@@ -81,7 +90,7 @@ export interface MongodbFence {
  */
 export function mongodbFence(options: MongodbFenceOptions = {}): MongodbFence {
   const fence = new TransactionFence(options);
-  const using = async <T>(db: unknown, resource: string, use: (store: Store) => Promise<T>) =>
+  const using = async <T>(db: unknown, resource: string, use: (stores: Stores) => Promise<T>) =>
     fence.using(mongoOf(resource, db), resource, use);
   return {
     transaction: async (db, resource, bearer, work) =>
@@ -89,24 +98,35 @@ export function mongodbFence(options: MongodbFenceOptions = {}): MongodbFence {
     fenced: async (session, resource, bearer) =>
       fence.fence(mongoOf(resource, session), [{ resource, bearer }]),
     raise: (db, resource, bearer) =>
-      using(db, resource, async (store) => {
-        await store.raise(fence.claimOf({ resource, bearer }));
-        // Its write waits for a majority, which then also has the token.
-        await store.tokens.create();
+      using(db, resource, async (stores) => {
+        const claim = fence.claimOf({ resource, bearer });
+        for (const store of stores) await store.raise(claim);
       }),
     forget: (db, below) =>
-      using(db, 'mongodb', async (store) => {
+      using(db, 'mongodb', async (stores) => {
         checkToken('mongodb', below);
-        await store.tokens.create();
-        await store.tokens.read('');
-        return store.tokens.forget(below);
+        let forgotten = 0;
+        for (const { tokens } of stores) {
+          await tokens.create();
+          await tokens.read('');
+          forgotten += await tokens.forget(below);
+        }
+        return forgotten;
       }),
     highest: (db, resource) =>
-      using(db, resource, async (store) => {
+      using(db, resource, async (stores) => {
         checkResource(resource);
-        return (await store.tokens.read(resource)).token;
+        let highest: Token | undefined;
+        for (const { tokens } of stores) {
+          const { token = 0n } = await tokens.read(resource);
+          if (token > (highest ?? 0n)) highest = token;
+        }
+        return highest;
       }),
-    migrate: (db) => using(db, 'mongodb', (store) => store.tokens.create()),
+    migrate: (db) =>
+      using(db, 'mongodb', async (stores) => {
+        for (const { tokens } of stores) await tokens.create();
+      }),
   };
 }
 
@@ -117,6 +137,7 @@ export class TransactionFence {
   readonly #rules: BearerRules;
   /** By client, then by database. */
   readonly #stores = new WeakMap<object, Map<string, Store>>();
+  readonly #denied = new WeakSet<Store>();
 
   constructor(options: MongodbFenceOptions) {
     checkRules(options, { database: 1, collection: 1 });
@@ -147,12 +168,12 @@ export class TransactionFence {
         'A fenced transaction needs the client, but got a session. To fence the transaction of a session, use lease.fence(session).',
       );
     }
-    const store = await this.using(mongo, first.resource, async (found) => {
-      await found.checkTransactions(first.resource);
-      await found.create();
+    const stores = await this.using(mongo, first.resource, async (found) => {
+      await found[0].checkTransactions(first.resource);
+      await found[0].create();
       return found;
     });
-    return runTransaction(mongo, store, claims, work);
+    return runTransaction(mongo, stores, claims, work);
   }
 
   async fence(mongo: MongoHandle, checks: Checks): Promise<void> {
@@ -165,19 +186,19 @@ export class TransactionFence {
         `The fence of "${resource}" needs a session whose transaction has begun. Call it first inside withTransaction.`,
       );
     }
-    await this.using(mongo, resource, async (store) => {
-      await store.checkTransactions(resource);
-      await store.enter(claims, session);
+    await this.using(mongo, resource, async (stores) => {
+      await stores[0].checkTransactions(resource);
+      await enter(stores, claims, session);
     });
   }
 
-  claimOf({ resource, bearer }: Check): ResourceClaim {
+  claimOf({ resource, bearer, signal }: Check): ResourceClaim {
     checkResource(resource);
-    return { resource, claim: claimOf(resource, bearer, this.#rules) };
+    return { resource, claim: claimOf(resource, bearer, this.#rules), signal };
   }
 
   /** Runs statements of the fence itself, and names a right that they lack. */
-  async using<T>(mongo: MongoHandle, resource: string, use: (store: Store) => Promise<T>): Promise<T> {
+  async using<T>(mongo: MongoHandle, resource: string, use: (stores: Stores) => Promise<T>): Promise<T> {
     const found = await mongo.connect();
     if (found === undefined)
       throw new FenceUsageError(resource, 'Mongoose is not connected. Call its connect first.');
@@ -189,11 +210,8 @@ export class TransactionFence {
         'A session of Mongoose does not tell its dbName. Name the database in the connection string, or in the option "database" of the fence.',
       );
     }
-    const stores = this.#stores.get(client) ?? new Map<string, Store>();
-    const store = stores.get(db.databaseName) ?? new Store(client, db, this.#collection);
-    this.#stores.set(client, stores.set(db.databaseName, store));
     try {
-      return await use(store);
+      return await use([this.#storeIn(client, db), ...(await this.#storeOfSessions(client, db))]);
     } catch (cause) {
       if (failureOf(cause) !== 'denied') throw cause;
       throw new FenceUsageError(
@@ -201,6 +219,32 @@ export class TransactionFence {
         `The account may not use ${db.databaseName}.${this.#collection}, so nothing was written. Allow find, insert, update and remove there, or set the option "database".`,
         { cause },
       );
+    }
+  }
+
+  #storeIn(client: Driver, db: MongoDatabase): Store {
+    const stores = this.#stores.get(client) ?? new Map<string, Store>();
+    const store = stores.get(db.databaseName) ?? new Store(client, db, this.#collection);
+    this.#stores.set(client, stores.set(db.databaseName, store));
+    return store;
+  }
+
+  /**
+   * A session does not show which database Mongoose uses, so `lease.fence` checks that of the connection string. Every other call
+   * must then check it too, unless the account cannot use it.
+   */
+  async #storeOfSessions(client: Driver, own: MongoDatabase): Promise<Store[]> {
+    const db = this.#database === undefined ? databaseOfSessions(client) : undefined;
+    if (db === undefined || [own.databaseName, ...WITHOUT_TRANSACTIONS].includes(db.databaseName)) return [];
+    const store = this.#storeIn(client, db);
+    if (this.#denied.has(store)) return [];
+    try {
+      await store.create();
+      return [store];
+    } catch (error) {
+      if (failureOf(error) !== 'denied') throw error;
+      this.#denied.add(store);
+      return [];
     }
   }
 }

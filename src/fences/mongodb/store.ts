@@ -5,19 +5,30 @@ import {
   type MongoDatabase,
   type MongoSession,
 } from '../../adapters/mongodb.ts';
+import { transactionOf } from '../../adapters/mongodb-abort.ts';
+import { dropOldest } from '../../caches.ts';
+import { systemClock } from '../../clock.ts';
 import type { Token } from '../../token.ts';
 import type { Claim } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
+import { warnOfLostTokens } from '../proof.ts';
 import { nested, surroundings } from '../surrounding.ts';
-import { checkClaim, PATIENCE_MS, type Stored, Tokens } from './tokens.ts';
+import { Eviction } from './eviction.ts';
+import { checkClaim, PATIENCE_MS, READING, type Stored, Tokens } from './tokens.ts';
 
 /** MongoDB ends a transaction after 60 s by default, and looks for such transactions every 30 s. */
 const LONGEST_WAIT_MS = 100_000;
+/** How long the transaction of an earlier holder may outlive the attempts to end it before the fence warns, in ms. */
+const STALLED_MS = 2000;
+const MOST_EVICTIONS = 100;
+/** How often `raise` begins again after a failover. */
+const CONFIRMATIONS = 5;
 
 /** A resource, and the token that its fence must check. */
 export interface ResourceClaim {
   readonly resource: string;
   readonly claim: Claim;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -30,12 +41,19 @@ export interface ResourceClaim {
 export class Store {
   readonly client: Driver;
   readonly tokens: Tokens;
+  /** The database and the collection. */
+  readonly name: string;
+  readonly #eviction: Eviction;
+  /** When the fence first tried to end the transaction that keeps a resource. */
+  readonly #evictedSince = new Map<string, number>();
   #isCreated = false;
   #hasTransactions = false;
 
   constructor(client: Driver, db: MongoDatabase, collection: string) {
     this.client = client;
-    this.tokens = new Tokens(db.collection(collection), `${db.databaseName}.${collection}`);
+    this.name = `${db.databaseName}.${collection}`;
+    this.tokens = new Tokens(db.collection(collection), this.name);
+    this.#eviction = new Eviction(client);
   }
 
   async create(): Promise<void> {
@@ -46,7 +64,7 @@ export class Store {
   /** @throws FenceUsageError on a single server */
   async checkTransactions(resource: string): Promise<void> {
     if (this.#hasTransactions) return;
-    const { setName, msg } = await this.#admin({ hello: 1 });
+    const { setName, msg } = await this.client.db('admin').command({ hello: 1 }, READING);
     if (setName === undefined && msg !== 'isdbgrid') {
       throw new FenceUsageError(
         resource,
@@ -56,20 +74,63 @@ export class Store {
     this.#hasTransactions = true;
   }
 
-  /** Stores a token outside any transaction. @param session is about to begin a transaction */
-  async raise({ resource, claim }: ResourceClaim, session?: MongoSession): Promise<void> {
+  /** Stores a token outside any transaction, on a majority. */
+  async raise(each: ResourceClaim): Promise<void> {
     await this.create();
-    for (let waitedMs = 0; waitedMs < LONGEST_WAIT_MS; ) {
-      const stored = await this.tokens.read(resource);
-      checkClaim(resource, claim, stored);
-      const result = await this.tokens.raise(resource, claim.token, stored, session);
-      if (result === 'done') return;
-      if (result === 'blocked') {
-        if (surroundings('mongodb', [{ resource, bearer: claim }]).some(({ shared }) => shared.length > 0))
-          throw nested(resource);
-        await this.#evict(claim.token, stored);
-        waitedMs += PATIENCE_MS;
-      }
+    for (let left = CONFIRMATIONS; left > 0; left -= 1) {
+      await this.#check(each);
+      await this.#raiseBriefly(each);
+      if (await this.tokens.confirm(each.resource, each.claim.token)) return;
+    }
+    throw new FenceBusyError(
+      each.resource,
+      `MongoDB keeps losing the token of "${each.resource}". Try again.`,
+    );
+  }
+
+  /** Stores a token for a session whose transaction has sent nothing yet. {@link hold} must follow. */
+  async announce(each: ResourceClaim, session: MongoSession): Promise<void> {
+    // A token that has jumped too far must not be stored.
+    if (each.claim.floor > 0n) await this.#check(each);
+    await this.#raiseBriefly(each, session);
+  }
+
+  /** Checks the token in the session's transaction, which then has the resource to itself. */
+  async hold(each: ResourceClaim, session: MongoSession, isAnnounced: boolean): Promise<void> {
+    const { resource, claim } = each;
+    if (isAnnounced) {
+      // If `forget` raises the floor after this read, it deletes the document, or waits for the transaction.
+      const [checked, held] = [this.#check(each), this.tokens.holdRaised(resource, claim.token, session)];
+      await Promise.allSettled([checked, held]);
+      await checked;
+      if (await held) return;
+    }
+    const stored = await this.#check(each, session);
+    try {
+      await this.tokens.hold(resource, claim.token, stored, session);
+      this.#evictedSince.delete(resource);
+    } catch (error) {
+      if (failureOf(error) === 'aborted') await this.#evict(resource, claim.token, stored);
+      throw error;
+    }
+  }
+
+  /** Ends the transaction of a session, also while one of its operations is running. Never rejects. */
+  interrupt(session: MongoSession): Promise<void> {
+    return this.#eviction.end({ sessions: [session.id], transactions: [transactionOf(session)] });
+  }
+
+  async #raiseBriefly(each: ResourceClaim, session?: MongoSession): Promise<void> {
+    const { resource, claim, signal } = each;
+    for (let waitedMs = 0; waitedMs < LONGEST_WAIT_MS; waitedMs += PATIENCE_MS) {
+      signal?.throwIfAborted();
+      const result = await this.tokens.raise(resource, claim.token, session);
+      if (result === 'done') return void this.#evictedSince.delete(resource);
+      const stored = await this.#check(each);
+      if (result === 'refused') continue;
+      if (surroundings('mongodb', [{ resource, bearer: claim }]).some(({ shared }) => shared.length > 0))
+        throw nested(resource);
+      await this.#evict(resource, claim.token, stored);
     }
     throw new FenceBusyError(
       resource,
@@ -77,31 +138,40 @@ export class Store {
     );
   }
 
-  /** Checks the tokens in the session's transaction, which then has their resources to itself. */
-  async enter(claims: readonly ResourceClaim[], session: MongoSession): Promise<void> {
-    await this.create();
-    // A write outside would conflict with a snapshot that is older.
-    if (isUnused(session)) for (const each of claims) await this.raise(each, session);
-    for (const { resource, claim } of claims) {
-      const stored = await this.tokens.read(resource, session);
-      checkClaim(resource, claim, stored);
-      try {
-        await this.tokens.hold(resource, claim.token, stored, session);
-      } catch (error) {
-        if (failureOf(error) === 'aborted') await this.#evict(claim.token, stored);
-        throw error;
-      }
+  /** @throws StaleTokenError, TokenJumpError */
+  async #check({ resource, claim }: ResourceClaim, session?: MongoSession): Promise<Stored> {
+    const stored = await this.tokens.read(resource, session);
+    // The snapshot of a transaction may be older than the collection.
+    if (!stored.isCreated && session === undefined) {
+      warnOfLostTokens(`The collection ${this.name}`);
+      this.#isCreated = false;
     }
+    checkClaim(resource, claim, stored);
+    return stored;
   }
 
-  async #evict(token: Token, stored: Stored): Promise<void> {
-    // An empty list would kill all sessions of the account.
-    if (stored.token === undefined || stored.token >= token || stored.sessions.length === 0) return;
-    // If the server refuses, its own time limit ends the transaction.
-    await this.#admin({ killSessions: stored.sessions }).catch(() => {});
+  async #evict(resource: string, token: Token, stored: Stored): Promise<void> {
+    if (stored.token === undefined || stored.token >= token) return;
+    const nowMs = systemClock.monotonicMs();
+    const sinceMs = this.#evictedSince.get(resource) ?? nowMs;
+    dropOldest(this.#evictedSince.set(resource, sinceMs), MOST_EVICTIONS);
+    if (nowMs - sinceMs > STALLED_MS) this.#eviction.warn(this.name);
+    await this.#eviction.end(stored);
   }
+}
 
-  #admin(command: object) {
-    return this.client.db('admin').command(command, { readPreference: 'primary' });
-  }
+/** The places that hold the tokens of one fence. */
+export type Stores = readonly [Store, ...Store[]];
+
+/** Checks the tokens in each store, in the session's transaction. */
+export async function enter(
+  stores: readonly Store[],
+  claims: readonly ResourceClaim[],
+  session: MongoSession,
+): Promise<void> {
+  for (const store of stores) await store.create();
+  // A write outside would conflict with a snapshot that is older.
+  const announces = isUnused(session);
+  if (announces) for (const store of stores) for (const each of claims) await store.announce(each, session);
+  for (const store of stores) for (const each of claims) await store.hold(each, session, announces);
 }

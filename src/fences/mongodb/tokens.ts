@@ -1,16 +1,25 @@
-import { failureOf, type MongoCollection, type MongoSession } from '../../adapters/mongodb.ts';
+import {
+  failureOf,
+  type MongoCollection,
+  type MongoSession,
+  type MongoWritten,
+} from '../../adapters/mongodb.ts';
+import { type TransactionId, transactionOf } from '../../adapters/mongodb-abort.ts';
 import type { Token } from '../../token.ts';
 import { type Claim, refusal } from '../bearer.ts';
 import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
+import { noProof } from '../proof.ts';
 import { parseSortable, sortable } from '../sortable-token.ts';
 
 /*
- * The fence's collection has one document for each resource: `{ _id: resource, token, sessions, writes }`. `sessions` lists the
- * sessions of the token's holder that may be inside a transaction. `writes` counts up, because MongoDB locks a document only for a
- * write that changes it. The document with the empty `_id` has `layout`, and the `floor` of `forget`.
+ * The fence's collection has one document for each resource: `{ _id: resource, token, sessions, transactions, writes }`.
+ * `sessions` lists the sessions of the token's holder that may be inside a transaction. `transactions` has the same with the number
+ * of each transaction, except for earlier releases. `writes` counts up, because MongoDB locks a document only for a write that changes it.
+ * The document with the empty `_id` has `layout`, and the `floor` of `forget`.
  */
 
 const SHARED = '';
+const TOKEN = '^\\d{19}$';
 
 /** These options replace the client's own, which could read old data or change the types of values. */
 export const READING = { readPreference: 'primary', raw: false, promoteBuffers: false };
@@ -26,6 +35,9 @@ export interface Stored {
   readonly token: Token | undefined;
   readonly floor: Token | undefined;
   readonly sessions: readonly unknown[];
+  readonly transactions: readonly TransactionId[];
+  /** False if the collection was dropped or emptied. */
+  readonly isCreated: boolean;
 }
 
 /** Reads and writes the documents of a fence. */
@@ -38,10 +50,11 @@ export class Tokens {
     this.#name = name;
   }
 
-  /** Creates the collection and its shared document, unless they exist. Also waits until a majority has all earlier writes. */
+  /** Creates the collection and its shared document, unless they exist. */
   async create(): Promise<void> {
     const update = { $setOnInsert: { layout: LAYOUT } };
-    await this.#collection.updateOne({ _id: SHARED }, update, { upsert: true, ...DURABLY });
+    const written = await this.#collection.updateOne({ _id: SHARED }, update, { upsert: true, ...DURABLY });
+    if (!hasWritten(this.#name, written)) throw noProof(this.#name, 'MongoDB');
   }
 
   /** @throws FenceVersionError, FenceUsageError */
@@ -49,6 +62,7 @@ export class Tokens {
     const options =
       session === undefined ? { ...READING, readConcern: { level: 'local' } } : { ...READING, session };
     const found = await this.#collection.find({ _id: { $in: [SHARED, resource] } }, options).toArray();
+    if (!Array.isArray(found)) throw noProof(resource, 'MongoDB');
     const shared = found.find(({ _id }) => _id === SHARED);
     const own = found.find(({ _id }) => _id !== SHARED);
     const where = (id: string) => `The document "${id}" of the collection ${this.#name}`;
@@ -62,60 +76,116 @@ export class Tokens {
       token: own && tokenIn(resource, own.token),
       floor: shared?.floor === undefined ? undefined : tokenIn(SHARED, shared.floor),
       sessions: Array.isArray(own?.sessions) ? own.sessions : [],
+      transactions: Array.isArray(own?.transactions) ? own.transactions.map(transactionIn) : [],
+      isCreated: shared !== undefined,
     };
   }
 
   /**
-   * Stores a token outside any transaction, if the resource still has the token of `stored`.
+   * Stores a token outside any transaction, unless the resource has a higher one. This does not look at the floor.
    *
    * @param session is about to begin a transaction. The next holder can then end it.
-   * @returns `blocked` if an open transaction has the document
+   * @returns `blocked` if an open transaction has the document; `refused` if the document may have another token
    */
   async raise(
     resource: string,
     token: Token,
-    stored: Stored,
     session: MongoSession | undefined,
-  ): Promise<'done' | 'changed' | 'blocked'> {
-    const sessions = session === undefined ? [] : [session.id];
-    const update =
-      stored.token === token
-        ? { $addToSet: { sessions: { $each: sessions } } }
-        : { $set: { token: sortable(token), sessions } };
+  ): Promise<'done' | 'refused' | 'blocked'> {
+    const own = sortable(token);
+    const takeOver = {
+      filter: { _id: resource, token: { $lt: own, $regex: TOKEN } },
+      update: { $set: { token: own, sessions: [], transactions: [] } },
+    };
+    const listed = session && { $addToSet: { sessions: session.id, transactions: transactionOf(session) } };
+    const join = {
+      filter: { _id: resource, token: own },
+      update: { ...listed, $inc: { writes: 1 } },
+      upsert: true,
+    };
     try {
-      return (await this.#write(resource, stored, update, BRIEFLY)) ? 'done' : 'changed';
+      const writes = [{ updateOne: takeOver }, { updateOne: join }];
+      const written = await this.#collection.bulkWrite(writes, { ordered: true, ...BRIEFLY });
+      return hasWritten(resource, written) ? 'done' : 'refused';
     } catch (error) {
       const failure = failureOf(error);
       if (failure === 'timeout') return 'blocked';
-      if (failure === 'duplicate') return 'changed';
+      if (failure === 'duplicate') return 'refused';
       throw error;
     }
   }
 
+  /** Whether the primary has this token, and a majority too. After a failover, it may lack what {@link raise} has stored. */
+  async confirm(resource: string, token: Token): Promise<boolean> {
+    // A write that changes nothing waits for no transaction, but for a majority to have all earlier writes.
+    const own = { token: sortable(token) };
+    return hasWritten(
+      resource,
+      await this.#collection.updateOne({ _id: resource, ...own }, { $set: own }, DURABLY),
+    );
+  }
+
+  /** Like {@link hold}, without a read. @returns false if the document has changed hands since {@link raise} listed the session */
+  async holdRaised(resource: string, token: Token, session: MongoSession): Promise<boolean> {
+    const filter = { _id: resource, token: sortable(token), sessions: session.id };
+    return hasWritten(resource, await this.#collection.updateOne(filter, held(token, session), { session }));
+  }
+
   /** Stores a token in a transaction that has read `stored`. No other can write the document until the transaction ends. */
   async hold(resource: string, token: Token, stored: Stored, session: MongoSession): Promise<void> {
-    // Others see the session in the list until the commit.
-    const update = { $set: { token: sortable(token) }, $pull: { sessions: session.id } };
-    await this.#write(resource, stored, update, { session });
+    const filter = {
+      _id: resource,
+      token: stored.token === undefined ? { $exists: false } : sortable(stored.token),
+    };
+    const options = { session, upsert: stored.token === undefined };
+    const written = await this.#collection.updateOne(filter, held(token, session), options);
+    if (!hasWritten(resource, written)) throw noProof(resource, 'MongoDB');
   }
 
   /** Raises the floor, then deletes the documents below it. */
   async forget(below: Token): Promise<number> {
-    await this.#collection.updateOne({ _id: SHARED }, { $max: { floor: sortable(below) } }, DURABLY);
-    const old = { token: { $lt: sortable(below), $regex: '^\\d{19}$' } };
+    const raised = await this.#collection.updateOne(
+      { _id: SHARED },
+      { $max: { floor: sortable(below) } },
+      DURABLY,
+    );
+    if (!hasWritten(this.#name, raised)) throw noProof(this.#name, 'MongoDB');
+    const old = { token: { $lt: sortable(below), $regex: TOKEN } };
     return Number((await this.#collection.deleteMany(old, DURABLY)).deletedCount);
   }
+}
 
-  async #write(resource: string, { token }: Stored, update: object, options: object): Promise<boolean> {
-    const upsert = token === undefined;
-    const filter = { _id: resource, token: upsert ? { $exists: false } : sortable(token) };
-    const result = await this.#collection.updateOne(
-      filter,
-      { ...update, $inc: { writes: 1 } },
-      { ...options, upsert },
-    );
-    return upsert || Number(result.matchedCount) === 1;
-  }
+/** Others see the session in the lists until the commit. */
+function held(token: Token, session: MongoSession): object {
+  const $pull = {
+    sessions: session.id,
+    transactions: { number: transactionOf(session).number, 'id.id': uuidOf(session) },
+  };
+  return { $set: { token: sortable(token) }, $pull, $inc: { writes: 1 } };
+}
+
+function uuidOf(session: MongoSession): unknown {
+  return (session.id as { id?: unknown } | undefined)?.id;
+}
+
+function transactionIn(stored: Partial<TransactionId> | null): TransactionId {
+  return { id: stored?.id, number: Number(stored?.number) };
+}
+
+/**
+ * Whether an update has found or created its document.
+ *
+ * @param outcome as for {@link noProof}
+ * @throws FenceUsageError if the answer says neither yes nor no
+ */
+export function hasWritten(
+  resource: string,
+  answer: MongoWritten | undefined,
+  outcome?: 'indefinite',
+): boolean {
+  const count = Number(answer?.matchedCount ?? Number.NaN) + Number(answer?.upsertedCount ?? 0);
+  if (Number.isNaN(count)) throw noProof(resource, 'MongoDB', outcome);
+  return count > 0;
 }
 
 /** @throws StaleTokenError, TokenJumpError */

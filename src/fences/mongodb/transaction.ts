@@ -1,7 +1,7 @@
 import { failureOf, type MongoHandle, type MongoSession, revocable } from '../../adapters/mongodb.ts';
 import { FenceUsageError, StaleTokenError, TransactionEndedError, WriteUnknownError } from '../errors.ts';
 import { within } from '../surrounding.ts';
-import type { ResourceClaim, Store } from './store.ts';
+import { enter, type ResourceClaim, type Store, type Stores } from './store.ts';
 import { checkClaim, DURABLY } from './tokens.ts';
 
 const TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, ...DURABLY };
@@ -9,13 +9,13 @@ const TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }
 /** Checks the tokens and runs `work` once, in one transaction. */
 export async function runTransaction<T>(
   mongo: MongoHandle,
-  store: Store,
+  stores: Stores,
   claims: readonly [ResourceClaim, ...ResourceClaim[]],
   work: (session: MongoSession) => T,
 ): Promise<Awaited<T>> {
-  const [{ resource }] = claims;
+  const [{ resource, signal }] = claims;
   const checks = claims.map((each) => ({ resource: each.resource, bearer: each.claim }));
-  const session = await begin(store, claims);
+  const session = await begin(stores, claims);
   const lent = revocable(session, (why) => {
     throw new FenceUsageError(
       resource,
@@ -33,13 +33,16 @@ export async function runTransaction<T>(
     } finally {
       lent.revoke();
     }
+    signal?.throwIfAborted();
     isCommitting = true;
     await commit(session);
     return result;
   } catch (error) {
+    // An abort would wait for an operation that is still running.
+    if (signal?.aborted && !isCommitting) await stores[0].interrupt(session);
     const failure = failureOf(error);
     if (failure === 'aborted' || (failure === 'killed' && !isCommitting)) {
-      throw (await staleAmong(store, claims)) ?? new TransactionEndedError(resource, error);
+      throw (await staleAmong(stores, claims)) ?? new TransactionEndedError(resource, error);
     }
     throw isCommitting ? new WriteUnknownError(resource, error) : error;
   } finally {
@@ -57,12 +60,12 @@ async function commit(session: MongoSession, retries = 5): Promise<unknown> {
 }
 
 /** Opens a transaction that has passed the fence. A conflict means that another one came first, which the next attempt waits for. */
-async function begin(store: Store, claims: readonly ResourceClaim[]): Promise<MongoSession> {
+async function begin(stores: Stores, claims: readonly ResourceClaim[]): Promise<MongoSession> {
   for (;;) {
-    const session = store.client.startSession();
+    const session = stores[0].client.startSession();
     try {
       session.startTransaction(TRANSACTION);
-      await store.enter(claims, session);
+      await enter(stores, claims, session);
       return session;
     } catch (error) {
       await session.endSession();
@@ -74,11 +77,12 @@ async function begin(store: Store, claims: readonly ResourceClaim[]): Promise<Mo
 
 /** Finds out whether a later holder has ended the transaction. */
 async function staleAmong(
-  store: Store,
+  stores: readonly Store[],
   claims: readonly ResourceClaim[],
 ): Promise<StaleTokenError | undefined> {
   try {
-    for (const { resource, claim } of claims) checkClaim(resource, claim, await store.tokens.read(resource));
+    for (const { tokens } of stores)
+      for (const { resource, claim } of claims) checkClaim(resource, claim, await tokens.read(resource));
   } catch (error) {
     if (error instanceof StaleTokenError) return error;
   }
