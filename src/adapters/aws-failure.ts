@@ -19,3 +19,8 @@ export function failureOf(error: unknown): Failure {
     attempts: $metadata?.attempts ?? Number.POSITIVE_INFINITY,
   };
 }
+
+/** Whether the result of a call shows that the server has answered with success. */
+export function isAnswer(result: unknown): boolean {
+  return failureOf(result).status === 200;
+}

@@ -1,6 +1,9 @@
-import { FenceUsageError, UnexpectedResponseError } from '../errors.ts';
+import { FenceUsageError, UnexpectedResponseError, WriteUnknownError } from '../errors.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
+
+/** The redirections after which a PUT has not happened. A browser shows each redirection as 0. */
+const SENT_ELSEWHERE = [0, 301, 302, 307, 308];
 
 /** Options of `httpResource`. */
 export interface HttpResourceOptions {
@@ -21,7 +24,8 @@ export interface Representation {
  * does not exist, its value is `undefined`. A `PUT` with `If-None-Match: *` then creates it.
  *
  * `read` throws FenceUsageError if the server sends no strong ETag, because a conditional write needs one. `read` and `writeIf`
- * throw UnexpectedResponseError if the server answers with an error.
+ * throw UnexpectedResponseError if the server answers with an error. `writeIf` throws WriteUnknownError after 202 or 303, which
+ * do not say that the write has happened.
  */
 export function httpResource(
   url: string | URL,
@@ -48,12 +52,17 @@ export function httpResource(
     },
     async writeIf({ body, type }, version) {
       const condition = version === undefined ? { 'If-None-Match': '*' } : { 'If-Match': version };
-      const response = await fetch(url, {
-        method: 'PUT',
-        body,
-        headers: { ...headers, ...(type === undefined ? {} : { 'Content-Type': type }), ...condition },
-      });
-      await response.body?.cancel();
+      const put = async (redirect: 'manual' | 'follow') => {
+        const all = { ...headers, ...(type === undefined ? {} : { 'Content-Type': type }), ...condition };
+        const answer = await fetch(url, { method: 'PUT', body, headers: all, redirect });
+        await answer.body?.cancel();
+        return answer;
+      };
+      // After a 303, `fetch` would give the answer to a GET, for example of a login page.
+      const first = await put('manual');
+      const response = SENT_ELSEWHERE.includes(first.status) ? await put('follow') : first;
+      if (response.status === 202 || response.status === 303)
+        throw new WriteUnknownError(name, new Error(`the status ${response.status} does not confirm a PUT`));
       if (response.status === 412) return false;
       if (!response.ok) throw new UnexpectedResponseError(name, 'PUT', response.status);
       return true;

@@ -1,4 +1,4 @@
-import { failureOf } from '../../adapters/aws-failure.ts';
+import { failureOf, isAnswer } from '../../adapters/aws-failure.ts';
 import {
   type DynamodbDocumentLike,
   type DynamodbInput,
@@ -20,6 +20,7 @@ import {
 } from '../bearer.ts';
 import { FenceUsageError, StaleTokenError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../layout.ts';
+import { noProof } from '../proof.ts';
 import { DIGITS, parseSortable, sortable } from '../sortable-token.ts';
 
 type Item = Readonly<Record<string, unknown>>;
@@ -115,13 +116,15 @@ export function dynamodbFence(
   };
 
   const highest = async (key: Item): Promise<Token | undefined> => {
-    const { Item: item } = await driver.get({
+    const found = await driver.get({
       TableName: table,
       Key: key,
       ConsistentRead: true,
       ProjectionExpression: `${ATTRIBUTE}, ${LAYOUT}`,
       ExpressionAttributeNames: names,
     });
+    if (typeof found !== 'object' || found === null) throw noProof(table, 'DynamoDB', 'indefinite');
+    const { Item: item } = found;
     const where = (name: string) => `The attribute "${name}" of ${JSON.stringify(key)} in ${table}`;
     const layout = item?.[names[LAYOUT]];
     if (layout !== undefined) checkLayout(table, driver.textOf(layout), where(names[LAYOUT]));
@@ -158,8 +161,9 @@ export function dynamodbFence(
     write: DynamodbInput,
     done: Promise<T>,
   ): Promise<T> => {
+    let answer: T;
     try {
-      return await done;
+      answer = await done;
     } catch (error) {
       const { name, attempts } = failureOf(error);
       if (name !== 'ConditionalCheckFailedException') throw error;
@@ -176,6 +180,9 @@ export function dynamodbFence(
       }
       throw error;
     }
+    // A wrapper may drop the answer. Then the item must show the token.
+    if (isAnswer(answer) || (await highest(key)) === claim.token) return answer;
+    throw noProof(resource, 'DynamoDB', 'indefinite');
   };
 
   const update: DynamodbFence['update'] = async (resource, bearer, input) => {

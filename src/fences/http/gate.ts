@@ -47,7 +47,12 @@ export class Gate<Request> {
     const done = this.serialized ? await this.#turns.take(resource) : LET_THROUGH.done;
     const bearer = bearerOf(header);
     try {
-      await this.#options.store.raise(resource, bearer);
+      const answer: unknown = await this.#options.store.raise(resource, bearer);
+      if (answer === false)
+        throw new FenceUsageError(
+          resource,
+          `The store's raise returned false for "${resource}". To refuse a token, it must throw.`,
+        );
       return { problem: undefined, done };
     } catch (error) {
       done();

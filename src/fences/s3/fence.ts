@@ -1,7 +1,8 @@
-import { failureOf } from '../../adapters/aws-failure.ts';
+import { failureOf, isAnswer } from '../../adapters/aws-failure.ts';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { ContentionError, FenceUsageError, WriteUnknownError } from '../errors.ts';
+import { noProof } from '../proof.ts';
 import type { S3Head, S3Like, S3Put } from './client.ts';
 import {
   type Found,
@@ -118,8 +119,7 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
   /** @returns `false` if another write came first, and nothing was written */
   const replace = async (put: S3Put, write: string, before: Found | undefined): Promise<boolean> => {
     try {
-      await s3.putObject(put);
-      return true;
+      if (isAnswer(await s3.putObject(put))) return true;
     } catch (error) {
       const { status, attempts: sent, name } = failureOf(error);
       const overtaken = OVERTAKEN.has(status ?? 0) && name !== 'NoSuchBucket';
@@ -134,6 +134,9 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
       if (!happened && !overtaken && now?.etag === before?.etag) throw error;
       return happened;
     }
+    // A wrapper may drop the answer. Then the object must show the write.
+    if ((await look(put.Key))?.writes.includes(write)) return true;
+    throw noProof(put.Key, 'S3', 'indefinite');
   };
 
   /** Writes the content that `next` returns. If another write came first, calls `next` again and retries. */

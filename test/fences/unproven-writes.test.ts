@@ -1,0 +1,60 @@
+import { createServer } from 'node:http';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { httpResource } from '../../src/fences/conditional/index.ts';
+import { dynamodbFence } from '../../src/fences/dynamodb/index.ts';
+import { nodeFence } from '../../src/fences/http/index.ts';
+import { s3Fence } from '../../src/fences/s3/index.ts';
+
+const unproven = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
+
+async function serve(handler): Promise<string> {
+  const server = createServer(handler);
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+// Version 2 of the AWS SDK returns a request, and sends nothing until its `promise` is called.
+describe.each([undefined, null, {}, { promise: () => {}, send: () => {} }])(
+  'a client that answers %j',
+  (answer) => {
+    const nothing = async () => answer;
+
+    it('S7, S8: passes no fence in DynamoDB', async () => {
+      const fence = dynamodbFence(
+        { put: nothing, update: nothing, get: nothing },
+        { table: 't', key: ['id'] },
+      );
+      await expect(fence.raise('a', 1n, { id: 1 })).rejects.toThrow(unproven);
+      await expect(fence.put('a', 1n, { Item: { id: 1 } })).rejects.toThrow(unproven);
+    });
+
+    it('S7, S8: passes no fence in S3', async () => {
+      const missing = () => Promise.reject({ $metadata: { httpStatusCode: 404 } });
+      const fence = s3Fence({ headObject: missing, getObject: missing, putObject: nothing }, { bucket: 'b' });
+      await expect(fence.raise('a', 1n)).rejects.toThrow('no answer of S3');
+      await expect(fence.write('a', 1n, 'text')).rejects.toThrow('no answer of S3');
+    });
+  },
+);
+
+describe('HTTP', () => {
+  it('S7: a store that returns false lets no request in', async () => {
+    const options = { store: { raise: () => false }, resource: () => 'a' };
+    const url = await serve(nodeFence(options, (_, response) => response.end()));
+    expect((await fetch(url, { headers: { 'Fencing-Token': '1' } })).status).toBe(503);
+  });
+
+  it('C5: a conditional write counts only if its PUT is confirmed, also behind a redirection', async () => {
+    const written = [];
+    const url = await serve((request, response) => {
+      const status = Number(request.url.slice(1));
+      if (status === 200 && request.method === 'PUT') written.push(status);
+      response.writeHead(status, { Location: '/200' }).end();
+    });
+    const write = (status: number) => httpResource(`${url}/${status}`).writeIf({ body: 'a' }, '"1"');
+    for (const status of [202, 303])
+      await expect(write(status)).rejects.toMatchObject({ code: 'PAWL_WRITE_UNKNOWN' });
+    expect([await write(307), written]).toEqual([true, [200]]);
+  });
+});
