@@ -11,6 +11,7 @@
  * @property {Owner} owner
  * @property {number} sinceMs
  * @property {boolean} lockDelay true if the holder lost the lock, and nobody else gets it for a while
+ * @property {boolean} [finishRequested] true if somebody has asked the holder to finish
  * @property {number} ttlMs
  * @property {number | null} leftMs
  *

@@ -72,7 +72,7 @@ function waiterPart({ mode, owner, sinceMs }) {
  * @param {number} nowMs
  */
 function holderPart(holder, you, nowMs) {
-  const { owner, token, slot, sinceMs, lockDelay } = holder;
+  const { owner, token, slot, sinceMs, lockDelay, finishRequested } = holder;
   const text = ownerText(owner);
   const part = element(
     'div',
@@ -80,7 +80,7 @@ function holderPart(holder, you, nowMs) {
     element('p', { class: 'who' }, element('bdi', {}, text)),
     lockDelay
       ? element('p', {}, 'lost the lock and may still be working. The lock-delay keeps the lock closed.')
-      : element('p', {}, 'for ', age(sinceMs)),
+      : element('p', {}, 'for ', age(sinceMs), finishRequested ? ', and was asked to finish' : ''),
     leasePart(holder, nowMs),
     tokenPart(token),
   );
@@ -90,6 +90,8 @@ function holderPart(holder, you, nowMs) {
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
   const process = processText(owner);
   if (process !== undefined) button.dataset.process = process;
+  if (!lockDelay && !finishRequested)
+    part.append(element('button', { type: 'button', class: 'finish', ...grant }, 'Ask to finish'), ' ');
   part.append(button);
   return part;
 }

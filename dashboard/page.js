@@ -286,11 +286,26 @@ document.addEventListener('keydown', (event) => {
     location.hash = overviewLink;
 });
 
+/**
+ * @param {string} name
+ * @param {HTMLElement} button
+ */
+async function askToFinish(name, button) {
+  const { token = '', slot } = button.dataset;
+  try {
+    await server.requestFinish(name, { token, slot: Number(slot) });
+    void look();
+  } catch {
+    say(button, 'That failed. Ask again');
+  }
+}
+
 document.addEventListener('click', async ({ target }) => {
   if (!(target instanceof HTMLElement)) return;
   onWarningClick(target);
   run();
   if (target.matches('.break') && view.lock !== undefined) dialog.open(view.lock, target);
+  if (target.matches('.finish') && view.lock !== undefined) await askToFinish(view.lock, target);
   if (target.id !== 'copy') return;
   const command = byId('command', HTMLElement);
   getSelection()?.selectAllChildren(command);

@@ -54,11 +54,30 @@ export class Server {
    * @param {{ token: string, slot: number, by: string, reason: string }} grant
    * @throws {Trouble}
    */
-  async breakLock(name, grant) {
-    const { status, body } = await ask('v1/lock/break', {
+  breakLock(name, grant) {
+    return this.#post('v1/lock/break', { ...grant, name });
+  }
+
+  /**
+   * Asks one holder to finish.
+   *
+   * @param {string} name
+   * @param {{ token: string, slot: number }} grant
+   * @throws {Trouble}
+   */
+  requestFinish(name, grant) {
+    return this.#post('v1/lock/request-finish', { ...grant, name });
+  }
+
+  /**
+   * @param {string} path
+   * @param {object} fields
+   */
+  async #post(path, fields) {
+    const { status, body } = await ask(path, {
       method: 'POST',
       headers: { ...this.#headers(), 'content-type': 'application/json' },
-      body: JSON.stringify({ ...grant, name }),
+      body: JSON.stringify(fields),
     });
     if (status !== 200) throw troubleIn(status, body);
   }

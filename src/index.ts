@@ -12,6 +12,7 @@ export { type AcquireSettings, DEFAULT_TTL_MS } from './client/options.ts';
 export { Pawl } from './client/pawl.ts';
 export type { TlsSettings } from './client/remote/socket-dialer.ts';
 export type { LeaseState } from './client/request.ts';
+export type { FinishSettings } from './client/request-finish.ts';
 export type { ResetSettings } from './client/reset-job.ts';
 export type { Semaphore } from './client/semaphore.ts';
 export type { ComputeSettings, FlightSettings, SingleUseSettings } from './client/single-flight.ts';

@@ -106,6 +106,21 @@ export const LOCK_COMMANDS = {
       server,
     },
   },
+  'request-finish': {
+    meaning: 'ask the holders of a lock to finish',
+    details:
+      'The holders keep the lock until they release it, and later holders are not asked. A program hears the request through lease.finishRequested, and pawl run sends SIGTERM to its command. A server requires the right break.',
+    positionals: ['LOCK'],
+    examples: ['pawl request-finish import'],
+    exits: ['unavailable', 'forbidden'],
+    options: {
+      token: { type: 'token', value: 'N', meaning: 'ask only the holder with this fencing token' },
+      slot: { type: 'count', value: 'N', meaning: 'ask only the holder with this slot' },
+      json,
+      db,
+      server,
+    },
+  },
   break: {
     meaning: 'force the release of a lock',
     details:

@@ -16,6 +16,7 @@ const RUN: { readonly [C in CommandName]: (parsed: Parsed<C>) => Promise<number>
   jobs: async (parsed) => (await import('./jobs.ts')).jobs(parsed),
   inspect: async (parsed) => (await import('./inspect.ts')).inspect(parsed),
   break: async (parsed) => (await import('./break.ts')).breakLock(parsed),
+  'request-finish': async (parsed) => (await import('./request-finish.ts')).requestFinish(parsed),
   'reset-job': async (parsed) => (await import('./reset-job.ts')).resetJob(parsed),
   'fence-write': async (parsed) => (await import('./fence-write.ts')).fenceWrite(parsed),
   fence: async (parsed) => (await import('./fence/fence.ts')).fence(parsed),

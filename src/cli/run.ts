@@ -76,7 +76,11 @@ export async function runUnderLock({ options, positionals, command }: Parsed<'ru
     lease.signal.addEventListener('abort', () => {
       void group.end(lease.held ? lease.remainingMs / 2 : SHORT_GRACE_MS);
     });
+    const passOn = () => group.relay('SIGTERM');
+    if (lease.finishRequested.aborted) passOn();
+    else lease.finishRequested.addEventListener('abort', passOn);
     const exitCode = await group.exited;
+    lease.finishRequested.removeEventListener('abort', passOn);
     // The command has ended, but processes that it started may still run. End them before the lock is released.
     await group.end(SHORT_GRACE_MS);
     if (verdict('returned', requestOf(lease).standing, 'whole').gives === 'loss') {

@@ -22,11 +22,20 @@ export function ownerText(owner: Owner): string {
 }
 
 /** Describes a holder of a lock in one line. */
-export function holderText({ token, slot, mode, owner, sinceMs, lockDelay }: HolderState): string {
+export function holderText({
+  token,
+  slot,
+  mode,
+  owner,
+  sinceMs,
+  lockDelay,
+  finishRequested,
+}: HolderState): string {
   const how = [`token ${token}`, `since ${timeText(sinceMs)}`];
   if (mode === 'shared') how.push(`shared ${slot}`);
   else if (slot > 0) how.push(`slot ${slot}`);
   if (lockDelay) how.push('lost, may still write');
+  if (finishRequested) how.push('asked to finish');
   return `${ownerText(owner)} (${how.join(', ')})`;
 }
 

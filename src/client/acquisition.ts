@@ -12,7 +12,9 @@ import type { AnswerOf, CallOf } from '../protocol/calls.ts';
 import { refusalOf } from '../protocol/refusals.ts';
 import type { ClientContext } from './context.ts';
 import type { CheckedSettings } from './options.ts';
+import { preempt } from './preemption.ts';
 import { LockRequest, type RequestSession } from './request.ts';
+import type { RequestEvent } from './request-state.ts';
 import { isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from './retries.ts';
 import { ANSWER_LIMIT_MS, type WaitLimit } from './wait-limit.ts';
 
@@ -20,6 +22,8 @@ import { ANSWER_LIMIT_MS, type WaitLimit } from './wait-limit.ts';
 export class Acquisition extends LockRequest {
   readonly #locks: readonly AskedLock[];
   readonly #limit: WaitLimit;
+  /** One for each lock, because Node warns of a signal with many listeners. */
+  #preemptions: AbortController[] | undefined;
 
   constructor(
     context: ClientContext,
@@ -98,8 +102,27 @@ export class Acquisition extends LockRequest {
       this.dispatch(answer);
       // An earlier acquire with the same request id has left this place in the queue.
       if (!this.settings.wait) this.dispatch({ kind: 'giveUp', error: new HeldError(this.#name) });
+      this.#preempt();
     } else if (answer.kind === 'sessionEnded') this.session.end('the engine ended it');
     else this.dispatch({ kind: 'refused', error: refusalOf(answer, this.id.request) });
+  }
+
+  #preempt(): void {
+    const { preemptAfterMs } = this.settings;
+    if (preemptAfterMs === undefined || this.#preemptions !== undefined || this.phase !== 'queued') return;
+    this.#preemptions = this.names.map((name) => {
+      const stop = new AbortController();
+      preempt(this.context, { name, waiter: this.id, preemptAfterMs, signal: stop.signal }).catch(
+        (error: unknown) => this.dispatch({ kind: 'giveUp', error }),
+      );
+      return stop;
+    });
+  }
+
+  override dispatch(event: RequestEvent): void {
+    super.dispatch(event);
+    if (this.#preemptions !== undefined && !this.isWaiting)
+      for (const stop of this.#preemptions) stop.abort();
   }
 
   protected get overtimeMs(): number {

@@ -1,7 +1,13 @@
 import { loggable } from '../as-json.ts';
 import type { Clock } from '../clock.ts';
 import type { Owner } from '../core/records.ts';
-import { AcquireAbortedError, AcquireTimeoutError, isPawlError, type PawlError } from '../errors.ts';
+import {
+  AcquireAbortedError,
+  AcquireTimeoutError,
+  InvalidArgumentError,
+  isPawlError,
+  type PawlError,
+} from '../errors.ts';
 import type { LockState } from '../protocol/service.ts';
 import type { Token } from '../token.ts';
 import { warnOnce } from '../warnings.ts';
@@ -13,7 +19,7 @@ import type { Ending } from './run-work.ts';
  * Options of `elect`. If `signal` aborts while the client waits, the wait ends. If `signal` aborts while the client leads, the
  * signal of its lease aborts too. `waitMs` limits each wait for the lead, and must be above 0.
  */
-export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId'>;
+export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId' | 'preemptAfterMs'>;
 
 export interface Term<T> {
   readonly lease: Lease;
@@ -45,6 +51,13 @@ export interface Leader {
  */
 export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Awaited<T>> {
   const { signal } = settings;
+  const { preemptAfterMs }: AcquireSettings = settings;
+  if (preemptAfterMs !== undefined)
+    throw new InvalidArgumentError(
+      'preemptAfterMs',
+      'left out, or the candidates would depose each other for ever',
+      preemptAfterMs,
+    );
   warnOfIgnored(settings);
   for (;;) {
     const { lease, stop, lead } = await standForElection(campaign, settings);

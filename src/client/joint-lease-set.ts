@@ -7,6 +7,7 @@ import type { LeaseState } from './request.ts';
 export class JointLeaseSet extends LeaseSet {
   readonly #parts: readonly LeaseSet[];
   #signal: AbortSignal | undefined;
+  #finishRequested: AbortSignal | undefined;
 
   /** @param own the part of the innermost call */
   constructor(outer: readonly LeaseSet[], own: LeaseSet) {
@@ -17,6 +18,11 @@ export class JointLeaseSet extends LeaseSet {
   override get signal(): AbortSignal {
     this.#signal ??= AbortSignal.any(this.#parts.map(({ signal }) => signal));
     return this.#signal;
+  }
+
+  override get finishRequested(): AbortSignal {
+    this.#finishRequested ??= AbortSignal.any(this.#parts.map(({ finishRequested }) => finishRequested));
+    return this.#finishRequested;
   }
 
   override get state(): LeaseState {
@@ -35,6 +41,12 @@ export class JointLeaseSet extends LeaseSet {
 
   override assertHeld(): void {
     for (const part of this.#parts) part.assertHeld();
+  }
+
+  override holdUntilEnd(response: Response): Response;
+  override holdUntilEnd<T>(stream: ReadableStream<T>): ReadableStream<T>;
+  override holdUntilEnd(given: Response | ReadableStream): Response | ReadableStream {
+    return this.#parts.reduce((held, part) => requestOf(part).streams.hold(held), given);
   }
 
   override async release(): Promise<void> {

@@ -92,6 +92,14 @@ abstract class Held implements AsyncDisposable {
     return this.request.signal;
   }
 
+  /**
+   * Aborts when somebody asks you to finish, with `requestFinish` or `preemptAfterMs`. The lease stays valid, so stop what you do,
+   * save your work, and release the lock. It does not abort if the lease is lost: {@link signal} does.
+   */
+  get finishRequested(): AbortSignal {
+    return this.request.finishRequested;
+  }
+
   get state(): LeaseState {
     return this.request.leaseState;
   }
@@ -172,6 +180,22 @@ abstract class Held implements AsyncDisposable {
   }
 
   /**
+   * Holds the lock until the body of a response has ended, failed or been cancelled, and then releases it. Return the result from
+   * the work of `withLock`: its caller gets the response at once. `await using` also leaves the release to the stream.
+   *
+   * If the lease is lost, the body ends with the error, and its source is cancelled. A body that nobody reads or cancels keeps
+   * the lock, so set `maxHoldMs`.
+   *
+   * @returns a new response with the same status and headers, or a new stream. Use it in place of yours.
+   * @throws InvalidArgumentError if somebody already reads the body
+   */
+  holdUntilEnd(response: Response): Response;
+  holdUntilEnd<T>(stream: ReadableStream<T>): ReadableStream<T>;
+  holdUntilEnd(given: Response | ReadableStream): Response | ReadableStream {
+    return this.request.streams.hold(given);
+  }
+
+  /**
    * Releases the lock. Retries until the store has confirmed the release.
    *
    * @throws NotHeldError if the lock was already released; LeaseLostError if the lease was lost, so another client may have held
@@ -186,8 +210,7 @@ abstract class Held implements AsyncDisposable {
    * is running, waits for its end.
    */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.held) await this.request.leave({ kind: 'release' });
-    else if (this.state !== 'lost') await this.request.removal();
+    if (!this.request.isStreaming) await this.request.dispose();
   }
 }
 

@@ -22,7 +22,8 @@ import { isFenced, type LockSettings } from './with-lock.ts';
 const MOST_ASKS = 5;
 
 /** Options of `oncePer`, which runs a scheduled job. */
-export interface JobSettings extends Omit<LockSettings, 'mode' | 'requestId' | 'barging' | 'reentrant'> {
+export interface JobSettings
+  extends Omit<LockSettings, 'mode' | 'requestId' | 'barging' | 'reentrant' | 'preemptAfterMs'> {
   /**
    * If true, the other replicas wait while one replica runs the job. If that replica dies or fails, another one runs the job
    * again. So each run is done at least once. A run whose `lease.signal` aborted is not done. If false,

@@ -43,6 +43,11 @@ export interface AcquireSettings {
    * at that time, and does not wait for the work. Default: no limit.
    */
   readonly maxHoldMs?: number | undefined;
+  /**
+   * While this call waits, it asks each holder in its way to finish, and breaks the lease of one that has not left after this
+   * time, in ms. Of several such calls, each is asked in turn, so the newest runs last. A server requires the right `break`.
+   */
+  readonly preemptAfterMs?: number | undefined;
   /** `exclusive` (default): you hold the lock alone. `shared`: several clients can hold the lock, with the same token. */
   readonly mode?: Mode | undefined;
   /** Ends the wait for the lock when this signal aborts. The signal has no effect after the lock was granted. */
@@ -74,6 +79,7 @@ export interface CheckedSettings {
   /** How long to wait for the lock, in ms. `undefined` means no limit. */
   readonly waitMs: number | undefined;
   readonly maxHoldMs: number | undefined;
+  readonly preemptAfterMs: number | undefined;
   readonly mode: Mode;
   readonly signal: AbortSignal | undefined;
   readonly requestId: string | undefined;
@@ -85,6 +91,7 @@ export const ACQUIRE_OPTIONS: Readonly<Record<keyof AcquireSettings, 1>> = {
   ttlMs: 1,
   waitMs: 1,
   maxHoldMs: 1,
+  preemptAfterMs: 1,
   mode: 1,
   signal: 1,
   requestId: 1,
@@ -109,8 +116,17 @@ export function checkSettings(
   checkDuration('ttlMs', ttlMs, 1);
   checkTtl('ttlMs', ttlMs, engine);
   if (waitMs !== undefined) checkDuration('waitMs', waitMs, 0);
-  const { maxHoldMs } = settings;
+  const { maxHoldMs, preemptAfterMs } = settings;
   if (maxHoldMs !== undefined) checkDuration('maxHoldMs', maxHoldMs, 1);
+  if (preemptAfterMs !== undefined) {
+    checkDuration('preemptAfterMs', preemptAfterMs, 0);
+    if (waitMs === 0)
+      throw new InvalidArgumentError(
+        'preemptAfterMs',
+        'left out of a call that does not wait',
+        preemptAfterMs,
+      );
+  }
   checkDuration('lockDelayMs', lockDelayMs, 0);
   if (lockDelayMs > 0) checkTtl('lockDelayMs', lockDelayMs, engine);
   checkMode(mode);
@@ -123,6 +139,7 @@ export function checkSettings(
     waitMs,
     wait: waitMs !== 0,
     maxHoldMs,
+    preemptAfterMs,
     mode,
     signal,
     requestId,

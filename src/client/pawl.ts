@@ -38,6 +38,7 @@ import {
 } from './options.ts';
 import { RefusedWrites } from './refused-writes.ts';
 import type { LockRequest } from './request.ts';
+import { type FinishSettings, requestFinish } from './request-finish.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { answerOf } from './retries.ts';
 import { runToEnd, runUnder } from './run-work.ts';
@@ -404,6 +405,17 @@ export class Pawl implements AsyncDisposable {
    */
   breakLock(name: string, settings: BreakSettings): Promise<void> {
     return breakLock({ service: this.#service, clock: this.#clock }, name, settings);
+  }
+
+  /**
+   * Asks the present holders of a lock to finish: their {@link Lease.finishRequested} aborts. They keep the lock, and this call
+   * does not wait for them. Later holders are not asked. A server requires the right `break`.
+   *
+   * @returns how many holders were asked. 0 if the lock is free.
+   * @throws EngineUnavailableError, after which {@link inspect} shows whether a holder was asked; InvalidArgumentError
+   */
+  requestFinish(name: string, settings: FinishSettings = {}): Promise<number> {
+    return requestFinish({ service: this.#service, clock: this.#clock }, name, settings);
   }
 
   /** How many other requests are before this client's request in the queue of a lock. `null` if the request does not wait. */

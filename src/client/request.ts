@@ -12,7 +12,10 @@ import {
 import type { CallOf } from '../protocol/calls.ts';
 import type { GrantedLock } from '../protocol/service.ts';
 import { TRACEPARENT } from '../protocol/tracer.ts';
+import type { Token } from '../token.ts';
 import type { ClientContext } from './context.ts';
+import { FinishSignal } from './finish-signal.ts';
+import { HeldStreams } from './held-streams.ts';
 import { HoldLimits } from './hold-limit.ts';
 import { leaseController } from './lease-signal.ts';
 import type { CheckedSettings } from './options.ts';
@@ -101,6 +104,8 @@ export abstract class LockRequest {
   #abortReason: PawlError | undefined;
   #ended: ReturnType<typeof withResolvers<void>> | undefined;
   #hasWork = false;
+  #finish: FinishSignal | undefined;
+  #streams: HeldStreams | undefined;
   #limits: HoldLimits | undefined;
   #cutter: AbortController | undefined;
   #cutOff: LeaseLostError | undefined;
@@ -298,6 +303,57 @@ export abstract class LockRequest {
     return this.#controller.signal;
   }
 
+  get finishRequested(): AbortSignal {
+    this.#finish ??= new FinishSignal();
+    return this.#finish.signal;
+  }
+
+  /** Aborts {@link finishRequested}. The lease stays valid. */
+  askToFinish(): void {
+    this.#finish ??= new FinishSignal();
+    this.#finish.abort(this.first.name);
+  }
+
+  /** Called with a message that asks the holder of this grant to finish. */
+  hearFinishRequest(name: string, token: Token): void {
+    this.#finish ??= new FinishSignal();
+    this.#finish.hear(name, token);
+    if (this.isHeld) this.#finish.match(this.grants);
+  }
+
+  /** The streams of `holdUntilEnd`. If the lease has a work, `run-work.ts` says what follows them. */
+  get streams(): HeldStreams {
+    if (this.#streams !== undefined) return this.#streams;
+    this.#streams = new HeldStreams(this);
+    if (!this.#hasWork) {
+      this.#streams.afterLast = async () => {
+        if (await this.releaseFindsLoss()) throw this.loss;
+      };
+    }
+    return this.#streams;
+  }
+
+  get isStreaming(): boolean {
+    return this.#streams?.isOpen === true;
+  }
+
+  /** Releases the lease if it is held. If a release is running, waits for its end. @throws as {@link leave} */
+  async dispose(): Promise<void> {
+    const state = this.leaseState;
+    if (state === 'held' || state === 'atRisk') await this.leave({ kind: 'release' });
+    else if (state !== 'lost') await this.removal();
+  }
+
+  /** Like {@link dispose}. If the store does not answer, the release goes on, and says nothing about the time before it. */
+  async releaseFindsLoss(): Promise<boolean> {
+    try {
+      await this.dispose();
+      return false;
+    } catch (error) {
+      return error instanceof LeaseLostError && !this.session.hasTimedOut;
+    }
+  }
+
   /** The call that takes this request out of its queues and releases its locks. */
   get cancelCall(): CallOf<'cancel'> {
     const { session, request } = this.id;
@@ -369,6 +425,7 @@ export abstract class LockRequest {
         break;
       case 'resolve':
         if (this.isHeld) this.#grantedAtMs = context.clock.monotonicMs();
+        this.#finish?.match(this.grants);
         this.#result.resolve();
         break;
       case 'settleAfterClose': {

@@ -3,7 +3,7 @@ import { LeaseLostError } from '../errors.ts';
 import { Lease } from './lease.ts';
 import type { LockRequest } from './request.ts';
 import { OVERTIME_MS } from './retries.ts';
-import type { Scopes } from './scope.ts';
+import type { Scopes, WorkResult } from './scope.ts';
 import { type Demand, type Standing, verdict } from './verdict.ts';
 
 export interface RunSettings {
@@ -40,12 +40,33 @@ export async function runUnder<T>(
 export async function runToEnd<T>(
   scopes: Scopes,
   request: LockRequest,
-  { permits, demand, beforeRelease }: RunSettings,
+  settings: RunSettings,
   work: (lease: Lease) => T,
 ): Promise<Ending<T>> {
   request.takeForWork();
-  const lease = new Lease(request, demand === 'fenced');
-  const result = await scopes.run(lease, permits, work);
+  const { permits, demand } = settings;
+  const result = await scopes.run(new Lease(request, demand === 'fenced'), permits, work);
+  if (
+    !request.isStreaming ||
+    'error' in result ||
+    verdict('returned', request.standing, demand).gives !== 'value'
+  )
+    return await conclude(request, settings, result);
+  // The caller gets the response now. The work ends with its streams, and their reader hears of a loss.
+  request.streams.afterLast = async (failure) => {
+    const ending = await conclude(request, settings, failure ?? { value: undefined });
+    if (ending.gives === 'loss') throw ending.error;
+    if (request.loss !== undefined && !request.session.hasTimedOut) throw request.loss;
+  };
+  return { gives: 'value', value: result.value };
+}
+
+/** Releases the lease of a work that has ended, and applies the verdict. */
+async function conclude<T>(
+  request: LockRequest,
+  { demand, beforeRelease }: RunSettings,
+  result: WorkResult<T>,
+): Promise<Ending<T>> {
   const workEnd = 'error' in result ? 'threw' : 'returned';
   let { standing } = request;
   request.forgetLimits();
@@ -59,23 +80,13 @@ export async function runToEnd<T>(
   }
   const explained = 'error' in result ? request.context.refusedWrites.explained(result.error) : undefined;
   if (explained !== undefined) await explained;
-  if (await releaseFindsLoss(request, lease)) standing = 'lost';
+  if (await request.releaseFindsLoss()) standing = 'lost';
   const { gives } = verdict(workEnd, standing, demand);
   if ('error' in result && gives === 'loss') return { gives, error: request.cutOff };
   if ('error' in result) return { gives: gives === 'again' ? gives : 'error', error: result.error };
   if (gives === 'value') return { gives, value: result.value };
   if (gives === 'again' && standing === 'atRisk') return { gives };
   return { gives, error: lossOf(request, standing, result) };
-}
-
-/** If the store does not answer, the release continues in the background, and says nothing about the time of the work. */
-async function releaseFindsLoss(request: LockRequest, lease: Lease): Promise<boolean> {
-  try {
-    await lease[Symbol.asyncDispose]();
-    return false;
-  } catch (error) {
-    return error instanceof LeaseLostError && !request.session.hasTimedOut;
-  }
 }
 
 const REASONS: Partial<Record<Standing, string>> = {

@@ -262,8 +262,10 @@ export class ClientSession implements RequestSession {
   ): void {
     const stored = new Map(requests.map((each) => [each.request, each]));
     for (const request of granted) {
-      const reason = whyMissing(request, stored.get(request.id.request));
+      const own = stored.get(request.id.request);
+      const reason = whyMissing(request, own);
       if (reason !== undefined) request.dispatch({ kind: 'grantMissing', reason });
+      else if (own?.finishRequested === true && request.isHeld) request.askToFinish();
     }
     for (const request of queued)
       if (stored.get(request.id.request)?.state !== 'waiting') request.dispatch({ kind: 'outOfSync' });
@@ -298,10 +300,11 @@ export class ClientSession implements RequestSession {
 
   #hear(message: SessionEvent): void {
     const request = this.#requests.get(message.request);
-    request?.dispatch(this.#eventOf(message, request));
+    if (message.kind === 'finishRequested') request?.hearFinishRequest(message.name, message.token);
+    else request?.dispatch(this.#eventOf(message, request));
   }
 
-  #eventOf(message: SessionEvent, request: LockRequest): RequestEvent {
+  #eventOf(message: Exclude<SessionEvent, { kind: 'finishRequested' }>, request: LockRequest): RequestEvent {
     if (message.kind === 'tickDone')
       return { kind: 'refused', error: tickErrorOf(request.names[0] ?? '', message) };
     if (message.kind === 'broken') {

@@ -88,6 +88,13 @@ export interface BreakCommand extends RequestId {
   readonly atMs: number;
 }
 
+/** Asks the holder of a lock to finish. */
+export interface FinishCommand extends RequestId {
+  readonly kind: 'finish';
+  readonly name: string;
+  readonly token: Token;
+}
+
 /** Moves a lock from one session to another, for a lease that another process takes over. */
 export interface TransferCommand extends KeyedRequest {
   readonly kind: 'transfer';
@@ -121,6 +128,7 @@ export type Command =
   | CancelCommand
   | CleanUpCommand
   | BreakCommand
+  | FinishCommand
   | TransferCommand
   | PromoteCommand
   | ResetJobCommand;
@@ -182,6 +190,7 @@ export type CleanUpOutcome =
   /** The request still holds the lock `name`, because one write cannot replace all ended holders. Send the command again. */
   | { readonly kind: 'held'; readonly name: string };
 export type BreakOutcome = { readonly kind: 'broken'; readonly owner: Owner } | { readonly kind: 'notHeld' };
+export type FinishOutcome = { readonly kind: 'asked' | 'notHeld' };
 export type TransferOutcome =
   | { readonly kind: 'transferred'; readonly grants: readonly Grant[] }
   | { readonly kind: 'notHeld' };
@@ -194,6 +203,7 @@ export interface OutcomeByKind {
   cancel: CancelOutcome;
   cleanUp: CleanUpOutcome;
   break: BreakOutcome;
+  finish: FinishOutcome;
   transfer: TransferOutcome;
   promote: PromoteOutcome;
   resetJob: ResetJobOutcome;
@@ -210,6 +220,8 @@ export type Notification =
   | { readonly kind: 'claim'; readonly to: RequestId }
   /** Another node has cancelled the request. Stop waiting for its locks. */
   | { readonly kind: 'cancelled'; readonly to: RequestId }
+  /** The holder of the lock `name` with this decimal token is asked to finish. Nodes of the releases ignore it. */
+  | { readonly kind: 'finish'; readonly to: RequestId; readonly name: string; readonly token: string }
   /** Somebody took the lock `name` away from its holder by force. */
   | { readonly kind: 'broken'; readonly to: RequestId; readonly name: string; readonly reason: string };
 
@@ -219,6 +231,7 @@ export function namesOf(command: Command): readonly string[] {
     case 'acquire':
       return command.locks.map((lock) => lock.name);
     case 'break':
+    case 'finish':
     case 'promote':
     case 'resetJob':
       return [command.name];

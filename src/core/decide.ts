@@ -1,6 +1,7 @@
 import { acquire } from './acquire.ts';
 import type { Command, Outcome } from './commands.ts';
 import { Draft, type Known, type Loaded, type Surroundings } from './draft.ts';
+import { requestFinish } from './finish.ts';
 import { admit, removeExpired } from './holders.ts';
 import { resetJob } from './jobs.ts';
 import { breakHold, cancel, cleanUp, release } from './leave.ts';
@@ -58,6 +59,8 @@ function apply(draft: Draft, command: Command): Outcome {
       return cleanUp(draft, command);
     case 'break':
       return breakHold(draft, command);
+    case 'finish':
+      return requestFinish(draft, command);
     case 'transfer':
       return transfer(draft, command);
     case 'resetJob':

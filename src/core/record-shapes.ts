@@ -22,7 +22,7 @@ export function isWaiter(value: Fields): boolean {
     isCount(value.ticket) &&
     typeof value.barging === 'boolean' &&
     typeof value.several === 'boolean' &&
-    (value.isRun === undefined || typeof value.isRun === 'boolean') &&
+    isFlagOrMissing(value.isRun) &&
     (value.tick === undefined || isTick(value.tick)) &&
     typeof value.sinceMs === 'number'
   );
@@ -36,6 +36,7 @@ export function isRequestRecord(value: Fields): boolean {
     (value.inbox === undefined || typeof value.inbox === 'string') &&
     (value.sinceMs === undefined || typeof value.sinceMs === 'number') &&
     (value.how === null || isOneOf(value.how, ENDINGS)) &&
+    isFlagOrMissing(value.finishRequested) &&
     (value.breaks === undefined || isBreakKeys(value.breaks))
   );
 }
@@ -85,6 +86,8 @@ export function hasNotificationFields(value: unknown): boolean {
     case 'claim':
     case 'cancelled':
       return true;
+    case 'finish':
+      return typeof value.name === 'string' && parseToken(value.token) !== undefined;
     case 'broken':
       return typeof value.name === 'string' && typeof value.reason === 'string';
     default:
@@ -103,6 +106,7 @@ function isHolder(value: Fields): boolean {
     isApplicant(value) &&
     isCount(value.slot) &&
     typeof value.lost === 'boolean' &&
+    isFlagOrMissing(value.finishRequested) &&
     (value.markedTick === undefined || isMarkedTick(value.markedTick)) &&
     typeof value.sinceMs === 'number'
   );
@@ -187,6 +191,10 @@ function isBreakKeys(value: unknown): boolean {
   return (
     Array.isArray(value) && value.every((key) => typeof key === 'string' && key.startsWith(BREAK_PREFIX))
   );
+}
+
+function isFlagOrMissing(value: unknown): boolean {
+  return value === undefined || typeof value === 'boolean';
 }
 
 function isTextOrNull(value: unknown): boolean {

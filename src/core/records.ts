@@ -47,6 +47,8 @@ export interface Holder {
   readonly lockDelayMs?: number | undefined;
   /** Set if the grant marked a tick as done. */
   readonly markedTick?: MarkedTick | undefined;
+  /** True if somebody has asked the holder to finish. */
+  readonly finishRequested?: boolean | undefined;
   /** True if the holder's session has ended, but the lock stays closed for a while because of `lockDelayMs`. */
   readonly lost: boolean;
   /** When the holder got the lock, in ms since 1970. Only shown to people, since clocks can be wrong. */
@@ -138,6 +140,8 @@ export interface RequestRecord {
    */
   readonly token?: Token | undefined;
   readonly sinceMs?: number | undefined;
+  /** True if somebody has asked the holder of one of its locks to finish. Each renewal reads it. */
+  readonly finishRequested?: boolean | undefined;
   /** The keys of records that say which locks of this request were taken away by force. */
   readonly breaks?: readonly string[];
 }

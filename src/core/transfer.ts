@@ -26,9 +26,9 @@ export function transfer(draft: Draft, command: TransferCommand): TransferOutcom
   }
   draft.requireAlive(command.session);
   // Copy all fields except `breaks`: the old request keeps the records about forced releases.
-  const { state, locks, delaySession, how } = known;
+  const { state, locks, delaySession, how, finishRequested } = known;
   const token = highestToken(names.map((name) => ({ token: holderOf(draft.lock(name), to)?.token })));
-  draft.putRequest(to, { state, locks, delaySession, how, inbox, token });
+  draft.putRequest(to, { state, locks, delaySession, how, inbox, token, finishRequested });
   if (forget) draft.deleteRequest(command);
   else draft.putRequest(command, { ...known, state: 'done', how: 'transferred', delaySession: null });
   return transferred(draft, names, to);

@@ -120,7 +120,8 @@ export async function requestsOfSession(
  */
 export function holderState(holder: Holder, version: Version): HolderState {
   const { token = version, slot, mode, owner, sinceMs, lost } = holder;
-  return { token, slot, mode, owner, sinceMs, ttlMs: ttlOf(holder.session), lockDelay: lost };
+  const state = { token, slot, mode, owner, sinceMs, ttlMs: ttlOf(holder.session), lockDelay: lost };
+  return holder.finishRequested === true && !lost ? { ...state, finishRequested: true } : state;
 }
 
 async function stateOf(engine: Engine, names: readonly string[], nowMs: number): Promise<LockState[]> {

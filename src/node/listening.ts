@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../clock.ts';
 import { type KeyedRequest, keyOf, type RequestId } from '../core/commands.ts';
 import { breakKey } from '../core/names.ts';
-import { decodeBreak, type Version } from '../core/records.ts';
+import { decodeBreak, decodeRequest, type Version } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
 import { ClosedError } from '../errors.ts';
 import type { GrantedLock } from '../protocol/service.ts';
@@ -24,6 +24,8 @@ export interface ListeningOptions {
   readonly onEnded: (sessions: readonly string[]) => unknown;
   /** Called with a break that happened before the node subscribed. */
   readonly onBroken: (to: RequestId, name: string, reason: string) => void;
+  /** Called with a request to finish that was made before the node subscribed. */
+  readonly onFinishRequested: (to: RequestId, name: string, token: Version) => void;
   readonly onIdle: () => void;
 }
 
@@ -123,13 +125,19 @@ export class Listening {
 
   /** Reads from the store what the missed messages would have told these holders. */
   async #catchUp(holders: readonly Unheard[]): Promise<void> {
-    const { engine, onBroken } = this.#options;
+    const { engine, onBroken, onFinishRequested } = this.#options;
     const held = holders.flatMap(({ to, grants }) =>
-      grants.map(({ name, token, slot }) => ({ to, name, key: breakKey(name, token, slot) })),
+      grants.map(({ name, token, slot }) => ({ to, name, token, key: breakKey(name, token, slot) })),
     );
     await inHalves(held, async (some) => {
-      const { entries } = await engine.read({ keys: some.map(({ key }) => key), ranges: [] });
-      for (const { to, name, key } of some) {
+      const { entries } = await engine.read({
+        keys: [...new Set(some.flatMap(({ to, key }) => [key, keyOf(to)]))],
+        ranges: [],
+      });
+      for (const { to, name, token, key } of some) {
+        const own = entries.get(keyOf(to));
+        if (own !== undefined && decodeRequest(own.key, own.value, own.version).finishRequested === true)
+          onFinishRequested(to, name, token);
         const entry = entries.get(key);
         if (entry !== undefined) onBroken(to, name, decodeBreak(key, entry.value).reason);
       }

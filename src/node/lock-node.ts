@@ -21,6 +21,7 @@ import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, Reply, SignGrant } from '../protocol/service.ts';
 import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
 import { Committer } from './committer.ts';
+import { requestFinish } from './finish-requests.ts';
 import { findHolder, holderState, positionOf } from './inspection.ts';
 import { Listening } from './listening.ts';
 import { OwnSessions } from './own-sessions.ts';
@@ -118,6 +119,7 @@ export class LockNode implements LockService {
       onMessage: (message, version) => this.#onNotification(message, version),
       onEnded: (sessions) => this.#onEnded(sessions),
       onBroken: (to, name, reason) => this.#broken(to, name, reason),
+      onFinishRequested: (to, name, token) => this.#finishRequested(to, name, token),
       onIdle: () => {
         this.#waitingRoom.clear();
         void this.#cleanup.losses.flush();
@@ -190,6 +192,9 @@ export class LockNode implements LockService {
         this.#cleanup.losses.grown();
         return outcome;
       }
+      case 'requestFinish':
+        this.#listening.subscribeForHolders();
+        return requestFinish(engine, this.#committer, call);
       case 'resetJob':
         return this.#committer.submit({ kind: 'resetJob', name: call.name, doneTickMs: call.doneTickMs });
       case 'noteRefusal':
@@ -298,6 +303,8 @@ export class LockNode implements LockService {
     const notification = decodeNotification(message, version);
     if (notification === undefined) return;
     if (notification.kind === 'broken') this.#broken(notification.to, notification.name, notification.reason);
+    else if (notification.kind === 'finish')
+      this.#finishRequested(notification.to, notification.name, BigInt(notification.token));
     else this.#waitingRoom.notify(notification);
   }
 
@@ -404,6 +411,10 @@ export class LockNode implements LockService {
 
   #broken({ session, request }: RequestId, name: string, reason: string): void {
     this.#listeners.get(session)?.({ kind: 'broken', request, name, reason });
+  }
+
+  #finishRequested({ session, request }: RequestId, name: string, token: Version): void {
+    this.#listeners.get(session)?.({ kind: 'finishRequested', request, name, token });
   }
 
   #withTokens(grants: readonly Grant[], version: Version): GrantedLock[] {

@@ -32,9 +32,10 @@ export class Renewals {
     const requests: StoredRequest[] = [];
     const delaySessions: string[] = [];
     for (const { key, value, version } of entries) {
-      const { state, locks, delaySession, token } = decodeRequest(key, value, version);
+      const { state, locks, delaySession, token, finishRequested } = decodeRequest(key, value, version);
       if (state === 'done') continue;
-      requests.push({ request: requestOfKey(key), state, locks: locks.map((lock) => lock.name), token });
+      const stored = { request: requestOfKey(key), state, locks: locks.map((lock) => lock.name), token };
+      requests.push(finishRequested === true ? { ...stored, finishRequested } : stored);
       if (delaySession !== null) delaySessions.push(delaySession);
     }
     if (delaySessions.length > 0) await this.#engine.keepAlive(delaySessions);

@@ -87,7 +87,7 @@ export class WaitingRoom {
   }
 
   notify(notification: Notification): void {
-    if (notification.kind === 'broken') return;
+    if (notification.kind === 'broken' || notification.kind === 'finish') return;
     const { to, kind } = notification;
     const waiter = this.#waiters.get(keyOf(to));
     if (waiter === undefined) return;

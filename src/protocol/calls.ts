@@ -29,6 +29,8 @@ export const grantFields = {
 };
 export const grant = k.named('Grant', k.object(grantFields));
 
+const finishRequested = k.described('True if somebody has asked the holder to finish.', k.optional(k.flag));
+
 export const holderFields = {
   token: k.token,
   slot: whole,
@@ -40,6 +42,7 @@ export const holderFields = {
   ),
   ttlMs: k.described('The lease expires this long after its last renewal, in ms.', k.number),
   lockDelay: k.described('It was lost, and may still write. The lock stays closed for a while.', k.flag),
+  finishRequested,
 };
 export const holder: k.Codec<HolderState> = k.named('Holder', k.object(holderFields));
 
@@ -83,6 +86,7 @@ export const storedRequest = k.object({
   state: k.oneOf('waiting', 'held'),
   locks: k.list(k.text),
   token: k.optional(k.token),
+  finishRequested,
 });
 export type StoredRequest = k.ValueOf<typeof storedRequest>;
 
@@ -202,6 +206,14 @@ export const CALLS = {
   breakHold: call(
     { name: k.name, token: k.token, slot: k.optional(whole), reason: k.name, by: k.name },
     k.variants('kind', { broken: { owner: k.labels }, notHeld: {} }),
+  ),
+  /**
+   * Asks the present holders of a lock to finish, or only those with this `token` and `slot`. Without a token, a repeat may reach
+   * the next holder. With `waiter`, it asks only the holders that are in the way of that waiting request.
+   */
+  requestFinish: call(
+    { name: k.name, token: k.optional(k.token), slot: k.optional(whole), waiter: k.optional(k.object(id)) },
+    k.object({ asked: k.list(k.object({ token: k.token, slot: whole })) }),
   ),
   /** Replaces the last done tick of a job. Unlike the other calls, a repeat has a second effect. */
   resetJob: call({ name: k.name, doneTickMs }, resetJobAnswer),

@@ -14,6 +14,8 @@ export interface HolderState {
   readonly ttlMs: number;
   /** Whether this holder was lost. It may still write, so nobody else gets the lock until its lock-delay is over. */
   readonly lockDelay: boolean;
+  /** True if somebody has asked this holder to finish. Otherwise missing. */
+  readonly finishRequested?: boolean | undefined;
 }
 
 /** The state of a lock. An idle lock has no holders and no waiters. */

@@ -54,6 +54,8 @@ export function readAnswer<M extends Method>(method: M, answer: unknown): Answer
 export const sessionEvent = k.variants('kind', {
   granted: { request: k.text, grants: k.list(grant, 1) },
   broken: { request: k.text, name: k.text, reason: k.text },
+  /** Somebody asks the holder of this grant to finish. */
+  finishRequested: { request: k.text, name: k.text, token: k.token },
   /** The request waited for the lock of a scheduled job, but another client has already done the job. */
   tickDone: {
     request: k.text,
@@ -65,7 +67,14 @@ export const sessionEvent = k.variants('kind', {
 export type SessionEvent = k.ValueOf<typeof sessionEvent>;
 
 export function writeSessionEvent(session: string, event: SessionEvent): string {
-  return `{"event":"session","session":"${session}","change":${sessionEvent.write(event)}}`;
+  // Clients of the releases ignore an event that they do not know, but disconnect at an unknown change in the event `session`.
+  const name = event.kind === 'finishRequested' ? 'notice' : 'session';
+  return `{"event":"${name}","session":"${session}","change":${sessionEvent.write(event)}}`;
+}
+
+/** The event `notice` is like `session`, but a client ignores the kinds of change that it does not know. */
+export function isKnownNotice({ event, change }: Message): boolean {
+  return event === 'notice' && isObject(change) && change.kind === 'finishRequested';
 }
 
 /** Reads and checks an event. @throws InvalidArgumentError if the event is not valid. */

@@ -16,6 +16,7 @@ const READS: ReadonlySet<Method> = new Set([
   'jobs',
   'position',
   'breakHold',
+  'requestFinish',
   'resetJob',
   'noteRefusal',
   'troubles',

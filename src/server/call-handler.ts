@@ -186,6 +186,10 @@ export class CallHandler {
       case 'breakHold':
         principal.require('break', call.name);
         return { ...call, by: recordedAuthor(principal.name, call.by) };
+      case 'requestFinish':
+        principal.require('break', call.name);
+        if (call.waiter !== undefined) principal.requireSession(call.waiter.session);
+        return call;
       case 'resetJob':
         principal.require('break', call.name);
         return call;

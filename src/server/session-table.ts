@@ -217,7 +217,7 @@ export class SessionTable {
       else if (event.kind === 'tickDone') {
         const how = { outcome: event.kind, code: 'PAWL_TICK_DONE' };
         this.over({ session, request: event.request }, false, how);
-      } else if (request?.waits) {
+      } else if (event.kind === 'granted' && request?.waits) {
         this.settle(request);
         request.handler.grantedLater(request, event.grants);
       }

@@ -32,6 +32,7 @@ const TRACED: ReadonlySet<string> = new Set([
   'release',
   'transfer',
   'breakHold',
+  'requestFinish',
   'resetJob',
 ]);
 
@@ -108,7 +109,7 @@ export class Tracing {
 
 function attributesOf(call: LockCall): Record<string, string | number | boolean> {
   const locks = 'locks' in call ? call.locks : 'grants' in call ? call.grants : 'name' in call ? [call] : [];
-  const tokens = 'grants' in call ? call.grants : 'token' in call ? [call] : [];
+  const tokens = 'grants' in call ? call.grants : 'token' in call && call.token !== undefined ? [call] : [];
   return {
     ...(locks.length > 0 && { 'pawl.locks': locks.map(({ name }) => name).join(' ') }),
     ...(tokens.length > 0 && { 'pawl.token': tokens.map(({ token }) => token).join(' ') }),

@@ -15,6 +15,20 @@ describe('pawl run', () => {
     expect(code).toBe(7);
   });
 
+  it('passes on pawl request-finish as SIGTERM, and holds the lock until the command has ended', async () => {
+    const script = "trap '$PAWL inspect x; exit 0' TERM; echo ready; while :; do sleep 0.05; done";
+    writeFileSync(bench.path('polite.sh'), script);
+    const holder = bench.shell(`export PAWL; $PAWL run x -- sh ${bench.path('polite.sh')}`);
+    await holder.prints('ready');
+    const asked = await bench.run('request-finish', 'x');
+    expect(asked).toMatchObject({ code: 0, stdout: 'Asked the holder of the lock "x" to finish.\n' });
+    expect(await holder.ended).toMatchObject({ code: 0, stdout: expect.stringContaining('asked to finish') });
+    expect(JSON.parse((await bench.run('request-finish', 'x', '--json')).stdout)).toEqual({
+      name: 'x',
+      asked: 0,
+    });
+  });
+
   it('a nested lock’s token stands over the outer one', async () => {
     const inner = '$PAWL run inner -- sh -c \'echo "$PAWL_LOCK $PAWL_TOKEN"\'; echo "$PAWL_LOCK $PAWL_TOKEN"';
     const { stdout } = await bench.shell(

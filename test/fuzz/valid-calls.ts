@@ -49,6 +49,7 @@ const PARAMS: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   listen: fc.record({ session }),
   unlisten: fc.record({ session }),
   breakHold: fc.record({ name, token, reason: name, by: name }),
+  requestFinish: fc.record({ name, token, waiter: fc.record(id) }, { requiredKeys: ['name'] }),
   resetJob: fc.record({ name, doneTickMs: fc.nat(9) }, { requiredKeys: ['name'] }),
   inspect: fc.record({ name }),
   list: fc.record({ prefix: fc.constantFrom('', 'a'), limit: fc.integer({ min: 1, max: 9 }) }),

@@ -55,6 +55,17 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     );
   }, 60_000);
 
+  it('asks a holder to finish, and shows that', async () => {
+    const { server } = await running();
+    const lease = await (await client(server.url)).acquire('import');
+    const page = await BrowserPage.open(`${server.url}/#lock=import`);
+    await says(page, '#holders', 'Ask to finish');
+    await page.click('.finish');
+    await says(page, '#holders', 'was asked to finish');
+    await until(() => lease.finishRequested.aborted);
+    expect(lease.held).toBe(true);
+  }, 60_000);
+
   it('breaks a lock: with its token, a name and a reason, and with a warning', async () => {
     const { server } = await running();
     const [holder, waiter] = [await client(server.url), await client(server.url)];

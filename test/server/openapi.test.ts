@@ -15,7 +15,7 @@ describe('what the server says of itself', () => {
         expect([path, answer.status === 404 || answer.status === 405]).toEqual([path, false]);
       }
     }
-    expect(Object.keys(paths)).toHaveLength(28);
+    expect(Object.keys(paths)).toHaveLength(30);
     // The lease in a list of holders and the lease in the answer to an acquire have different fields. So they need two schemas.
     const { schemas } = body.components as { schemas: Record<string, { properties: object }> };
     expect(schemas.Lease?.properties).toHaveProperty('leftMs');

@@ -127,6 +127,18 @@ export const MUTATIONS: readonly Mutation[] = [
     to: 'wallMs);',
   },
   {
+    defect: 'a request to finish is lost with its message',
+    file: 'core/finish.ts',
+    from: 'draft.putRequest(command, { ...known, finishRequested: true });',
+    to: '',
+  },
+  {
+    defect: 'a request to finish reaches a later holder',
+    file: 'node/finish-requests.ts',
+    from: 'own !== (token ?? own) || ',
+    to: '',
+  },
+  {
     defect: 'a renewal gives back nothing that its client does not know',
     file: 'client/session.ts',
     from: 'if (!this.#requests.has(request))',

@@ -12,11 +12,11 @@ const EXTRA_MS = 60_000;
 
 describe('the simulation', () => {
   it(
-    'S1–S8, L1, C1, C4, C6: hold whatever goes wrong',
+    'S1–S8, L1, C1, C4, C6, F1, F2: hold whatever goes wrong',
     async () => {
       const until = performance.now() + FOR_MS;
       let [grants, operations] = [0, 0];
-      const missing = new Set<string>([...FAULT_KINDS, 'lostRelease']);
+      const missing = new Set<string>([...FAULT_KINDS, 'lostRelease', 'askedToFinish']);
       const goesOn = () => performance.now() < until + (missing.size > 0 ? EXTRA_MS : 0);
       for (let seed = SEED; goesOn(); seed += 1) {
         const result = await simulate({ seed, steps: STEPS });

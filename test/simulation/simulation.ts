@@ -1,6 +1,7 @@
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';
+import { FinishRequests } from './finish-requests.ts';
 import { StoreWatcher } from './invariants.ts';
 import { LOSSES, SimulatedProcess } from './process.ts';
 import { comeToRest } from './rest.ts';
@@ -59,6 +60,7 @@ class Run {
   readonly #timeline = new Timeline(() => this.#time.nowMs);
   readonly #watcher = new StoreWatcher(this.#store);
   readonly #workload: Workload;
+  readonly #finishRequests: FinishRequests;
   readonly #processes: SimulatedProcess[] = [];
   /** When each current fault ends, and how to end it. */
   #healings: { atMs: number; heal: () => void }[] = [];
@@ -80,6 +82,7 @@ class Run {
       timeline: this.#timeline,
     };
     this.#workload = new Workload(shared);
+    this.#finishRequests = new FinishRequests(shared, this.#faults);
   }
 
   /** C6: Pawl must never end a process with an unhandled rejection. */
@@ -120,6 +123,9 @@ class Run {
     const process = this.#newProcess(this.#started % 2 === 1);
     this.#processes.push(process);
     this.#workload.start(process, CLIENTS);
+    // In every second run, so that the other runs spend all their time on the locks themselves.
+    if (this.#options.seed % 2 === 0)
+      this.#workload.start(process, 1, (client) => this.#finishRequests.step(process, client));
     return process;
   }
 

@@ -60,13 +60,17 @@ export class Workload {
     this.observations = new Observations(options.time, options.store);
   }
 
-  /** Starts clients in this process. They run until the workload is over or the process dies. */
-  start(process: SimulatedProcess, clients: number): void {
+  /**
+   * Starts clients in this process. They run until the workload is over or the process dies.
+   *
+   * @param step what they do again and again, instead of the usual acquires
+   */
+  start(process: SimulatedProcess, clients: number, step?: (client: string) => Promise<void>): void {
     for (let i = 0; i < clients; i += 1) {
       this.#clients += 1;
       const client = `${process.name}/${this.#clients}`;
       this.#running.set(client, process);
-      this.#client(process, client)
+      this.#client(process, client, step)
         .catch((error) => {
           if (process.alive) this.#failure ??= error;
         })
@@ -101,12 +105,17 @@ export class Workload {
     );
   }
 
-  async #client(process: SimulatedProcess, client: string): Promise<void> {
+  async #client(
+    process: SimulatedProcess,
+    client: string,
+    step?: (client: string) => Promise<void>,
+  ): Promise<void> {
     const { chance } = this.#options;
     while (!this.over) {
       try {
         const kind = chance.share();
-        if (kind < 0.6) await this.#exclusive(process, client);
+        if (step !== undefined) await step(client);
+        else if (kind < 0.6) await this.#exclusive(process, client);
         else if (kind < 0.75) await this.#shared(process, client);
         else if (kind < 0.88) await this.#permit(process, client);
         else await this.#several(process, client);

@@ -13,6 +13,7 @@ import type { AnswerOf, Call } from '../../protocol/calls.ts';
 import { readError } from '../../protocol/errors.ts';
 import {
   type Hello,
+  isKnownNotice,
   type Message,
   readFrame,
   readHello,
@@ -241,7 +242,7 @@ export class RemoteService implements LockService {
       const isCurrent = this.#current === transport;
       if (message.event === undefined) {
         if (isCurrent) this.#requests.answered(message);
-      } else if (message.event === 'session') {
+      } else if (message.event === 'session' || isKnownNotice(message)) {
         this.#listeners.get(String(message.session))?.hear(readSessionEvent(message));
       } else if (message.event === 'hello') {
         timer.cancel();

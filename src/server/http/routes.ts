@@ -271,6 +271,22 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
         return { broken: true };
       },
     }),
+    route('POST /v1/locks/{name}/request-finish', 'Ask the present holders of a lock to finish', {
+      description:
+        'Needs the right break. The holders keep the lock. A holder with a session finds finishRequested in the answer to its keepalive.',
+      fields: {
+        name: k.name,
+        token: k.described(
+          'Asks only the holder with this token. Then you can repeat the call safely.',
+          k.optional(k.token),
+        ),
+        slot: k.described('Asks only the holder with this slot.', k.optional(k.integer(0))),
+      },
+      answer: k.object({ asked: k.described('How many holders were asked.', k.integer(0)) }),
+      serve: async ({ fields, ask }) => ({
+        asked: (await ask({ method: 'requestFinish', ...fields })).asked.length,
+      }),
+    }),
     route('POST /v1/locks/{name}/reset-job', 'Forget the last done tick of a job', {
       description: 'Needs the right break. Ticks that are done can run again, unless you send doneTickMs.',
       fields: { name: k.name, doneTickMs },

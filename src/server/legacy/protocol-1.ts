@@ -89,7 +89,7 @@ export class Protocol1 {
 
   /** The event as JSON in the form of version 1, if the client may need that. */
   writeEvent(session: string, event: SessionEvent): string | undefined {
-    if (this.#isNewer || event.kind === 'tickDone') return undefined;
+    if (this.#isNewer || event.kind === 'tickDone' || event.kind === 'finishRequested') return undefined;
     const head = `"event":"${event.kind}","session":"${session}","request":${JSON.stringify(event.request)}`;
     if (event.kind === 'granted') return `{${head},"grants":${grants.write(event.grants)}}`;
     return `{${head},"name":${JSON.stringify(event.name)},"reason":${JSON.stringify(event.reason)}}`;

@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest';
+import { sleep } from '../../src/clock.ts';
+import { World } from './world.ts';
+
+/** A world, and a body that the test writes. */
+function setup(cancel = async (_world: World) => {}) {
+  const world = new World();
+  const [{ pawl, faults }, other] = [world.process(), world.process().pawl];
+  let source: ReadableStreamDefaultController;
+  const cancelled: unknown[] = [];
+  const body = new ReadableStream({
+    start: (controller) => {
+      source = controller;
+    },
+    cancel: (reason) => cancelled.push(reason) && cancel(world),
+  });
+  const write = (text: string) => source.enqueue(new TextEncoder().encode(text));
+  const isHeld = async () => {
+    await world.advance(0);
+    return (await other.inspect('x')).holders.length > 0;
+  };
+  const respond = (settings = {}) =>
+    pawl.withLock('x', settings, (lease) => lease.holdUntilEnd(new Response(body)));
+  return { world, pawl, faults, other, body, source, write, cancelled, isHeld, respond };
+}
+
+describe('holdUntilEnd', () => {
+  it('S2: gives the response at once, and frees the lock before its reader sees the end', async () => {
+    const { world, pawl, other, body, source, write, isHeld } = setup();
+    const headers = [
+      ['set-cookie', 'a=1'],
+      ['set-cookie', 'b=2'],
+    ];
+    const response = await pawl.withLock('x', (lease) =>
+      lease.holdUntilEnd(new Response(body, { status: 201, headers })),
+    );
+    expect([response.status, response.headers.getSetCookie()]).toEqual([201, ['a=1', 'b=2']]);
+    const read = response.text().then(async (text) => [text, await other.tryWithLock('x', () => {})]);
+    write('one ');
+    await world.advance(60_000);
+    expect(await isHeld()).toBe(true);
+    write('two');
+    source.close();
+    expect(await world.settle(read)).toMatchObject(['one two', { ran: true }]);
+  });
+
+  it('releases if the source fails, also while nobody reads', async () => {
+    const { source, isHeld, respond } = setup();
+    const response = await respond();
+    source.error(new Error('mine'));
+    expect(await isHeld()).toBe(false);
+    await expect(response.text()).rejects.toThrow('mine');
+  });
+
+  it('releases after a cancel, once the source has cleaned up', async () => {
+    const { world, cancelled, isHeld, respond } = setup((world) => sleep(world.time.clock(), 100));
+    void (await respond()).body.cancel('gone');
+    expect([await isHeld(), cancelled]).toEqual([true, ['gone']]);
+    await world.advance(100);
+    expect(await isHeld()).toBe(false);
+  });
+
+  it.each([
+    [
+      'a break',
+      {},
+      async ({ other }) =>
+        other.breakLock('x', { token: (await other.inspect('x')).holders[0].token, reason: 'test' }),
+      'PAWL_LEASE_LOST',
+    ],
+    ['maxHoldMs', { maxHoldMs: 500, fenced: true }, ({ world }) => world.advance(500), 'PAWL_LEASE_LOST'],
+    ['close()', {}, ({ pawl }) => pawl.close(), 'PAWL_NOT_HELD'],
+  ])('C6: ends the stream with an error after %s, and cancels its source', async (_, settings, end, code) => {
+    const all = setup(() => new Promise(() => {}));
+    const text = (await all.respond(settings)).text().catch((error) => error);
+    await end(all);
+    expect(await all.world.settle(text)).toMatchObject({ code });
+    expect([await all.isHeld(), all.cancelled]).toMatchObject([false, [{ code }]]);
+  });
+
+  it('ends the stream with an error if only the release finds the loss', async () => {
+    const { world, faults, other, source, respond } = setup();
+    faults.onMessage = () => 0;
+    const response = await respond();
+    await other.breakLock('x', { token: (await other.inspect('x')).holders[0].token, reason: 'test' });
+    source.close();
+    expect(await world.failure(response.text())).toMatchObject({ code: 'PAWL_LEASE_LOST' });
+  });
+
+  it('releases at once if the work throws, or the response has no body', async () => {
+    const { pawl, body, cancelled, isHeld } = setup();
+    const failing = pawl.withLock('x', (lease) => {
+      lease.holdUntilEnd(body);
+      throw new Error('mine');
+    });
+    await expect(failing).rejects.toThrow('mine');
+    expect([await isHeld(), cancelled.length]).toEqual([false, 1]);
+    await pawl.withLock('x', (lease) => lease.holdUntilEnd(new Response(null, { status: 204 })));
+    (await pawl.acquire('x')).holdUntilEnd(new Response(null));
+    expect(await isHeld()).toBe(false);
+  });
+
+  it('keeps the lock for a work that outlasts its stream, and for the last of two streams', async () => {
+    const { pawl, body, isHeld } = setup();
+    const [first, second] = await pawl.withLock('x', async (lease) => {
+      await lease.holdUntilEnd(new Response('early')).text();
+      expect(lease.held).toBe(true);
+      return [lease.holdUntilEnd(new Response('late')), lease.holdUntilEnd(body)];
+    });
+    await first.text();
+    expect(await isHeld()).toBe(true);
+    await second.cancel();
+    expect(await isHeld()).toBe(false);
+  });
+
+  it('takes the release over from `await using`', async () => {
+    const { pawl, isHeld } = setup();
+    const route = async () => {
+      await using lease = await pawl.acquire('x');
+      return lease.holdUntilEnd(new Response('text'));
+    };
+    const response = await route();
+    expect([await isHeld(), await response.text(), await isHeld()]).toEqual([true, 'text', false]);
+  });
+
+  it.each([
+    ['text', 'succeeded'],
+    ['cancel', 'failed'],
+  ])('J1: the run of a job ends with its stream: %s', async (how, outcome) => {
+    const { pawl } = setup();
+    const { value } = await pawl.oncePer('x', 1, (lease) => lease.holdUntilEnd(new Response('text')), {
+      takeOver: true,
+    });
+    await (how === 'text' ? value.text() : value.body.cancel());
+    expect((await pawl.inspect('x')).job.lastRun).toMatchObject({ outcome });
+  });
+
+  it('refuses what it cannot watch', async () => {
+    const { pawl, body, isHeld } = setup();
+    body.getReader();
+    for (const wrong of [undefined, null, 'text', Promise.resolve(new Response()), body])
+      await expect(pawl.withLock('x', (lease) => lease.holdUntilEnd(wrong))).rejects.toMatchObject({
+        parameter: 'response',
+      });
+    expect(await isHeld()).toBe(false);
+  });
+});

@@ -1,0 +1,80 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { client, running, until } from '../server/setup.ts';
+import { PREVIOUS, RELEASES } from './release.ts';
+
+function file(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'pawl-finish-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return join(folder, 'locks.db');
+}
+
+async function oldClient(where: string, release = PREVIOUS) {
+  const pawl = await (await release.load('pawl')).connect(where);
+  onTestFinished(() => pawl.close());
+  return pawl;
+}
+
+async function oldServer(): Promise<string> {
+  const engine = (await PREVIOUS.load('pawl/engines/memory')).memoryEngine();
+  const server = await (await PREVIOUS.load('pawl/server')).serve({
+    engine,
+    port: 0,
+    graceMs: 50,
+    log: () => {},
+  });
+  onTestFinished(() => server.close());
+  return server.url;
+}
+
+describe('U3: requests to finish beside the releases', () => {
+  it.each([
+    ['a store', PREVIOUS, async () => file()],
+    ...RELEASES.slice(1).map((release) => ['a server', release, async () => (await running()).server.url]),
+  ])('on %s, a holder of %s goes on undisturbed, until it is preempted', async (_, release, place) => {
+    const where = await place();
+    const [old, pawl] = [await oldClient(where, release), await client(where)];
+    const [kept, preempted] = [await old.acquire('kept'), await old.acquire('preempted')];
+    expect(await pawl.requestFinish('kept')).toBe(1);
+    expect((await old.inspect('kept')).holders).toMatchObject([{ token: kept.token }]);
+    await pawl.acquire('preempted', { preemptAfterMs: 50 });
+    await until(() => preempted.signal.aborted);
+    expect(preempted.signal.reason.message).toContain('preempted it');
+    await kept.release();
+    expect((await pawl.inspect('kept')).holders).toEqual([]);
+  });
+
+  it('a node of the previous release keeps the request when it writes the lock, and asks no later holder', async () => {
+    const where = file();
+    const [old, pawl] = [await oldClient(where), await client(where)];
+    const lease = await pawl.acquire('x');
+    await pawl.requestFinish('x');
+    const next = old.acquire('x');
+    await until(async () => (await pawl.inspect('x')).waiting === 1);
+    expect((await pawl.inspect('x')).holders[0].finishRequested).toBe(true);
+    await lease.release();
+    await next;
+    expect((await pawl.inspect('x')).holders[0]).not.toHaveProperty('finishRequested');
+  });
+
+  it('a server of the previous release gets a clear error, and serves maxHoldMs with its lock-delay', async () => {
+    const pawl = await client(await oldServer());
+    const lease = await pawl.acquire('x');
+    await expect(pawl.requestFinish('x')).rejects.toThrow(/^requestFinish .* server is upgraded/);
+    await expect(pawl.acquire('x', { preemptAfterMs: 0 })).rejects.toThrow(
+      /^preemptAfterMs .* server is upgraded/,
+    );
+    expect(lease.held).toBe(true);
+    const hung = pawl.withLock('y', { maxHoldMs: 10, lockDelayMs: 60_000 }, () => new Promise(() => {}));
+    await expect(hung).rejects.toThrow(/maxHoldMs/);
+    expect(await pawl.tryAcquire('y')).toBeNull();
+  });
+
+  it('the previous release resumes a lease that has a limit', async () => {
+    const where = file();
+    const lease = await (await client(where)).acquire('x', { maxHoldMs: 60_000 });
+    expect((await (await oldClient(where)).resume(await lease.export())).held).toBe(true);
+  });
+});
