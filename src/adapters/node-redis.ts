@@ -1,4 +1,4 @@
-import { type Adapter, has } from './adapter.ts';
+import { type Adapter, has, unsupported } from './adapter.ts';
 import { type OwnConnection, type RedisHandle, type Subscriber, toWire } from './redis.ts';
 
 /** A connected `createClient`, `createCluster`, `createSentinel` or `createClientPool` of the package `redis` (node-redis). */
@@ -33,6 +33,10 @@ export const nodeRedis: Adapter<RedisHandle> = {
   name: 'redis',
   open(object) {
     if (!has(object, 'sendCommand') || has(object, 'call')) return undefined;
+    if (has(object, 'internal_send_command'))
+      return unsupported(
+        'This client of redis is too old. Pawl needs version 4 or newer: npm install redis@latest.',
+      );
     const client = object as Client;
     const { isCluster, isSentinel } = kindOf(client);
     const duplicate = duplicatorOf(client);

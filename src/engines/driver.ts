@@ -5,13 +5,18 @@ import { StoreUnusableError } from '../errors.ts';
  * leave out a driver that is not installed.
  */
 
-/** @throws StoreUnusableError if `pg` is not installed */
+/** @throws StoreUnusableError if `pg` is not installed, or too old */
 export async function loadPg(): Promise<Pick<typeof import('pg'), 'Client' | 'Pool'>> {
+  let pg: Pick<typeof import('pg'), 'Client' | 'Pool' | 'Connection'>;
   try {
-    return (await import('pg')).default;
+    pg = (await import('pg')).default;
   } catch (error) {
     throw whyNotLoaded('pg', error);
   }
+  // A driver does not tell its version. Before 8.0.3, it trusts `readyState` of a new socket, and never connects.
+  const { connect } = pg.Connection.prototype as { connect?: unknown };
+  if (/readyState\s*===?\s*["'`]closed/.test(String(connect))) throw tooOld('pg', '8.0.3');
+  return pg;
 }
 
 /** @throws StoreUnusableError if `mysql2` is not installed */
@@ -28,19 +33,30 @@ export async function loadMysql2(): Promise<
 /** @throws StoreUnusableError if `ioredis` is not installed */
 export async function loadIoredis(): Promise<Pick<typeof import('ioredis'), 'Redis'>> {
   try {
-    return await import('ioredis');
+    // The first versions 5 have only the default export.
+    return { Redis: (await import('ioredis')).default as unknown as typeof import('ioredis').Redis };
   } catch (error) {
     throw whyNotLoaded('ioredis', error);
   }
 }
 
-/** @throws StoreUnusableError if `mongodb` is not installed */
+/** @throws StoreUnusableError if `mongodb` is not installed, or too old */
 export async function loadMongodb(): Promise<typeof import('mongodb')> {
+  let mongodb: typeof import('mongodb');
   try {
-    return await import('mongodb');
+    mongodb = await import('mongodb');
   } catch (error) {
     throw whyNotLoaded('mongodb', error);
   }
+  // Version 3 has no named exports.
+  if (mongodb.MongoClient === undefined) throw tooOld('mongodb', '6');
+  checkMongodb(mongodb.MongoClient.prototype);
+  return mongodb;
+}
+
+/** @throws StoreUnusableError if the client is of a driver before version 5, which cannot send a `bigint` */
+export function checkMongodb(client: object): void {
+  if ('getLogger' in client) throw tooOld('mongodb', '6');
 }
 
 /** @throws StoreUnusableError if `@grpc/grpc-js` is not installed */
@@ -50,6 +66,11 @@ export async function loadGrpc(): Promise<typeof import('@grpc/grpc-js')> {
   } catch (error) {
     throw whyNotLoaded('@grpc/grpc-js', error);
   }
+}
+
+function tooOld(driver: string, oldest: string): StoreUnusableError {
+  const detail = `its driver ${driver} is too old. Pawl needs version ${oldest} or newer. Update it with: npm install ${driver}@latest`;
+  return new StoreUnusableError('The store', detail);
 }
 
 function whyNotLoaded(driver: string, cause: unknown): unknown {
