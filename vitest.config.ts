@@ -9,8 +9,18 @@ const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
 const UPGRADE = ['test/releases/*.test.ts'];
 const LIBRARIES = ['test/libraries/*.test.ts'];
+const MINIFIED = ['test/libraries/*.minified.test.ts'];
+/** The files that run the fence's suite for each library. */
+const CELLS = ['test/libraries/{postgres,mysql,sqlite,mongodb,redis}.test.ts'];
 const EXAMPLES = ['test/examples/*.test.ts'];
 const INSTALLED = ['**/node_modules/**'];
+
+const WITH_LIBRARIES = {
+  globalSetup: 'test/libraries/install.ts',
+  maxConcurrency: 16,
+  // Many tests share each process.
+  testTimeout: 180_000,
+};
 
 /** Small files that take long. */
 const SLOW = /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|cli\/[\w-]+)\.test\.ts$/;
@@ -37,15 +47,13 @@ export default defineConfig({
         },
       },
       { test: { name: 'upgrade', include: UPGRADE } },
+      { test: { name: 'libraries', include: LIBRARIES, exclude: [...LONG, ...MINIFIED], ...WITH_LIBRARIES } },
       {
         test: {
-          name: 'libraries',
-          include: LIBRARIES,
-          exclude: LONG,
-          globalSetup: 'test/libraries/install.ts',
-          maxConcurrency: 16,
-          // Many tests share each process.
-          testTimeout: 180_000,
+          name: 'minified',
+          include: [...CELLS, ...MINIFIED],
+          setupFiles: 'test/libraries/minify.ts',
+          ...WITH_LIBRARIES,
         },
       },
       {

@@ -157,7 +157,7 @@ export function libraryVersions(): string {
   const rows = [...names].map((name) => {
     const oldest = dependencies[`${name}-oldest`]?.split('@').at(-1);
     const tested = new Set([oldest, devDependencies[name], dependencies[name]].filter(Boolean));
-    return [code(name), name in peerDependencies ? code(peerDependencies[name]) : '', [...tested].join(', ')];
+    return [code(name), name in peerDependencies ? 'yes' : '', [...tested].join(', ')];
   });
-  return table(['package', 'peer range', 'tested with'], rows);
+  return table(['package', 'optional peer', 'tested with'], rows);
 }

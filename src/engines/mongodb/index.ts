@@ -4,6 +4,7 @@ import { isCollectionName, isDatabaseName } from '../../adapters/mongodb.ts';
 import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { checkMongodb } from '../driver.ts';
 import type {
   CommitResult,
   ConditionalWrite,
@@ -70,6 +71,7 @@ export async function mongodbEngine(options: MongodbEngineOptions): Promise<Engi
   const found = await handle.connect().catch((error) => Promise.reject(toPawlError(error, 'definite')));
   if (found === undefined)
     throw new InvalidArgumentError('client', 'connected: call connect of Mongoose first', 'not connected');
+  checkMongodb(found.client);
   const { database = found.db?.databaseName } = options;
   if (!isDatabaseName(database))
     throw new InvalidArgumentError('database', 'the name of a MongoDB database', database);
