@@ -70,7 +70,7 @@ function explainBehind({ token, highest, atMs }) {
     element(
       'p',
       {},
-      `The fence has token ${highest}, and refused the holder's token ${token} `,
+      `The fence has token ${highest}, and the holder had ${token}. It was refused `,
       age(atMs),
       ' ago. This follows a restore, a move, or a copy of the data.',
     ),

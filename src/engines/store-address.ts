@@ -58,12 +58,12 @@ function alone(engine: Engine): OpenedStore {
   return { engine, close: () => engine.close() };
 }
 
-async function openPostgres(address: UrlAddress): Promise<OpenedStore> {
+async function openPostgres(address: UrlAddress, access: Access): Promise<OpenedStore> {
   checkDriverUrl('address', address);
   warnOfIgnoredParameters('postgres', address.url);
   const { Pool } = await loadPg();
   const { postgresEngine } = await import('./postgres/index.ts');
-  return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }) }));
+  return alone(await postgresEngine({ pool: new Pool({ connectionString: address.url }), ...access }));
 }
 
 async function openMysql({ url }: UrlAddress, access: Access): Promise<OpenedStore> {
