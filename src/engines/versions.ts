@@ -31,6 +31,5 @@ export function wholeNumber(text: unknown): bigint {
  * a version must not be used twice. So the store then jumps to a version that is higher than any server can have reached.
  */
 
-export { FIRST_MS, TOKENS_PER_MS as VERSIONS_PER_MS } from '../clock-token.ts';
 /** The smallest jump of the version. It is large enough if the clocks of two servers differ by some seconds. */
 export const LEAST_JUMP = 2 ** 20;

@@ -1,4 +1,6 @@
 import type { Document, MongoClient } from 'mongodb';
+import type { Driver } from '../../adapters/mongodb.ts';
+import { abortOther } from '../../adapters/mongodb-abort.ts';
 import { type Clock, sleep } from '../../clock.ts';
 import { messageOf } from '../failures.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
@@ -113,20 +115,7 @@ export class Eviction {
   }
 }
 
-/** Aborts a transaction of another client of the same account. @returns the server's words if there is no such open transaction. */
-async function abort(client: MongoClient, id: unknown, txnNumber: number): Promise<string | undefined> {
-  const session = client.startSession();
-  // The driver takes both from the session, whatever the command says.
-  const { serverSession } = session;
-  const own = { id: serverSession.id, txnNumber: serverSession.txnNumber };
-  Object.assign(serverSession, { id: { id }, txnNumber });
-  try {
-    await send(client, 'admin', { abortTransaction: 1, writeConcern: { w: 1 } }, session);
-    return undefined;
-  } catch (error) {
-    return messageOf(error);
-  } finally {
-    Object.assign(serverSession, own);
-    await session.endSession();
-  }
+/** @returns the server's words if there is no such open transaction. */
+function abort(client: MongoClient, id: unknown, number: number): Promise<string | undefined> {
+  return abortOther(client as Driver, { id: { id }, number }).then(() => undefined, messageOf);
 }
