@@ -30,7 +30,7 @@ export const FENCE_COMMANDS = {
       'ACTION is install, report, remove or clean. Run pawl fence install --audit, fix every writer that pawl fence report lists, then run pawl fence install --enforce.\n\n' +
       'If you lock many names, run pawl fence clean each night to delete old tokens. ' +
       'For pawl fence clean, all tokens in the database must come from the one store of --locks or --server.\n\n' +
-      'In Postgres, your account must own the table for pawl fence install.',
+      'In Postgres, your account must own the table for pawl fence install. In MySQL, it needs the right TRIGGER.',
     positionals: ['ACTION'],
     exits: ['failed', 'unavailable'],
     options: {
@@ -39,7 +39,7 @@ export const FENCE_COMMANDS = {
         value: 'DATABASE',
         required: true,
         meaning:
-          'the database of the table: a SQLite file, postgres://…, or for clean also mysql://… or mongodb://…',
+          'the database of the table: a SQLite file, postgres://…, mysql://…, or for clean also mongodb://…',
       },
       table: { type: 'text', value: 'NAME', meaning: 'the table, for install and remove' },
       resource: {

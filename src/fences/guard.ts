@@ -3,7 +3,7 @@ import { FenceUsageError } from './errors.ts';
 
 /*
  * A guard is a database trigger that finds writes without a fence. For each write to its table, it checks whether the transaction
- * has shown a current token: one that is not lower than the highest accepted token. This file has what Postgres and SQLite share.
+ * has shown a current token: one that is not lower than the highest accepted token. This file has what the SQL databases share.
  */
 
 /** `audit` allows writes without a current token, but records them. `enforce` refuses them. */
@@ -36,15 +36,15 @@ export interface UnfencedWrites {
   readonly table: string;
   readonly operation: 'INSERT' | 'UPDATE' | 'DELETE' | 'TRUNCATE';
   readonly reason: UnfencedReason;
-  /** The `application_name` of the connection to Postgres. `undefined` in SQLite, or if the program has not set a name. */
+  /** The `application_name` of the connection to Postgres. `undefined` elsewhere, or if the program has not set a name. */
   readonly application: string | undefined;
   /** The database user who wrote. `undefined` in SQLite. */
   readonly role: string | undefined;
-  /** In Postgres, the SQL statement, shortened and without its values. In SQLite, only the changed columns of an UPDATE. */
+  /** In Postgres, the SQL statement, shortened and without its values. In SQLite, only the changed columns of an UPDATE. `undefined` in MySQL. */
   readonly query: string | undefined;
-  /** The rowid or the primary key of the row that was written last. `undefined` in Postgres. */
+  /** The rowid or the primary key of the row that was written last. `undefined` in Postgres and MySQL. */
   readonly row: string | undefined;
-  /** In Postgres, the number of statements. In SQLite, the number of rows. */
+  /** In Postgres, the number of statements. In SQLite and MySQL, the number of rows. */
   readonly count: number;
   readonly firstAt: Date;
   readonly lastAt: Date;
@@ -92,7 +92,7 @@ export function columnsOf(parts: readonly PatternPart[]): string[] {
   return parts.flatMap((part) => ('column' in part ? [part.column] : []));
 }
 
-/** The columns that the records of Postgres and of SQLite share. */
+/** The columns that the records of all databases share. */
 export interface RecordedWrites {
   readonly relation: string;
   readonly operation: UnfencedWrites['operation'];
@@ -102,7 +102,7 @@ export interface RecordedWrites {
   readonly last_ms: number | bigint;
 }
 
-/** Converts a database record for the report. @param known the fields that only Postgres or only SQLite records */
+/** Converts a database record for the report. @param known the fields that only some databases record */
 export function unfencedWrites(
   { relation, operation, reason, count, first_ms, last_ms }: RecordedWrites,
   known: Pick<UnfencedWrites, 'application' | 'role' | 'query' | 'row'>,
@@ -115,6 +115,12 @@ export function unfencedWrites(
 export function checkMode(table: string, mode: unknown): void {
   if (mode === 'audit' || mode === 'enforce') return;
   throw new FenceUsageError(table, `The mode of a guard is "audit" or "enforce", but was "${mode}".`);
+}
+
+/** @throws FenceUsageError unless `lockTimeoutMs` is a whole number, at least 0 */
+export function checkLockTimeout(table: string, lockTimeoutMs: number): void {
+  if (Number.isSafeInteger(lockTimeoutMs) && lockTimeoutMs >= 0) return;
+  throw new FenceUsageError(table, 'lockTimeoutMs must be a whole number of ms.');
 }
 
 /** @throws FenceUsageError unless `table` is a text that is not empty */

@@ -34,7 +34,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       const error = await invoices.pool.query('DELETE FROM invoices').catch((each) => each);
       expect(error.message).toBe(
         'public.invoices is fenced and refused this DELETE: its transaction carries no token where it needs that of "ledger". ' +
-          "To fix it, acquire the lock and call fenced(tx, lease, 'ledger') of pawl/fences/postgres in the transaction, before the write " +
+          'To fix it, acquire the lock and write through the tx of lease.transaction, or call lease.fence(tx) first ' +
           "(from other languages: CALL pawl_fence.honour('ledger', TOKEN)).",
       );
       expect(error).toMatchObject({

@@ -22,7 +22,7 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
       await database.install({ table, mode, ...(resource === undefined ? {} : { resource }) });
       return {
         data: { table, mode, resource: resource ?? null },
-        text: `The guard on ${printable(table)} ${EFFECT[mode]}\n`,
+        text: `The guard on ${printable(table)} ${EFFECT[mode]}\n${database.caution === undefined ? '' : `${database.caution}\n`}`,
       };
     };
   },

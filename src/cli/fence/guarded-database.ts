@@ -10,6 +10,8 @@ interface OnceRecords {
 
 /** A database whose tables can have guards. A guard is a trigger that checks the token of each write. */
 export interface GuardedDatabase {
+  /** What the user must know before a guard refuses writes. */
+  readonly caution?: string;
   install(options: GuardOptions): Promise<void>;
   remove(table: string): Promise<void>;
   report(): Promise<GuardReport>;
@@ -34,7 +36,7 @@ export interface GuardedDatabase {
 export function withoutGuards(kind: string): Pick<GuardedDatabase, 'install' | 'remove' | 'report'> {
   const refuse = async () => {
     throw new UsageError(
-      `Guards exist only for Postgres and SQLite. In ${kind}, only pawl fence clean works.`,
+      `Guards exist only for Postgres, MySQL, MariaDB and SQLite. In ${kind}, only pawl fence clean works.`,
     );
   };
   return { install: refuse, remove: refuse, report: refuse };

@@ -1,8 +1,12 @@
 import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsOfAddress } from '../../engines/mysql/address.ts';
-import { mysqlFence } from '../../fences/mysql/index.ts';
+import { guardReport, installGuard, mysqlFence, removeGuard } from '../../fences/mysql/index.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
-import { type GuardedDatabase, withoutGuards } from './guarded-database.ts';
+import type { GuardedDatabase } from './guarded-database.ts';
+
+const CAUTION =
+  'Upgrade all writers to Pawl 0.2 first: depending on the server, the guard finds no token in the writes of earlier releases. ' +
+  'It does not see TRUNCATE, or changes through foreign keys.';
 
 /** Opens a database of MySQL or MariaDB, calls `work`, and closes it. */
 export async function withMysql<T>(
@@ -16,7 +20,10 @@ export async function withMysql<T>(
   const pool = createPool({ ...settings }).promise();
   try {
     return await work({
-      ...withoutGuards('MySQL'),
+      caution: CAUTION,
+      install: (options) => installGuard(pool, { ...options, fenceTable: table }),
+      remove: (guarded) => removeGuard(pool, { table: guarded, fenceTable: table }),
+      report: () => guardReport(pool, { fenceTable: table }),
       forget: (below) => fence.forget(pool, below),
       highest: async () => {
         await fence.migrate(pool);

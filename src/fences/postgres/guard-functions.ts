@@ -121,8 +121,7 @@ BEGIN
              WHEN TG_OP = 'TRUNCATE' AND needed LIKE '%{%}%' THEN ' No token is that of all rows: delete them one by one, or remove the guard first.'
              WHEN needed = TG_ARGV[1] AND needed LIKE '%{%}%' THEN ' No token is for this row: one of its values contains the text between two columns of that name.'
                || ' Install the guard with another text there.'
-             ELSE format(' To fix it, acquire the lock and call fenced(tx, lease, %L) of pawl/fences/postgres in the transaction, before the write',
-               CASE needed WHEN '' THEN 'RESOURCE' ELSE needed END)
+             ELSE ' To fix it, acquire the lock and write through the tx of lease.transaction, or call lease.fence(tx) first'
                || format(' (from other languages: CALL ${schema}.honour(%L, TOKEN)).', CASE needed WHEN '' THEN 'RESOURCE' ELSE needed END) END,
       HINT = format('To let such writes pass and only record them: pawl fence install --table %s --audit', relation);
   END IF;

@@ -1,7 +1,7 @@
 import { rowsOf } from '../../adapters/legacy/plain-sql.ts';
-import { FenceUsageError } from '../errors.ts';
 import {
   checkColumns,
+  checkLockTimeout,
   checkMode,
   checkTable,
   columnsOf,
@@ -46,16 +46,35 @@ const EVENTS = ['', '_insert', '_update', '_delete', '_truncate'];
  * @throws FenceUsageError if there is no such table or column; FenceVersionError if a newer version of Pawl created the schema
  */
 export async function installGuard(client: PostgresClient, options: PostgresGuardOptions): Promise<void> {
-  const { table, resource, mode, schema = DEFAULT_SCHEMA, lockTimeoutMs = 5000 } = options;
+  const { schema = DEFAULT_SCHEMA, lockTimeoutMs = 5000 } = options;
+  const handle = postgresHandle(schema, client);
+  const triggers = await triggerStatements(client, options);
+  await prepareSchema(handle, schema);
+  const inTime = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
+  // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
+  // that lock. The next statement waits for this writer.
+  await client.query(`${inTime}; SELECT ${schema}.first_guard()`);
+  await client.query([inTime, ...triggers].join('; '));
+}
+
+/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+export async function guardStatements(
+  client: PostgresClient,
+  options: PostgresGuardOptions,
+): Promise<string[]> {
+  const { schema = DEFAULT_SCHEMA } = options;
+  const triggers = await triggerStatements(client, options);
+  return [`DO $$ BEGIN PERFORM ${schema}.first_guard(); END $$`, ...triggers];
+}
+
+async function triggerStatements(client: PostgresClient, options: PostgresGuardOptions): Promise<string[]> {
+  const { table, resource, mode, schema = DEFAULT_SCHEMA, lockTimeoutMs = 0 } = options;
   checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, schema: 1, lockTimeoutMs: 1 });
   checkSchema(schema);
   checkMode(table, mode);
   const pattern = resource === undefined ? undefined : parseResourcePattern(resource);
   if (resource !== undefined) checkText(resource);
-  if (!Number.isInteger(lockTimeoutMs) || lockTimeoutMs < 0) {
-    throw new FenceUsageError(table, 'lockTimeoutMs must be a whole number of ms.');
-  }
-  await prepareSchema(postgresHandle(schema, client), schema);
+  checkLockTimeout(table, lockTimeoutMs);
   const found = await findTable(client, table);
   checkColumns(table, pattern, found);
   const action = `EXECUTE FUNCTION ${schema}.guard(${literal(mode)}, ${literal(resource ?? '')})`;
@@ -73,11 +92,7 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
         trigger('_truncate', 'TRUNCATE', 'STATEMENT', truncate),
       ]
     : [trigger('', 'INSERT OR UPDATE OR DELETE OR TRUNCATE', 'STATEMENT', lacks(''))];
-  const inTime = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
-  // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
-  // that lock. The next statement waits for this writer.
-  await client.query(`${inTime}; SELECT ${schema}.first_guard()`);
-  await client.query([inTime, ...drops(found.name), ...triggers].join('; '));
+  return [...drops(found.name), ...triggers];
 }
 
 /**

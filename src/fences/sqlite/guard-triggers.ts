@@ -11,13 +11,18 @@ export interface GuardedTable {
   readonly key: readonly string[] | undefined;
 }
 
-type Operation = 'INSERT' | 'UPDATE' | 'DELETE';
+const OPERATIONS = ['INSERT', 'UPDATE', 'DELETE'] as const;
+type Operation = (typeof OPERATIONS)[number];
 
 /** The format of a guard's triggers and tables. Each trigger has it in its comment. */
 const FORMAT = 2;
 
 /** How many columns a record of an UPDATE looks at. SQLite limits the depth of an expression. */
 const MOST_COLUMNS = 200;
+
+export function triggerNames(table: string): string[] {
+  return OPERATIONS.map((operation) => triggerName(table, operation));
+}
 
 function triggerName(table: string, operation: string): string {
   return `pawl_guard_${table}_${operation.toLowerCase()}`;
@@ -35,7 +40,7 @@ export function guardTriggers(
   resource: string | undefined,
   pattern: readonly PatternPart[] | undefined,
 ): string[] {
-  return (['INSERT', 'UPDATE', 'DELETE'] as const).map((operation) => {
+  return OPERATIONS.map((operation) => {
     const perRow = columnsOf(pattern ?? []).length > 0;
     const both = operation === 'UPDATE' && perRow ? ['OLD', 'NEW'] : [operation === 'DELETE' ? 'OLD' : 'NEW'];
     const covered = both.map((row) => isCovered(fenceTable, resourceValue(pattern, row)));

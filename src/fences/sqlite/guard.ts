@@ -22,7 +22,7 @@ import {
   type SqliteDatabase,
 } from './client.ts';
 import { createGuardTables, guardTables } from './guard-tables.ts';
-import { type GuardedTable, guardTriggers, readMark, triggersOf } from './guard-triggers.ts';
+import { type GuardedTable, guardTriggers, readMark, triggerNames, triggersOf } from './guard-triggers.ts';
 import { oldUnfencedTable, upgradeGuards } from './legacy/guards.ts';
 
 /** Options of `installGuard`. */
@@ -42,6 +42,27 @@ export interface SqliteGuardOptions extends GuardOptions {
  * @throws FenceUsageError if there is no such table or column
  */
 export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): void {
+  const { table, fenceTable = DEFAULT_TABLE } = options;
+  const { name, triggers } = planGuard(db, options);
+  inOneStep(db, table, () => {
+    upgradeGuards(db, fenceTable);
+    createFenceTable(db, fenceTable);
+    for (const statement of [createGuardTables(fenceTable), ...drops(db, name), ...triggers])
+      db.exec(statement);
+  });
+}
+
+/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+export function guardStatements(db: SqliteDatabase, options: SqliteGuardOptions): string[] {
+  const { name, triggers } = planGuard(db, options);
+  const tables = createGuardTables(options.fenceTable ?? DEFAULT_TABLE).split(/;\s*/);
+  // The statements may run on another copy of the database, which has the guard already.
+  const ofOthers = triggersOf(db).flatMap((each) => (each.on === name ? [] : [each.name]));
+  const own = triggerNames(name).filter((each) => !ofOthers.includes(each));
+  return [...tables, ...new Set([...drops(db, name), ...own.map(drop)]), ...triggers];
+}
+
+function planGuard(db: SqliteDatabase, options: SqliteGuardOptions): { name: string; triggers: string[] } {
   const { table, resource, mode, fenceTable = DEFAULT_TABLE } = options;
   checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, fenceTable: 1 });
   checkFenceTable(fenceTable);
@@ -55,13 +76,7 @@ export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): v
   }
   const guarded = findTable(db, table);
   checkColumns(table, pattern, guarded);
-  inOneStep(db, table, () => {
-    upgradeGuards(db, fenceTable);
-    createFenceTable(db, fenceTable);
-    db.exec(createGuardTables(fenceTable));
-    dropTriggers(db, guarded.name);
-    for (const trigger of guardTriggers(guarded, fenceTable, mode, resource, pattern)) db.exec(trigger);
-  });
+  return { name: guarded.name, triggers: guardTriggers(guarded, fenceTable, mode, resource, pattern) };
 }
 
 /**
@@ -81,7 +96,7 @@ export function removeGuard(
   if (recordTables(db, fenceTable).length === 0) return;
   inOneStep(db, table, () => {
     upgradeGuards(db, fenceTable);
-    dropTriggers(db, name);
+    for (const statement of drops(db, name)) db.exec(statement);
     db.exec(`DELETE FROM ${unfenced} WHERE relation = ${literal(name)}`);
     if (guardsOf(db).length > 0) return;
     for (const each of [carried, never, unfenced]) db.exec(`DROP TABLE ${each}`);
@@ -153,13 +168,16 @@ function findTable(db: SqliteDatabase, table: unknown): GuardedTable {
 }
 
 /**
- * Drops the triggers of the table's guard. It finds them by their text, because the table may have been renamed since they got
- * their names.
+ * The statements that drop the triggers of the table's guard. It finds them by their text, because the table may have been renamed
+ * since they got their names.
  */
-function dropTriggers(db: SqliteDatabase, table: string): void {
-  for (const { name, on, sql } of triggersOf(db)) {
-    if (on === table && readMark(sql) !== undefined) db.exec(`DROP TRIGGER ${identifier(name)}`);
-  }
+function drops(db: SqliteDatabase, table: string): string[] {
+  const own = triggersOf(db).filter(({ on, sql }) => on === table && readMark(sql) !== undefined);
+  return own.map(({ name }) => drop(name));
+}
+
+function drop(trigger: string): string {
+  return `DROP TRIGGER IF EXISTS ${identifier(trigger)}`;
 }
 
 function inOneStep(db: SqliteDatabase, table: string, work: () => void): void {

@@ -1,0 +1,227 @@
+import { createHash } from 'node:crypto';
+import { FenceVersionError } from '../errors.ts';
+import { columnsOf, type GuardMode, type PatternPart } from '../guard.ts';
+import { hex } from '../sql.ts';
+import { identifier } from './client.ts';
+
+/*
+ * Each check of a token is an upsert in the fence's table. A trigger on that table notes the token in a variable of the connection,
+ * and the triggers of a guard compare it with the stored token, under a lock.
+ *
+ * A variable outlives its transaction, and the next user of a pooled connection must not inherit the token. So the note also says
+ * which transaction made it. MySQL tells that in `performance_schema`. MariaDB counts the statements that begin and end
+ * transactions. If the server does not tell, only `lease.transaction` passes: it sets `@pawl_transaction`, and clears it afterwards.
+ *
+ * The triggers call no routines, because a dump leaves those out by default.
+ */
+
+/** The format of the triggers. Each has it in its mark. */
+const FORMAT = 1;
+const OPERATIONS = ['INSERT', 'UPDATE', 'DELETE'] as const;
+/** The message of a SIGNAL can have 128 characters. */
+const LONGEST_TABLE_IN_MESSAGE = 28;
+
+export interface Trigger {
+  readonly name: string;
+  readonly create: string;
+}
+
+/** What a trigger of Pawl says about itself. That on the fence's table has no mode. */
+export interface Mark {
+  readonly fenceTable: string;
+  readonly mode?: GuardMode;
+  readonly resource?: string | undefined;
+}
+
+export interface Target {
+  readonly fenceTable: string;
+  readonly isMariadb: boolean;
+  /** The names of triggers on other tables. A renamed table keeps those that were made for its old name. */
+  isTaken(name: string, table: string): boolean;
+}
+
+/** A fence's table cannot have a `$` in its name. */
+export function unfencedTable(fenceTable: string): string {
+  return `${fenceTable}$unfenced`;
+}
+
+/** Each connection counts in rows of its own, so that no writer waits for another. */
+export function createUnfencedTable(fenceTable: string): string {
+  return `CREATE TABLE IF NOT EXISTS ${unfencedTable(fenceTable)} (
+  relation VARBINARY(256) NOT NULL, operation VARBINARY(6) NOT NULL, reason VARBINARY(32) NOT NULL, role VARBINARY(512) NOT NULL,
+  connection BIGINT UNSIGNED NOT NULL, count BIGINT NOT NULL, first_ms BIGINT NOT NULL, last_ms BIGINT NOT NULL,
+  PRIMARY KEY (relation, operation, reason, role, connection)
+) ENGINE = InnoDB`;
+}
+
+/** The trigger that notes the tokens of a transaction, as `,HEX OF RESOURCE:TOKEN;` for each. */
+export function carryTrigger(target: Target): Trigger {
+  const { fenceTable } = target;
+  const { tokens } = variablesOf(fenceTable);
+  return trigger(
+    target,
+    fenceTable,
+    'BEFORE INSERT',
+    { fenceTable },
+    `  DECLARE shown VARBINARY(4200) DEFAULT CONCAT(',', HEX(NEW.resource), ':', NEW.token, ';');
+${forgetEarlierTokens(target)}
+  IF present IS NOT NULL AND LENGTH(NEW.resource) > 0 AND COALESCE(LOCATE(shown, ${tokens}), 0) = 0 THEN
+    SET ${tokens} = CONCAT_WS(X'', ${tokens}, shown);
+  END IF;`,
+  );
+}
+
+/** The triggers of a guard. They run after the write, because a new row may have no key before. */
+export function guardTriggers(
+  target: Target,
+  table: string,
+  { mode, resource }: { readonly mode: GuardMode; readonly resource?: string | undefined },
+  pattern: readonly PatternPart[] | undefined,
+): Trigger[] {
+  const { fenceTable } = target;
+  const { tokens, checkedAt } = variablesOf(fenceTable);
+  return OPERATIONS.map((operation) => {
+    const perRow = operation === 'UPDATE' && columnsOf(pattern ?? []).length > 0;
+    const rows = perRow ? ['OLD', 'NEW'] : [operation === 'DELETE' ? 'OLD' : 'NEW'];
+    // All rows of a statement have the same NOW, so only the first asks for the transaction.
+    const body = `  DECLARE reason VARBINARY(32);
+  DECLARE needed, rest LONGBLOB;
+  DECLARE highest BIGINT;
+  DECLARE message VARCHAR(128) CHARACTER SET utf8mb4;
+  IF ${tokens} IS NOT NULL AND NOT ${checkedAt} <=> CAST(NOW(6) AS BINARY) THEN
+    SET ${checkedAt} = CAST(NOW(6) AS BINARY);
+${forgetEarlierTokens(target).replaceAll(/^/gm, '  ')}
+  END IF;
+  IF ${tokens} IS NULL THEN SET reason = 'no token'; END IF;
+${pattern === undefined ? checkAnyResource(fenceTable) : rows.map((row) => checkResourceOf(fenceTable, pattern, row)).join('\n')}
+  IF reason IS NOT NULL THEN
+${mode === 'enforce' ? refuse(table, operation) : record(fenceTable, table, operation)}
+  END IF;`;
+    return trigger(target, table, `AFTER ${operation}`, { fenceTable, mode, resource }, body);
+  });
+}
+
+/**
+ * Reads the mark from the body of a trigger. `undefined` if the trigger is not Pawl's.
+ *
+ * @throws FenceVersionError
+ */
+export function readMark(body: string): Mark | undefined {
+  const [, digits] = /^BEGIN\s+DECLARE pawl_guard BLOB DEFAULT X'([\da-f]+)'/i.exec(body.trimStart()) ?? [];
+  if (digits === undefined) return undefined;
+  const { format, ...mark } = JSON.parse(Buffer.from(digits, 'hex').toString());
+  if (format > FORMAT) throw new FenceVersionError('guard', format, FORMAT);
+  return mark;
+}
+
+/**
+ * The name depends on the text, so a changed guard is created before the old one is dropped. The mark is no comment, because
+ * clients remove those. `USER()` makes a server with mixed logging replicate rows, so that a replica runs no trigger.
+ */
+function trigger(target: Target, table: string, when: string, mark: Mark, body: string): Trigger {
+  const definition = `${when} ON ${identifier(table)} FOR EACH ROW BEGIN
+  DECLARE pawl_guard BLOB DEFAULT X'${hex(JSON.stringify({ format: FORMAT, ...mark }))}';
+  DECLARE writer VARBINARY(1024) DEFAULT USER();
+  DECLARE present VARBINARY(64);
+${body}
+END`;
+  for (let attempt = 0; ; attempt += 1) {
+    const name = `pawl_guard_${createHash('sha256').update(`${attempt} ${definition}`).digest('hex').slice(0, 16)}`;
+    if (!target.isTaken(name, table)) return { name, create: `CREATE TRIGGER ${name} ${definition}` };
+  }
+}
+
+function variablesOf(fenceTable: string): { tokens: string; transaction: string; checkedAt: string } {
+  return {
+    tokens: `@${fenceTable}$tokens`,
+    transaction: `@${fenceTable}$of`,
+    checkedAt: `@${fenceTable}$at`,
+  };
+}
+
+/** The query of MySQL for the present transaction. It fails or gives NULL without `performance_schema`. */
+export const MYSQL_TRANSACTION =
+  "SELECT MAX(EVENT_ID) FROM performance_schema.events_transactions_current WHERE THREAD_ID = PS_CURRENT_THREAD_ID() AND STATE = 'ACTIVE'";
+const MARIADB_TRANSACTION =
+  "SELECT SUM(VARIABLE_VALUE) FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START')";
+
+/** Sets `present` to an id of the transaction, and clears the tokens unless that transaction has shown them. */
+function forgetEarlierTokens({ fenceTable, isMariadb }: Target): string {
+  const { tokens, transaction } = variablesOf(fenceTable);
+  const ask = isMariadb
+    ? `IF @@in_transaction THEN SET present = (${MARIADB_TRANSACTION}); END IF;`
+    : `BEGIN
+    DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET present = NULL;
+    SET present = (${MYSQL_TRANSACTION});
+  END;`;
+  return `  ${ask}
+  SET present = COALESCE(present, @pawl_transaction);
+  IF NOT COALESCE(present = ${transaction}, FALSE) THEN SET ${tokens} = NULL, ${transaction} = present; END IF;`;
+}
+
+/** Sets `reason` to NULL if the token of the resource `needed` is current, and otherwise to `stale token`. */
+function compare(fenceTable: string): string {
+  const { tokens } = variablesOf(fenceTable);
+  return `SELECT MAX(f.token) INTO highest FROM ${fenceTable} f WHERE f.resource = needed LOCK IN SHARE MODE;
+      SET reason = IF(LOCATE(CAST(CONCAT(',', HEX(needed), ':', highest, ';') AS BINARY), ${tokens}) > 0, NULL, 'stale token');`;
+}
+
+function checkAnyResource(fenceTable: string): string {
+  return `  IF reason IS NULL THEN
+    SET rest = ${variablesOf(fenceTable).tokens};
+    REPEAT
+      SET needed = UNHEX(SUBSTRING(SUBSTRING_INDEX(rest, ':', 1), 2)), rest = SUBSTRING(rest, LOCATE(';', rest) + 1);
+      ${compare(fenceTable)}
+    UNTIL reason IS NULL OR COALESCE(LENGTH(rest), 0) = 0 END REPEAT;
+  END IF;`;
+}
+
+function checkResourceOf(fenceTable: string, pattern: readonly PatternPart[], row: string): string {
+  return `  IF reason IS NULL THEN
+    SET needed = ${resourceValue(pattern, row)};
+    IF LOCATE(CAST(CONCAT(',', HEX(needed), ':') AS BINARY), ${variablesOf(fenceTable).tokens}) > 0 THEN
+      ${compare(fenceTable)}
+    ELSE
+      SET reason = 'token of another resource';
+    END IF;
+  END IF;`;
+}
+
+/** An SQL expression for the bytes of the resource whose token a write needs. Its value is NULL if no token allows the write. */
+function resourceValue(pattern: readonly PatternPart[], row: string): string {
+  const parts = pattern.map((part) => {
+    if ('text' in part) return bytes(part.text);
+    const value = `CAST(CONVERT(${row}.${identifier(part.column)} USING utf8mb4) AS BINARY)`;
+    if (part.end === undefined) return value;
+    const end = bytes(part.end);
+    return `IF(LOCATE(${end}, CONCAT(${value}, ${end})) > LENGTH(${value}), ${value}, NULL)`;
+  });
+  return `CONCAT(${parts.join(', ')})`;
+}
+
+/** A literal for the UTF-8 of a text, whatever the connection's character set and `sql_mode`. Plain texts stay readable. */
+export function bytes(text: string): string {
+  return /^[\w .:,/-]+$/.test(text) ? `_binary'${text}'` : `X'${hex(text)}'`;
+}
+
+function refuse(table: string, operation: string): string {
+  const name = [...table].slice(0, LONGEST_TABLE_IN_MESSAGE).join('');
+  return `    SET message = CONVERT(CONCAT(${bytes(`${name} is fenced and refused this ${operation}: its transaction carries `)}, CASE reason
+      WHEN 'no token' THEN 'no token. Write in lease.transaction.'
+      WHEN 'stale token' THEN CONCAT_WS(' below ', 'a stale token', highest)
+      ELSE 'only the token of another resource.' END) USING utf8mb4);
+    IF reason = 'stale token' THEN SIGNAL SQLSTATE 'PW001' SET MESSAGE_TEXT = message; END IF;
+    SIGNAL SQLSTATE 'PW002' SET MESSAGE_TEXT = message;`;
+}
+
+const NOW_MS = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000";
+
+/** A write must not fail because somebody has dropped the table of the records (1146). */
+function record(fenceTable: string, table: string, operation: string): string {
+  return `    BEGIN
+      DECLARE CONTINUE HANDLER FOR 1146 BEGIN END;
+      INSERT INTO ${unfencedTable(fenceTable)}
+        VALUES (${bytes(table)}, '${operation}', reason, LEFT(writer, LENGTH(writer) - LOCATE('@', REVERSE(writer))), CONNECTION_ID(), 1, ${NOW_MS}, ${NOW_MS})
+        ON DUPLICATE KEY UPDATE count = count + 1, last_ms = ${NOW_MS};
+    END;`;
+}

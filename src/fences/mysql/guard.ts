@@ -1,0 +1,336 @@
+import { has } from '../../adapters/adapter.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { MysqlClient, MysqlPool } from '../../adapters/mysql2.ts';
+import { warnOnce } from '../../warnings.ts';
+import { FenceBusyError, FenceUsageError } from '../errors.ts';
+import {
+  checkColumns,
+  checkLockTimeout,
+  checkMode,
+  checkTable,
+  type GuardOptions,
+  type GuardReport,
+  noSuchTable,
+  parseResourcePattern,
+  type RecordedWrites,
+  unfencedWrites,
+} from '../guard.ts';
+import { checkFenceTable, DEFAULT_TABLE, hex, textsOf } from '../sql.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
+import { identifier, LOCKED } from './client.ts';
+import { mysqlFence } from './fence.ts';
+import {
+  bytes,
+  carryTrigger,
+  createUnfencedTable,
+  guardTriggers,
+  type Mark,
+  MYSQL_TRANSACTION,
+  readMark,
+  type Trigger,
+  unfencedTable,
+} from './guard-triggers.ts';
+
+/** Options of `installGuard`. */
+export interface MysqlGuardOptions extends GuardOptions {
+  /** The table where the fence stores its tokens. Default: `pawl_fence`. */
+  readonly fenceTable?: string;
+  /**
+   * How long each step of the installation may wait for open transactions, in ms, rounded up to whole seconds. New transactions
+   * must wait too. Default: 5,000.
+   */
+  readonly lockTimeoutMs?: number;
+}
+
+const LOCK_TIMEOUT_MS = 5000;
+/** The names of the guards' table and variables are longer than that of the fence, and can have 64 characters. */
+const LONGEST_FENCE_TABLE = 55;
+const NO_SUCH_TABLE = 1146;
+/** Error numbers: the account lacks a right, or with a binary log `SUPER`. */
+const NOT_ALLOWED = [1044, 1142, 1227, 1419];
+
+/**
+ * Installs or changes the guard of a table. From then on, the guard records or refuses each written row without a current token,
+ * from any program. While a guard changes, the old one stays until the new one works.
+ *
+ * Like all triggers of MySQL, the guard does not see `TRUNCATE`, or changes through a foreign key. It runs with the rights of the
+ * account that installs it, so that account must stay. Upgrade all writers of the table first.
+ *
+ * @param client a pool of `mysql2/promise`, or a connection without an open transaction
+ * @throws FenceUsageError if there is no such table or column, or the account lacks a right; FenceBusyError after `lockTimeoutMs`
+ */
+export async function installGuard(client: MysqlClient, options: MysqlGuardOptions): Promise<void> {
+  const { table, fenceTable, lockTimeoutMs } = checked(options);
+  await changingGuards(client, table, lockTimeoutMs, async (connection) => {
+    const { wanted, outdated, present } = await plan(connection, options);
+    await mysqlFence({ table: fenceTable }).migrate(connection);
+    await connection.query(createUnfencedTable(fenceTable));
+    for (const { name, create } of wanted) if (!present.includes(name)) await connection.query(create);
+    for (const name of outdated) await connection.query(drop(name));
+  });
+}
+
+/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+export async function guardStatements(client: MysqlClient, options: MysqlGuardOptions): Promise<string[]> {
+  const { fenceTable } = checked(options);
+  const { wanted, outdated } = await plan(client, options);
+  const creates = wanted.flatMap(({ name, create }) => [drop(name), create]);
+  return [createUnfencedTable(fenceTable), ...creates, ...outdated.map(drop)];
+}
+
+/**
+ * Removes the guard of a table, and the writes that it has recorded. Does nothing if the table has no guard.
+ *
+ * @throws FenceUsageError if there is no such table; FenceBusyError if a transaction keeps the table for 5 s
+ */
+export async function removeGuard(
+  client: MysqlClient,
+  options: { readonly table: string; readonly fenceTable?: string },
+): Promise<void> {
+  const { table, fenceTable = DEFAULT_TABLE } = options;
+  checkFenceOptions(table, options, { table: 1, fenceTable: 1 });
+  checkGuardedFence(fenceTable);
+  await changingGuards(client, table, LOCK_TIMEOUT_MS, async (connection) => {
+    const { name } = await findTable(connection, table);
+    const triggers = await triggersOf(connection);
+    const own = triggers.filter(({ on, mode }) => on === name && mode !== undefined);
+    const rest = triggers.filter((each) => each.fenceTable === fenceTable && !own.includes(each));
+    const isLast = rest.every(({ mode }) => mode === undefined);
+    for (const trigger of isLast ? [...own, ...rest] : own) await connection.query(drop(trigger.name));
+    const records = unfencedTable(fenceTable);
+    await connection
+      .query(
+        isLast ? `DROP TABLE IF EXISTS ${records}` : `DELETE FROM ${records} WHERE relation = ${bytes(name)}`,
+      )
+      .catch(unlessMissing);
+    await connection.query('COMMIT AND NO CHAIN NO RELEASE');
+  });
+}
+
+/** Lists the guards, and the writes without a current token that they allowed. The account needs the right `TRIGGER` to see guards. */
+export async function guardReport(
+  client: MysqlClient,
+  options: { readonly fenceTable?: string } = {},
+): Promise<GuardReport> {
+  const { fenceTable = DEFAULT_TABLE } = options;
+  checkFenceOptions('guard', options, { fenceTable: 1 });
+  checkGuardedFence(fenceTable);
+  checkClient('guard', client);
+  const guards = (await triggersOf(client)).flatMap(({ on, mode, resource, ...mark }) =>
+    mode !== undefined && mark.fenceTable === fenceTable
+      ? [[on, { table: on, mode, resource }] as const]
+      : [],
+  );
+  const records = await select(
+    client,
+    ['relation', 'operation', 'reason', 'role', 'SUM(count)', 'MIN(first_ms)', 'MAX(last_ms)'],
+    `FROM ${unfencedTable(fenceTable)} GROUP BY relation, operation, reason, role ORDER BY SUM(count) DESC, relation, operation`,
+  ).catch(unlessMissing);
+  return {
+    guards: [...new Map(guards).values()],
+    unfenced: (records ?? []).map(([relation, operation, reason, role, count, first, last]) => {
+      const recorded = { relation, operation, reason, count, first_ms: Number(first), last_ms: Number(last) };
+      return unfencedWrites(recorded as RecordedWrites, {
+        application: undefined,
+        role,
+        query: undefined,
+        row: undefined,
+      });
+    }),
+  };
+}
+
+function checked(options: MysqlGuardOptions) {
+  const { table, mode, fenceTable = DEFAULT_TABLE, lockTimeoutMs = LOCK_TIMEOUT_MS } = options;
+  checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, fenceTable: 1, lockTimeoutMs: 1 });
+  checkGuardedFence(fenceTable);
+  checkMode(table, mode);
+  checkLockTimeout(table, lockTimeoutMs);
+  return { table, fenceTable, lockTimeoutMs };
+}
+
+function checkGuardedFence(fenceTable: string): void {
+  checkFenceTable(fenceTable);
+  if (fenceTable.length <= LONGEST_FENCE_TABLE) return;
+  throw new FenceUsageError(
+    fenceTable,
+    `With guards, the name of a fence's table can have at most ${LONGEST_FENCE_TABLE} characters.`,
+  );
+}
+
+function checkClient(table: string, client: unknown): void {
+  if (has(client, 'query', 'escapeId') && !has(client, 'promise')) return;
+  throw new FenceUsageError(
+    table,
+    'Guards in MySQL need a pool or a connection of mysql2/promise. Or run: pawl fence install',
+  );
+}
+
+/** Compares the triggers that the guard needs with those that the database has. */
+async function plan(
+  client: MysqlClient,
+  options: MysqlGuardOptions,
+): Promise<{ wanted: Trigger[]; outdated: string[]; present: string[] }> {
+  const { table, resource, fenceTable = DEFAULT_TABLE } = options;
+  const pattern = resource === undefined ? undefined : parseResourcePattern(resource);
+  const found = await findTable(client, table);
+  checkColumns(table, pattern, found);
+  if (found.name === fenceTable || found.name === unfencedTable(fenceTable))
+    throw new FenceUsageError(table, `${table} belongs to the fence itself. Guard the tables of your data.`);
+  if (found.engine !== 'InnoDB')
+    throw new FenceUsageError(
+      table,
+      `${table} is stored in ${found.engine}, which cannot undo a refused write. Use InnoDB.`,
+    );
+  const triggers = await triggersOf(client);
+  const isTaken = (name: string, on: string) => triggers.some((each) => each.name === name && each.on !== on);
+  const target = { fenceTable, isMariadb: await checkServer(client, table), isTaken };
+  const wanted = [carryTrigger(target), ...guardTriggers(target, found.name, options, pattern)];
+  const present = triggers.filter(({ on }) => on === found.name || on === fenceTable).map(({ name }) => name);
+  return { wanted, present, outdated: present.filter((name) => !wanted.some((each) => each.name === name)) };
+}
+
+/** @returns whether the server is MariaDB */
+async function checkServer(client: MysqlClient, table: string): Promise<boolean> {
+  const [[version = '', logged] = []] = await select(
+    client,
+    ['VERSION()', "IF(@@log_bin, @@global.binlog_format, '')"],
+    '',
+  );
+  if (logged === 'STATEMENT') {
+    throw new FenceUsageError(
+      table,
+      'With binlog_format STATEMENT, replicas would run the guard, and refuse every write. Set it to ROW.',
+    );
+  }
+  if (version.includes('MariaDB')) return true;
+  const setting =
+    "(SELECT ENABLED FROM performance_schema.setup_consumers WHERE NAME = 'events_transactions_current')";
+  const instrument = "(SELECT ENABLED FROM performance_schema.setup_instruments WHERE NAME = 'transaction')";
+  const isOff = await select(client, [`CONCAT(${setting}, ${instrument})`], '').then(
+    ([row]) => row?.[0] !== 'YESYES',
+    () => false,
+  );
+  const isDenied = await client.query(MYSQL_TRANSACTION).then(
+    () => false,
+    () => true,
+  );
+  if (isOff || isDenied) {
+    warnOnce(
+      'PAWL_GUARD_LIMITED',
+      'A guard cannot tell the transactions of this MySQL apart, so it accepts only writes in lease.transaction, and none after lease.fence. ' +
+        'To accept those too, turn performance_schema on, and grant this account SELECT on performance_schema.events_transactions_current.',
+    );
+  }
+  return false;
+}
+
+async function findTable(client: MysqlClient, table: unknown) {
+  checkTable(table);
+  // Some servers ignore the case of names, and all compare them without it here.
+  const same = `(CAST(t.TABLE_NAME AS BINARY) = X'${hex(table)}' OR (@@lower_case_table_names > 0 AND CAST(LOWER(t.TABLE_NAME) AS BINARY) = X'${hex(table.toLowerCase())}'))`;
+  const [[name, engine] = []] = await select(
+    client,
+    ['t.TABLE_NAME', 't.ENGINE'],
+    `FROM information_schema.TABLES t WHERE t.TABLE_SCHEMA = DATABASE() AND t.TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND ${same}`,
+  );
+  if (name === undefined) throw noSuchTable(table);
+  const columns = await select(
+    client,
+    ['COLUMN_NAME'],
+    `FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND CAST(TABLE_NAME AS BINARY) = X'${hex(name)}' ORDER BY ORDINAL_POSITION`,
+  );
+  return { name, engine, columns: columns.flat() };
+}
+
+/** Pawl's triggers. It finds them by their text, because a table keeps its triggers when it is renamed. */
+async function triggersOf(client: MysqlClient): Promise<(Mark & { name: string; on: string })[]> {
+  const rows = await select(
+    client,
+    ['TRIGGER_NAME', 'EVENT_OBJECT_TABLE', 'ACTION_STATEMENT'],
+    'FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() ORDER BY EVENT_OBJECT_TABLE',
+  );
+  return rows.flatMap(([name = '', on = '', body = '']) => {
+    const mark = readMark(body);
+    return mark === undefined ? [] : [{ ...mark, name, on }];
+  });
+}
+
+/** Reads values as texts, whatever the client's settings for types and character sets. NULL is an empty text. */
+async function select(client: MysqlClient, values: readonly string[], rest: string): Promise<string[][]> {
+  const columns = values.map((value) => `COALESCE(HEX(CAST(${value} AS BINARY)), '')`);
+  const [rows] = await client.query(`SELECT CONCAT(${columns.join(", ' ', ")}) AS found ${rest}`);
+  return (rows as Record<string, unknown>[]).map((row) =>
+    (textsOf('guard', [row])[0] ?? '').split(' ').map((digits) => Buffer.from(digits, 'hex').toString()),
+  );
+}
+
+/** Runs `work` on one connection, after other changes of guards, and with a limit on each wait for a table. */
+async function changingGuards(
+  client: MysqlClient,
+  table: string,
+  lockTimeoutMs: number,
+  work: (connection: MysqlClient) => Promise<void>,
+): Promise<void> {
+  checkClient(table, client);
+  const borrowed = has<MysqlPool>(client, 'getConnection') ? await client.getConnection() : undefined;
+  const connection = borrowed ?? client;
+  const seconds = Math.max(1, Math.ceil(lockTimeoutMs / 1000));
+  const turn = "LEFT(CONCAT('pawl guards ', DATABASE()), 64)";
+  try {
+    await connection.query(`SET @pawl_lock_wait = @@lock_wait_timeout, lock_wait_timeout = ${seconds}`);
+    if (borrowed === undefined) await checkNoTransaction(connection, table);
+    const [[hasTurn] = []] = await select(
+      connection,
+      [`GET_LOCK(COALESCE(${turn}, 'pawl'), ${seconds})`],
+      '',
+    );
+    if (hasTurn !== '1') throw busy(table, seconds);
+    await work(connection).finally(() =>
+      connection.query(`DO RELEASE_LOCK(COALESCE(${turn}, 'pawl'))`).catch(() => {}),
+    );
+  } catch (error) {
+    const { errno, message } = databaseError(error);
+    if (errno === LOCKED) throw busy(table, seconds, error);
+    if (!NOT_ALLOWED.includes(errno)) throw error;
+    throw new FenceUsageError(
+      table,
+      `The account may not change the guard of ${table} (${message}). It needs TRIGGER, CREATE, DROP, SELECT, INSERT, UPDATE and DELETE. ` +
+        'With a binary log, it also needs SUPER, unless log_bin_trust_function_creators is on.',
+      { cause: error },
+    );
+  } finally {
+    // This fails only if the connection is broken.
+    await connection.query('SET lock_wait_timeout = CAST(@pawl_lock_wait AS UNSIGNED)').catch(() => {});
+    borrowed?.release();
+  }
+}
+
+/** The flag of MySQL's protocol for an open transaction. */
+const IN_TRANSACTION = 1;
+
+/** MySQL would commit the transaction. */
+async function checkNoTransaction(connection: MysqlClient, table: string): Promise<void> {
+  const [answer] = await connection.query('DO 0');
+  if ((Number((answer as { serverStatus?: number }).serverStatus) & IN_TRANSACTION) === 0) return;
+  throw new FenceUsageError(
+    table,
+    'You cannot change a guard inside a transaction. End the transaction first.',
+  );
+}
+
+function busy(table: string, seconds: number, cause?: unknown): FenceBusyError {
+  return new FenceBusyError(
+    table,
+    `The change of the guard of ${table} has waited ${seconds} s for another transaction, and may be incomplete. Try again.`,
+    { cause },
+  );
+}
+
+function drop(trigger: string): string {
+  return `DROP TRIGGER IF EXISTS ${identifier(trigger)}`;
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (databaseError(error).errno !== NO_SUCH_TABLE) throw error;
+}
