@@ -56,6 +56,13 @@
  *
  * @typedef {{ nowMs: number, found: number, jobs: readonly Job[] }} JobsPage
  *
+ * @typedef {object} Group
+ * @property {string} name
+ * @property {number} shards
+ * @property {number | null} unowned
+ * @property {boolean} listsDiffer
+ * @property {readonly { id: string, owner: Owner, held: number, share: number }[]} replicas
+ *
  * @typedef {object} Overview
  * @property {number} nowMs
  * @property {number} inUse
@@ -65,6 +72,7 @@
  * @property {readonly Warning[]} warnings
  * @property {readonly { id: string, job: Job }[]} jobWarnings
  * @property {number} moreWarnings
+ * @property {readonly Group[]} groups
  * @property {readonly number[]} lostAtMs
  * @property {number} found
  * @property {readonly Row[]} locks

@@ -2,6 +2,7 @@
 
 import { linkTo } from './address.js';
 import { byId, element, say, show } from './dom.js';
+import { showGroups } from './groups.js';
 import { showRows } from './lock-table.js';
 import { countText, printable } from './text.js';
 import { showWarnings } from './warnings.js';
@@ -19,6 +20,7 @@ export const ROWS = 50;
 export function showOverview(seen, view) {
   const { nowMs, inUse, waiting, found, locks, complete } = seen;
   showWarnings(seen);
+  showGroups(seen.groups);
   say(byId('summary', HTMLElement), `${countText(inUse, 'lock')} in use, ${countText(waiting, 'waiter')}`);
 
   showRows(byId('rows', HTMLElement), locks, nowMs);

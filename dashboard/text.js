@@ -29,7 +29,7 @@ export function shortened(text, most) {
 }
 
 /**
- * Describes a holder or waiter in one line: host, process, then the rest. Leaves out the trace id.
+ * Describes a holder or waiter in one line: host, process, then the rest. Leaves out the trace id and Pawl's own labels.
  *
  * @param {Readonly<Record<string, string>> | null} owner
  * @returns {string}
@@ -39,7 +39,8 @@ export function ownerText(owner) {
   const parts = [];
   if (host !== undefined) parts.push(host);
   if (pid !== undefined) parts.push(`pid ${pid}`);
-  for (const [key, value] of Object.entries(rest)) parts.push(key === 'text' ? value : `${key}=${value}`);
+  for (const [key, value] of Object.entries(rest))
+    if (!key.startsWith('pawl.')) parts.push(key === 'text' ? value : `${key}=${value}`);
   return parts.length === 0 ? 'an unnamed client' : printable(parts.join(' · '));
 }
 

@@ -2,12 +2,13 @@
 
 import { linkTo } from './address.js';
 import { byId, element, say, show } from './dom.js';
+import { explainGroup } from './groups.js';
 import { explainJob, hasFailed } from './jobs.js';
 import { lockLink } from './lock-table.js';
 import { danger, explain, WARNED_FOR } from './sentences.js';
 import { countText, printable } from './text.js';
 
-/** @import { Overview, Warning } from './api.js' */
+/** @import { Group, Overview, Warning } from './api.js' */
 
 /** How many warnings the page shows at once. */
 const SHOWN = 8;
@@ -30,6 +31,7 @@ export function showWarnings(seen) {
   ];
   const open = all.filter(({ dataset }) => Number(localStorage.getItem(KEY + dataset.key)) < Date.now());
   const dismissed = all.length - open.length;
+  open.unshift(...seen.groups.filter(({ unowned }) => unowned).map(groupWarning));
   if (seen.storeProblem !== undefined) open.unshift(storeWarning(seen.storeProblem));
   const count = open.length + seen.moreWarnings;
   byId('attention', HTMLElement).classList.toggle('calm', count === 0);
@@ -88,6 +90,20 @@ function storeWarning(problem) {
       danger('Nobody gets a lock: the store does not accept writes.'),
       element('p', {}, printable(problem)),
     ),
+  );
+}
+
+/**
+ * This warning cannot be dismissed. It ends when each shard has an owner.
+ *
+ * @param {Group} group
+ */
+function groupWarning(group) {
+  return element(
+    'li',
+    { class: 'queue', 'data-key': `group ${group.name}` },
+    element('span', { class: 'subject' }, 'Group ', element('bdi', {}, printable(group.name))),
+    element('div', {}, ...explainGroup(group)),
   );
 }
 

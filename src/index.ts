@@ -17,6 +17,7 @@ export type { ResetSettings } from './client/reset-job.ts';
 export type { Semaphore } from './client/semaphore.ts';
 export type { ComputeSettings, FlightSettings, SingleUseSettings } from './client/single-flight.ts';
 export type { SingleUse } from './client/single-use.ts';
+export type { ShardWork, SpreadSettings } from './client/spread.ts';
 export type { PawlSpan, PawlTracer } from './client/tracing.ts';
 export type { WatchSettings } from './client/watching.ts';
 export type { LockSettings, TryResult } from './client/with-lock.ts';

@@ -50,6 +50,7 @@ import {
   Flights,
   type SingleUseSettings,
 } from './single-flight.ts';
+import { GroupReplica, type ShardWork, type SpreadContext, type SpreadSettings } from './spread.ts';
 import { type PawlTracer, Tracing } from './tracing.ts';
 import { type WatchSettings, watch } from './watching.ts';
 import type { LeaseWork, LockCall, LockSettings, TryResult } from './with-lock.ts';
@@ -355,6 +356,29 @@ export class Pawl implements AsyncDisposable {
       pause: (signal) => pause(this.#clock, randomInt(CAMPAIGN_PAUSE_MS, 2 * CAMPAIGN_PAUSE_MS), signal),
     };
     return elect(campaign, settings);
+  }
+
+  /**
+   * Runs `work` for this replica's share of the shards. The replicas that call this with the same `group` get shares that differ by
+   * at most 1, and a join, a leave or a death moves only the shards that must move.
+   *
+   * Each shard is the lock `GROUP/shard/NAME`, so {@link inspect} says who owns it. `work` must run until `lease.finishRequested`
+   * aborts, and then save and return. Only then does the next owner start. A work that ends by itself starts again after a pause,
+   * which grows from a second to a minute. A server requires the right `read` too.
+   *
+   * @returns resolves when `settings.signal` has aborted or the client was closed, and all works have ended or were cut off
+   * @throws InvalidArgumentError, also for more than 10,000 shards; an error that keeps this replica from joining for good
+   */
+  async spread(group: string, settings: SpreadSettings, work: ShardWork): Promise<void> {
+    const context: SpreadContext = {
+      clock: this.#clock,
+      check: (options) => checkSettings(options, this.guarantees),
+      acquire: (name, checked) => this.#request([askedLock(name, null, checked)], checked),
+      run: (request, each) => runToEnd(this.#scopes, request, { permits: null, demand: 'alone' }, each),
+      inspect: (name) => this.#inspect(name),
+      list: (prefix) => this.list(prefix),
+    };
+    await new GroupReplica(context, group, settings, work).run();
   }
 
   /**

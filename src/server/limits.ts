@@ -24,7 +24,7 @@ const CAPACITIES = {
    */
   unknownSessions: 64,
   /** Locks that one session holds or waits for. */
-  locksPerSession: 10_000,
+  locksPerSession: 20_000,
   /** Finished requests of one session. The store remembers them, to notice requests that arrive twice. */
   requestsPerSession: 1_000_000,
   /** Clients that wait for one lock. Further clients get `PAWL_QUEUE_FULL`. */

@@ -66,6 +66,17 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(lease.held).toBe(true);
   }, 60_000);
 
+  it('shows the replicas of a group with their shares, and warns of a shard without an owner', async () => {
+    const { server } = await running();
+    const settings = { shards: ['a', 'b', 'bad'], owner: { text: 'east' }, onError() {} };
+    void (await client(server.url)).spread(HOSTILE, settings, (lease, shard) =>
+      shard === 'bad' ? Promise.reject(new Error('bad')) : once(lease.finishRequested, 'abort'),
+    );
+    const page = await BrowserPage.open(server.url);
+    await says(page, '#attention', HOSTILE, '1 of 3 shards has no owner');
+    expect(await says(page, '#groups', HOSTILE, '3 shards on 1 replica')).toMatch(/east\s+[23]\s+3/);
+  }, 60_000);
+
   it('breaks a lock: with its token, a name and a reason, and with a warning', async () => {
     const { server } = await running();
     const [holder, waiter] = [await client(server.url), await client(server.url)];

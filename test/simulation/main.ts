@@ -9,6 +9,10 @@ import { parseArgs } from 'node:util';
 import { FAULT_KINDS } from './fault-kinds.ts';
 import { minimise } from './minimise.ts';
 import { type RunResult, simulate } from './simulation.ts';
+import { simulateSpread } from './spread.ts';
+
+/** One seed in this many also plays a group of `spread`. */
+const GROUP_EVERY = 5;
 
 const { values } = parseArgs({
   options: {
@@ -44,7 +48,17 @@ async function playOn(firstSeed: number): Promise<void> {
 async function play(seed: number): Promise<RunResult> {
   const result = await simulate({ seed, steps });
   if (result.violation !== undefined) await fail(seed, result);
+  if (seed % GROUP_EVERY === 0) await playGroup(seed);
   return result;
+}
+
+async function playGroup(seed: number): Promise<void> {
+  const violation = await simulateSpread(seed);
+  totals.set('groups', (totals.get('groups') ?? 0) + 1);
+  if (violation === undefined) return;
+  console.log(`Seed ${seed} breaks a promise of spread:\n${violation}\n`);
+  console.log(`Play it again: npm run sim -- --seed ${seed}`);
+  process.exit(1);
 }
 
 async function fail(seed: number, first: RunResult): Promise<never> {

@@ -15,6 +15,7 @@ const SCRIPTS = [
   'break-dialog.js',
   'charts.js',
   'dom.js',
+  'groups.js',
   'jobs.js',
   'lock-page.js',
   'lock-table.js',

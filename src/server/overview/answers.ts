@@ -64,6 +64,21 @@ const warning = named(
   }),
 );
 
+const group = named(
+  'Group',
+  object({
+    name: text,
+    shards: described('How many shards the longest list of a replica has.', number),
+    unowned: described('How many of them nobody holds; null if not all locks were read.', nullable(number)),
+    listsDiffer: described('Whether the replicas have different lists of shards.', flag),
+    replicas: described(
+      'The oldest first, with the number of shards that each holds and should hold.',
+      list(object({ id: text, owner: labels, held: number, share: number })),
+    ),
+  }),
+);
+export type GroupRow = ValueOf<typeof group>;
+
 /** An overview of all locks in the store. All servers of this store give the same answer. */
 export const overviewPage = named(
   'Overview',
@@ -87,6 +102,7 @@ export const overviewPage = named(
       list(object({ id: warningId, job: jobState })),
     ),
     moreWarnings: described('How many are missing in warnings and jobWarnings.', number),
+    groups: described('The first 50 groups of `spread`. Those with unowned shards come first.', list(group)),
     lostAtMs: described('When grants were lost in the last 15 minutes.', list(number)),
     found: described('How many locks match the search.', number),
     locks: list(row),

@@ -1,5 +1,6 @@
 import { groupBy } from '../../builtins.ts';
 import type { Clock } from '../../clock.ts';
+import { replicasLock, shardPrefix } from '../../core/groups.ts';
 import type { JobState } from '../../core/jobs.ts';
 import type { Engine } from '../../engines/engine.ts';
 import { hasFailed } from '../../node/jobs.ts';
@@ -27,6 +28,7 @@ import { ANYBODY, type Principal } from '../principal.ts';
 import { sharedRead } from '../shared-read.ts';
 import type { StoreProbe } from '../store-probe.ts';
 import type { JobsPage, LockPage, LockRow, OverviewPage } from './answers.ts';
+import { groupsOf } from './groups.ts';
 import type { RecentEvents } from './recent-events.ts';
 import { eventsOf, MOST_EVENTS } from './timeline.ts';
 import { holderName, type Judged, jobWarningId, warningsOf } from './warnings.ts';
@@ -35,6 +37,8 @@ import { holderName, type Judged, jobWarningId, warningsOf } from './warnings.ts
 const REUSE_TIMES = 10;
 /** The maximum number of warnings about locks, and about jobs. */
 const WARNINGS = 50;
+/** The maximum number of groups of `spread` to show. */
+const GROUPS = 50;
 /** The maximum number of locks in `attention`, the list of locks with problems. */
 const ATTENTION = 5;
 /** The maximum number of holders to show for one lock. */
@@ -110,6 +114,11 @@ export class Overview {
         .map((each) => ({ ...each, lock: toRow({ lock: each.lock, troubles: [] }) })),
       jobWarnings: jobs.slice(0, WARNINGS).map((job) => ({ id: jobWarningId(job), job })),
       moreWarnings: Math.max(0, warnings.length - WARNINGS) + Math.max(0, jobs.length - WARNINGS),
+      groups: groupsOf(survey)
+        .filter(
+          ({ name }) => principal.may('read', replicasLock(name)) && principal.may('read', shardPrefix(name)),
+        )
+        .slice(0, GROUPS),
       lostAtMs: losses.map(({ atMs }) => atMs),
       found: found.length,
       locks: found.slice(from, from + limit).map(toRow),
