@@ -26,7 +26,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   caches: [],
   warnings: ['caches'],
   'transient-map': [],
-  adapters: [],
+  adapters: ['clock'],
   engines: [
     'adapters',
     'input',
@@ -85,6 +85,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   nest: ['protocol', 'client', 'errors'],
   testing: ['adapters', 'core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
   cli: [
+    'node',
     'adapters',
     'input',
     'sqlite-driver',

@@ -29,6 +29,8 @@ export interface Adapter<Handle> {
   unwrap?(error: ErrorFields): unknown;
   /** Matches `name code message` of the library's own errors for a connection or transaction that has ended. */
   readonly ended?: RegExp;
+  /** For a library whose objects show its version: how to read it, and the newest major version that Pawl is tested with. */
+  readonly version?: { of(client: unknown): unknown; readonly newestMajor: number };
 }
 
 /** Errors are read by their fields: under jest, not all of them are instances of `Error`. */

@@ -1,4 +1,4 @@
-import { type Adapter, has, unsupported } from './adapter.ts';
+import { type Adapter, has, type Unsupported, unsupported } from './adapter.ts';
 import type { SqlHandle, SyncSqliteHandle } from './sql.ts';
 
 /** A database of Drizzle, or one of its transactions. */
@@ -32,8 +32,12 @@ export const drizzle: Adapter<SqlHandle | SyncSqliteHandle> = {
   open(db, openDriver) {
     if (!has<Database>(db, '$with', 'transaction') || !has(db.session, 'transaction')) return undefined;
     const driver = openDriver(db.session.client) as SqlHandle | SyncSqliteHandle | undefined;
-    if (driver === undefined || !('rows' in driver))
-      return unsupported('Drizzle works on the drivers pg, postgres, mysql2 and better-sqlite3.');
+    if (driver === undefined || !('rows' in driver)) {
+      const why = (driver as Unsupported | undefined)?.reason ?? '';
+      return unsupported(
+        `Drizzle works on the drivers pg, postgres, PGlite, Bun.SQL, mysql2, better-sqlite3, node:sqlite and bun:sqlite. ${why}`.trim(),
+      );
+    }
     if (driver.dialect === 'sqlite-sync')
       return { ...driver, guarded: (check) => on(blankTransaction(db), driver.guarded(check)) };
     return {
@@ -49,7 +53,10 @@ function blankTransaction({ session }: Database): Database {
   const client = {
     query: async () => [[]],
     begin: (body: (client: object) => unknown) => body(client),
-    transaction: (body: unknown) => ({ deferred: body }),
+    // PGlite runs the body. The drivers of SQLite return a function for each kind of transaction.
+    transaction: (body: (client: object) => unknown) =>
+      has(session.client, 'prepare') ? { deferred: body } : body(client),
+    prepare: () => ({ run() {}, setReadBigInts() {}, setReturnArrays() {} }),
   };
   return Object.assign(Object.create(session), { client }).transaction((tx: Database) => tx);
 }

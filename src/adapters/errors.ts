@@ -30,8 +30,8 @@ export function databaseError(error: unknown): DatabaseError {
 
 /** SQLSTATEs of Postgres, and codes of Node. */
 const ENDED_CODE = /^(08|57P|25P0[34]|ECONN|EPIPE|ETIMEDOUT)/;
-/** Error numbers of MySQL: the server shuts down, somebody ended the connection, or it was idle for too long. */
-const ENDED_NUMBER: ReadonlySet<number> = new Set([1053, 1927, 4031]);
+/** Error numbers of MySQL: the server shuts down, somebody ended the connection, or it was idle for too long. From 45000 on: the driver `mariadb` has no connection. */
+const ENDED_NUMBER: ReadonlySet<number> = new Set([1053, 1927, 4031, 45001, 45009, 45013, 45026]);
 
 /** Whether an error says that a connection has ended, or that there is none. It does not say which connection. */
 export function isConnectionError(error: unknown): boolean {

@@ -6,6 +6,7 @@ import {
   type SqlDialect,
   type SqlHandle,
   type SqlStatements,
+  type SqlTransaction,
   type StatementGuard,
 } from './sql.ts';
 
@@ -25,13 +26,15 @@ interface Client {
   transaction(body: Body, ...rest: unknown[]): unknown;
   acquireRawConnection(): Promise<unknown>;
   destroyRawConnection(connection: unknown): Promise<unknown>;
+  acquireConnection(): Promise<unknown>;
   query(connection: unknown, text: string): Promise<unknown>;
 }
 
 export interface KnexDatabase {
   readonly client: Client;
   readonly isTransaction?: boolean;
-  raw(text: string, values?: readonly unknown[]): PromiseLike<unknown>;
+  raw(text: string, values?: readonly unknown[]): PromiseLike<unknown> & { client: Client };
+  isCompleted(): boolean;
   transaction<T>(body: (trx: KnexDatabase) => Promise<T>, options: object): Promise<T>;
 }
 
@@ -50,14 +53,12 @@ export const knex: Adapter<SqlHandle> = {
       ...statements(db, dialect),
       transaction: (body, guard) =>
         db.transaction(
-          (trx) => body(guardKnex(trx, guard), statements(trx, dialect)),
+          (trx) => body(trx, { ...statements(trx, dialect), ...guardKnex(trx, guard) }),
           dialect === 'postgres' ? { isolationLevel: 'read committed' } : {},
         ),
       async outside(text) {
         const connection = await client.acquireRawConnection();
-        // The client of a transaction takes only its own connection.
-        const { query } = Object.getPrototypeOf(client) as Client;
-        return query.call(client, connection, text).finally(() => client.destroyRawConnection(connection));
+        return sendOn(client, connection, text).finally(() => client.destroyRawConnection(connection));
       },
       source() {
         const { config, connectionSettings: settings } = client;
@@ -71,10 +72,30 @@ export const knex: Adapter<SqlHandle> = {
   },
 };
 
-export function guardKnex(trx: KnexDatabase, guard: StatementGuard): KnexDatabase {
-  guard.watch(trx, 'commit', () => 'COMMIT');
-  guard.watch(trx, 'rollback', () => 'ROLLBACK');
-  return guarded(trx, guard);
+/** The client of a transaction takes only its own connection, and nothing after its end. Its class takes everything. */
+function sendOn(client: Client, connection: unknown, text: string): Promise<unknown> {
+  return (Object.getPrototypeOf(client) as Client).query.call(client, connection, text);
+}
+
+/** Passes the statements of `trx` through the guard, also its COMMIT and ROLLBACK. */
+export function guardKnex(trx: KnexDatabase, guard: StatementGuard): Pick<SqlTransaction, 'sendPast'> {
+  const { client } = trx;
+  const sendPast = async (text: string) => sendOn(client, await client.acquireConnection(), text);
+  for (const method of ['commit', 'rollback']) {
+    const end = Reflect.get(trx, method);
+    Reflect.set(trx, method, async (value: unknown) => {
+      guard.check(method);
+      return end(value);
+    });
+  }
+  const { query: plain } = client;
+  const { query } = guarded(trx, guard).client;
+  client.query = (connection, statement) => {
+    if (statement !== 'COMMIT;' && statement !== 'ROLLBACK') return query(connection, statement);
+    if (trx.isCompleted()) return plain.call(client, connection, statement);
+    return guard.send(statement, () => sendPast(statement));
+  };
+  return { sendPast };
 }
 
 /** Each transaction, also a nested one, has a client of its own, which refuses statements after the end. */
@@ -84,8 +105,8 @@ function guarded(trx: KnexDatabase, guard: StatementGuard): KnexDatabase {
   client.query = (connection, statement: string | { sql: string }) => {
     const text = typeof statement === 'string' ? statement : statement.sql;
     const send = () => Reflect.apply(query, client, [connection, statement]);
-    // Knex counts a transaction as ended right after this call, whether the statement was sent or not.
-    const isEnd = typeof statement === 'string' && /^(COMMIT|ROLLBACK|RELEASE)/.test(text);
+    // Knex counts a nested transaction as ended right after this call, whether the statement was sent or not.
+    const isEnd = typeof statement === 'string' && /^(ROLLBACK TO|RELEASE) /.test(text);
     return isEnd ? guard.observe(text, send()) : guard.send(text, send);
   };
   client.transaction = (body, ...rest) =>
@@ -96,18 +117,20 @@ function guarded(trx: KnexDatabase, guard: StatementGuard): KnexDatabase {
 function statements(db: KnexDatabase, dialect: SqlDialect): SqlStatements {
   // `raw` gives the driver's own answer.
   type Answer = Row[] & { rows: Row[]; rowCount?: number; affectedRows?: number; changes?: number };
-  const query = async (text: string, values?: readonly unknown[]) => {
-    const answer = await (values === undefined ? db.raw(text) : db.raw(text, values));
-    return (dialect === 'mysql' ? (answer as unknown[])[0] : answer) as Answer;
+  const query = async (text: string, values?: readonly unknown[], isProcessed = false) => {
+    const raw = values === undefined ? db.raw(text) : db.raw(text, values);
+    if (!isProcessed)
+      raw.client = Object.create(raw.client, { postProcessResponse: { value: (answer: unknown) => answer } });
+    const answer = await raw;
+    return (dialect === 'mysql' ? (answer as unknown[])?.[0] : answer) as Answer;
   };
+  const rowsIn = (answer: Answer) => (dialect === 'postgres' ? answer?.rows : answer);
   return {
-    async rows(text, values) {
-      const answer = await query(text, values);
-      return dialect === 'postgres' ? answer.rows : answer;
-    },
+    rows: async (text, values) => rowsIn(await query(text, values)),
+    userRows: async (text, values) => rowsIn(await query(text, values, true)),
     async change(text, values) {
       const answer = await query(text, values);
-      return answer?.rowCount ?? answer?.affectedRows ?? answer?.changes ?? 0;
+      return answer?.rowCount ?? answer?.affectedRows ?? answer?.changes ?? Number.NaN;
     },
   };
 }

@@ -1,9 +1,8 @@
 import { type Adapter, around, has } from './adapter.ts';
+import { type Connection, compiled, surviveLoss } from './kysely-drivers.ts';
 import {
-  dialectNamed,
   numbered,
   otherDialect,
-  type Row,
   type SqlDialect,
   type SqlHandle,
   type SqlStatements,
@@ -22,12 +21,14 @@ export type KyselyTransaction<D> = D extends {
   ? Tx
   : never;
 
-interface Connection {
-  executeQuery(query: object): Promise<{ rows: Row[]; numAffectedRows?: bigint }>;
-}
-
 interface Provider {
   provideConnection<T>(use: (connection: Connection) => Promise<T>, options?: object): Promise<T>;
+}
+
+interface DialectAdapter {
+  readonly supportsReturning?: boolean;
+  readonly supportsTransactionalDdl?: boolean;
+  readonly supportsMultipleConnections?: boolean;
 }
 
 interface Builder {
@@ -38,10 +39,12 @@ interface Builder {
 export interface KyselyDatabase extends Connection {
   readonly isTransaction: boolean;
   getExecutor(): Provider & {
-    readonly adapter: object;
+    readonly adapter: DialectAdapter;
+    compileQuery(node: object, queryId: object): { readonly sql: string };
     withConnectionProvider(provider: Provider): unknown;
   };
   withPlugin(plugin: object): KyselyDatabase;
+  withoutPlugins(): KyselyDatabase;
   transaction(): Builder;
 }
 
@@ -49,36 +52,57 @@ export const kysely: Adapter<SqlHandle> = {
   name: 'Kysely',
   open(db) {
     if (!has<KyselyDatabase>(db, 'getExecutor', 'selectFrom', 'transaction')) return undefined;
-    const { adapter } = db.getExecutor();
-    const dialect = dialectOf(adapter);
-    if (dialect === undefined) return otherDialect('Kysely', adapter.constructor.name);
+    const executor = db.getExecutor();
+    const dialect = dialectOf(executor);
+    if (dialect === undefined) return otherDialect('Kysely', 'this dialect');
+    const isSingle = executor.adapter.supportsMultipleConnections === false;
+    const inside = (tx: KyselyDatabase, connection: () => Promise<Connection>): SqlStatements => ({
+      ...statements(tx.withoutPlugins(), dialect),
+      userRows: statements(tx, dialect).rows,
+      surviveLoss: async (idleMs) => surviveLoss(await connection(), idleMs),
+    });
     return {
       dialect,
-      owner: adapter,
+      owner: executor.adapter,
       inTransaction: db.isTransaction,
-      mayHaveEnded: !db.getExecutor().constructor.name.includes('NotCommittedOrRolledBack'),
-      ...statements(db, dialect),
-      surviveLoss: async () => surviveLoss(await connectionOf(db)),
+      // The executor that refuses statements after the end wraps another one, and so inherits no method.
+      mayHaveEnded: !Object.hasOwn(Object.getPrototypeOf(executor), 'executeQuery'),
+      isSingle,
+      ...inside(db, () => connectionOf(db)),
       transaction(body, guard) {
-        const isPostgres = dialect === 'postgres';
-        const builder = lending(db, async (connection) => {
-          if (isPostgres) await surviveLoss(connection);
+        let own: Connection;
+        const builder = lending(db, (connection) => {
+          own = connection;
           return guarded(connection, guard);
         }).transaction();
-        return (isPostgres ? builder.setIsolationLevel('read committed') : builder).execute((tx) =>
-          body(tx, statements(tx, dialect)),
+        return (dialect === 'postgres' ? builder.setIsolationLevel('read committed') : builder).execute(
+          (tx) =>
+            body(
+              tx,
+              inside(tx, () => connectionOf(tx).then(() => own)),
+            ),
         );
       },
     };
   },
 };
 
-/** Dialects of other packages use or extend Kysely's own adapter classes. */
-function dialectOf(adapter: object | null): SqlDialect | undefined {
-  if (adapter === null) return undefined;
-  return (
-    dialectNamed(adapter.constructor.name.replace(/^_/, '')) ?? dialectOf(Object.getPrototypeOf(adapter))
-  );
+const NAME_AND_VALUE = {
+  kind: 'RawNode',
+  sqlFragments: ['', ' ', ''],
+  parameters: [
+    { kind: 'IdentifierNode', name: 'a' },
+    { kind: 'ValueNode', value: 1 },
+  ],
+};
+
+/** Each dialect has its way to write a name and a parameter. */
+function dialectOf(executor: ReturnType<KyselyDatabase['getExecutor']>): SqlDialect | undefined {
+  const { supportsReturning, supportsTransactionalDdl } = executor.adapter;
+  const { sql } = executor.compileQuery(NAME_AND_VALUE, { queryId: 'pawl' });
+  if (sql === '`a` ?') return 'mysql';
+  if (sql === '"a" ?') return supportsReturning ? 'sqlite' : undefined;
+  return sql.startsWith('"a" ') && supportsReturning && supportsTransactionalDdl ? 'postgres' : undefined;
 }
 
 export function connectionOf(tx: KyselyDatabase): Promise<Connection> {
@@ -91,13 +115,13 @@ const NO_CHANGE = {
 };
 
 /** A copy of `db` whose transactions run their statements on what `lend` makes of the connection. */
-function lending(db: KyselyDatabase, lend: (connection: Connection) => Promise<Connection>): KyselyDatabase {
+function lending(db: KyselyDatabase, lend: (connection: Connection) => Connection): KyselyDatabase {
   // A plugin gives the copy an executor of its own.
   const copy = db.withPlugin(NO_CHANGE);
   copy.getExecutor().withConnectionProvider = (provider) =>
     db.getExecutor().withConnectionProvider({
       provideConnection: (use, options) =>
-        provider.provideConnection(async (connection) => use(await lend(connection)), options),
+        provider.provideConnection((connection) => use(lend(connection)), options),
     });
   return copy;
 }
@@ -112,41 +136,11 @@ function guarded(connection: Connection, guard: StatementGuard): Connection {
   });
 }
 
-function compiled(sql: unknown, parameters: readonly unknown[] = []): object {
-  const query = { kind: 'RawNode', sqlFragments: [String(sql)], parameters: [] };
-  return { sql, parameters, query, queryId: { queryId: 'pawl' } };
-}
-
 function statements(db: Connection, dialect: SqlDialect): SqlStatements {
   const query = (text: string, values?: readonly unknown[]) =>
     db.executeQuery(compiled(dialect === 'postgres' ? numbered(text, values) : text, values));
   return {
-    rows: async (text, values) => (await query(text, values)).rows,
-    change: async (text, values) => Number((await query(text, values)).numAffectedRows ?? 0),
+    rows: async (text, values) => (await query(text, values))?.rows,
+    change: async (text, values) => Number((await query(text, values))?.numAffectedRows),
   };
-}
-
-const surviving = new WeakSet<Connection>();
-
-/**
- * When Postgres ends an idle transaction, the client of `pg` emits `error`. Kysely does not listen, so the process would end, and
- * Kysely hides the client. But `pg` hands its protocol connection to a query with `submit`, and the error is thrown through there.
- */
-async function surviveLoss(connection: Connection): Promise<void> {
-  if (surviving.has(connection)) return;
-  surviving.add(connection);
-  const submit = (wire: { emit(event: string, ...args: unknown[]): unknown }) => {
-    const emit = wire.emit.bind(wire);
-    wire.emit = (event, ...args) => {
-      try {
-        return emit(event, ...args);
-      } catch (error) {
-        if (!['error', 'errorMessage', 'end'].includes(event)) throw error;
-        return true;
-      }
-    };
-    // With an error as the result, `pg` sends nothing.
-    return new Error('not a query');
-  };
-  await connection.executeQuery(compiled({ submit, handleError() {}, toString: () => '' })).catch(() => {});
 }

@@ -1,16 +1,20 @@
+import { warnOnce } from '../warnings.ts';
 import { type Adapter, type Unsupported, unsupported } from './adapter.ts';
+import { bunSql } from './bun-sql.ts';
 import { type AdaptedClient, custom } from './custom.ts';
 import { type Drizzle, type DrizzleTransaction, drizzle, type SyncDrizzle } from './drizzle.ts';
 import { ioredis } from './ioredis.ts';
 import { type Knex, type KnexTransaction, knex } from './knex.ts';
 import { type Kysely, type KyselyTransaction, kysely } from './kysely.ts';
 import { redisCall } from './legacy/redis-call.ts';
+import { lookAlike } from './look-alikes.ts';
 import { type MikroOrm, type MikroOrmTransaction, mikroOrm } from './mikro-orm.ts';
 import { type MongoHandle, mongodb } from './mongodb.ts';
 import { mongoose } from './mongoose.ts';
 import { type Mysql2, type Mysql2Transaction, mysql2 } from './mysql2.ts';
 import { nodeRedis } from './node-redis.ts';
 import { type ConnectionOf, type Pg, pg } from './pg.ts';
+import { type PGlite, type PGliteTransaction, pglite } from './pglite.ts';
 import { type PostgresJs, type PostgresJsTransaction, postgresJs } from './postgres-js.ts';
 import { type Prisma, type PrismaTransaction, prisma } from './prisma.ts';
 import type { RedisHandle } from './redis.ts';
@@ -35,6 +39,8 @@ export const ADAPTERS: readonly Adapter<Handle>[] = [
   mongoose,
   pg,
   postgresJs,
+  bunSql,
+  pglite,
   mysql2,
   sqlite,
   mongodb,
@@ -46,7 +52,7 @@ export const ADAPTERS: readonly Adapter<Handle>[] = [
 
 /** A client of an ORM or query builder. Its type does not say which database it uses. */
 export type OrmClient = Prisma | Drizzle | Kysely | Knex | TypeOrm | Sequelize | MikroOrm | AdaptedClient;
-export type PostgresDriver = Pg | PostgresJs;
+export type PostgresDriver = Pg | PostgresJs | PGlite;
 export type MysqlDriver = Mysql2;
 /** The clients whose transactions are synchronous. */
 export type SyncSqliteClient = SqliteDatabase | SyncDrizzle;
@@ -71,17 +77,33 @@ export type SqlTransactionOf<D> =
                   ? MikroOrmTransaction<D>
                   : D extends PostgresJs
                     ? PostgresJsTransaction<D>
-                    : D extends Mysql2
-                      ? Mysql2Transaction<D>
-                      : ConnectionOf<D>;
+                    : D extends PGlite
+                      ? PGliteTransaction<D>
+                      : D extends Mysql2
+                        ? Mysql2Transaction<D>
+                        : ConnectionOf<D>;
 
 /** The handle for a user's client. `undefined` if no adapter knows the object. */
 export function handleOf(client: unknown): Handle | Unsupported | undefined {
+  const refusal = lookAlike(client);
+  if (refusal !== undefined) return refusal;
   for (const adapter of ADAPTERS) {
     const handle = adapter.open(client, handleOf);
-    if (handle !== undefined) return handle;
+    if (handle === undefined) continue;
+    if (handle.dialect !== 'unsupported') warnOfVersion(adapter, client);
+    return handle;
   }
   return undefined;
+}
+
+function warnOfVersion({ name, version }: Adapter<Handle>, client: unknown): void {
+  const major = Number.parseInt(String(version?.of(client)), 10);
+  if (version === undefined || !(major > version.newestMajor)) return;
+  warnOnce(
+    'PAWL_UNKNOWN_VERSION',
+    `Pawl is tested with ${name} up to version ${version.newestMajor}, and this is version ${major}. ` +
+      'Its fence may not see every statement. Upgrade Pawl, or put a guard on your tables (docs/fences.md).',
+  );
 }
 
 /** How an engine opens connections of its own to the database of a client. */

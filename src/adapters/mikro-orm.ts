@@ -1,7 +1,17 @@
 import { type Adapter, has } from './adapter.ts';
 import { guardKnex, type KnexDatabase } from './knex.ts';
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
-import { dialectNamed, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
+import { compiled } from './kysely-drivers.ts';
+import {
+  dialectNamed,
+  otherDialect,
+  type Row,
+  type SqlDialect,
+  type SqlHandle,
+  type SqlStatements,
+  type SqlTransaction,
+  type StatementGuard,
+} from './sql.ts';
 
 /** A `MikroORM`, or an `EntityManager` of it. */
 export type MikroOrm = MikroOrmManager | { readonly em: MikroOrmManager };
@@ -13,10 +23,17 @@ interface MikroOrmManager {
 
 export type MikroOrmTransaction<D> = D extends { readonly em: infer Manager } ? Manager : D;
 
+interface Platform {
+  getDefaultClientUrl?(): string;
+  getCurrentTimestampSQL?(): string;
+}
+
 interface Manager {
   readonly config: object;
-  getPlatform(): object;
+  getPlatform(): Platform;
   getConnection(type: 'write'): {
+    /** Only before MikroORM 7. */
+    getKnex?(): KnexDatabase;
     execute(text: string, values: unknown[], method: string, tx: unknown): Promise<unknown>;
   };
   getContext(validate: false): Manager;
@@ -31,9 +48,8 @@ export const mikroOrm: Adapter<SqlHandle> = {
     const given = has(client) && 'em' in client ? client.em : client;
     if (!has<Manager>(given, 'transactional', 'getUnitOfWork')) return undefined;
     const em = given.getContext(false);
-    const platform = em.getPlatform().constructor.name;
-    const dialect = dialectNamed(platform);
-    if (dialect === undefined) return otherDialect('MikroORM', platform);
+    const dialect = dialectOf(em);
+    if (dialect === undefined) return otherDialect('MikroORM', 'this platform');
     // `clear`: entities that were loaded before the check may be out of date, and `findOne` would return them without a query.
     const options = { clear: true, ...(dialect === 'postgres' ? { isolationLevel: 'read committed' } : {}) };
     return {
@@ -46,16 +62,38 @@ export const mikroOrm: Adapter<SqlHandle> = {
           const tx = fork.getTransactionContext();
           if (tx === undefined)
             throw new Error('MikroORM began no transaction. Remove "disableTransactions".');
-          // MikroORM 7 runs on Kysely. Earlier versions run on Knex.
-          if ('getExecutor' in tx)
-            guard.watch(await connectionOf(tx), 'executeQuery', ({ sql }: { sql: string }) => sql, true);
-          else guardKnex(tx, guard);
-          return body(fork, { ...statements(fork, tx), flush: () => fork.flush() });
+          const watched = await watch(tx, guard);
+          return body(fork, {
+            ...statements(fork, tx),
+            ...watched,
+            hasHooks: true,
+            flush: () => fork.flush(),
+          });
         }, options),
       outside: (text) => statements(em, undefined).change(text),
     };
   },
 };
+
+function dialectOf(em: Manager): SqlDialect | undefined {
+  const knex = em.getConnection('write').getKnex?.();
+  if (knex !== undefined) return dialectNamed(knex.client.dialect);
+  const platform = em.getPlatform();
+  if (platform.getCurrentTimestampSQL?.().includes('strftime')) return 'sqlite';
+  return dialectNamed(platform.getDefaultClientUrl?.());
+}
+
+/** MikroORM 7 runs on Kysely. Earlier versions run on Knex. */
+async function watch(
+  tx: KyselyDatabase | KnexDatabase,
+  guard: StatementGuard,
+): Promise<Pick<SqlTransaction, 'sendPast'>> {
+  if (!('getExecutor' in tx)) return guardKnex(tx, guard);
+  const connection = await connectionOf(tx);
+  const { executeQuery } = connection;
+  guard.watch(connection, 'executeQuery', ({ sql }: { sql: string }) => sql, true);
+  return { sendPast: (text) => executeQuery.call(connection, compiled(text)) };
+}
 
 function statements(em: Manager, tx: unknown): SqlStatements {
   const query = (method: string, text: string, values: readonly unknown[] = []) =>
@@ -63,6 +101,6 @@ function statements(em: Manager, tx: unknown): SqlStatements {
   return {
     rows: async (text, values) => (await query('all', text, values)) as Row[],
     change: async (text, values) =>
-      Number(((await query('run', text, values)) as { affectedRows?: unknown })?.affectedRows ?? 0),
+      Number(((await query('run', text, values)) as { affectedRows?: unknown })?.affectedRows),
   };
 }

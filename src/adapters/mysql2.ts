@@ -1,5 +1,12 @@
 import { type Adapter, has, overlay, unsupported } from './adapter.ts';
-import { inTurn, type Row, type SqlHandle, type SqlStatements, type StatementGuard } from './sql.ts';
+import {
+  inTurn,
+  type Row,
+  type SqlHandle,
+  type SqlStatements,
+  type SqlTransaction,
+  type StatementGuard,
+} from './sql.ts';
 
 /** A connection or pool of `mysql2/promise`, for MySQL and MariaDB. */
 export interface MysqlClient {
@@ -29,8 +36,8 @@ export type Mysql2Transaction<D> = D extends MysqlPool ? Awaited<ReturnType<D['g
 interface Connection extends MysqlClient {
   /** The connection with callbacks. */
   readonly connection?: { readonly config?: object; readonly _pool?: { promise(): MysqlClient } | null };
-  on?(event: 'error', listener: () => void): unknown;
-  off?(event: 'error', listener: () => void): unknown;
+  on?(event: 'error', listener: (error: Error) => void): unknown;
+  off?(event: 'error', listener: (error: Error) => void): unknown;
 }
 
 export const mysql2: Adapter<SqlHandle> = {
@@ -40,6 +47,11 @@ export const mysql2: Adapter<SqlHandle> = {
     if (has(client, 'promise', 'query')) {
       return unsupported(
         'This client of mysql2 uses callbacks. Pass pool.promise(), or create it with "mysql2/promise".',
+      );
+    }
+    if (has(client, 'query', 'batch', 'importFile')) {
+      return unsupported(
+        'This is a client of the driver mariadb, which Pawl knows only below Prisma, Knex and Sequelize. Pass a pool of mysql2/promise.',
       );
     }
     // Other libraries have a `getConnection` too, but not `releaseConnection` or the pool with callbacks.
@@ -76,11 +88,12 @@ export function mysqlPool(pool: MysqlPool): SqlHandle {
 /** The handle of anything that runs statements as a connection of `mysql2/promise` does. */
 export function mysqlConnection(client: Connection): SqlHandle {
   const { _pool: pool, config: settings } = client.connection ?? {};
-  const isOpen = async () => isInTransaction((await client.query('DO 0'))[0]) === true;
+  const isOpen = async () => isInTransaction((await client.query('DO 0'))?.[0]) === true;
   return {
     dialect: 'mysql',
     owner: pool ?? client,
     inTransaction: undefined,
+    isSingle: true,
     ...statements(client),
     ...(settings ? { source: () => ({ settings }) } : {}),
     transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
@@ -93,36 +106,48 @@ function ignore(): void {}
 /** What the server's answer says about the connection. Answers with rows say nothing. */
 function isInTransaction(answer: unknown): boolean | undefined {
   const last = Array.isArray(answer) ? answer.at(-1) : answer;
-  return last?.constructor?.name === 'ResultSetHeader' ? (last.serverStatus & 1) === 1 : undefined;
+  const isHeader =
+    typeof last?.serverStatus === 'number' && 'affectedRows' in last && 'warningStatus' in last;
+  return isHeader ? (last.serverStatus & 1) === 1 : undefined;
 }
 
 function statements(client: MysqlClient): SqlStatements {
+  type Answer = Row[] & { affectedRows?: number; insertId?: unknown };
   const query = async (text: string, values?: readonly unknown[]) =>
-    (await client.query(text, values && [...values]))[0];
+    (await client.query(text, values && [...values]))?.[0] as Answer;
   return {
-    rows: async (text, values) => (await query(text, values)) as Row[],
-    change: async (text, values) => ((await query(text, values)) as { affectedRows: number }).affectedRows,
+    rows: query,
+    change: async (text, values) => (await query(text, values))?.affectedRows ?? Number.NaN,
+    insertId: async (text) => (await query(text))?.insertId,
   };
 }
 
 async function transact<T>(
   connection: Connection,
-  body: (tx: unknown, inside: SqlStatements) => Promise<T>,
+  body: (tx: unknown, inside: SqlTransaction) => Promise<T>,
   guard: StatementGuard,
   onBroken: () => void,
 ): Promise<T> {
   // Without a listener, a connection that breaks while no query runs would end the process.
-  connection.on?.('error', ignore);
+  let lost: Error | undefined;
+  const onLost = (error: Error) => {
+    lost ??= error;
+  };
+  connection.on?.('error', onLost);
+  const sendPast = (text: string) => connection.query(text);
+  // The setting `completion_type` could begin another transaction, or close the connection.
+  const end = (text: string) => guard.send(text, () => sendPast(`${text} AND NO CHAIN NO RELEASE`));
   try {
-    await connection.query('START TRANSACTION');
-    const result = await body(guarded(connection, guard), statements(connection));
-    // The fence has committed. It must, because it resets a setting of the connection afterwards.
+    const isWatched = isInTransaction((await connection.query('START TRANSACTION'))?.[0]) === true;
+    const result = await body(guarded(connection, guard), { ...statements(connection), sendPast, isWatched });
+    if (lost !== undefined) throw lost;
+    await end('COMMIT');
     return result;
   } catch (error) {
-    await connection.query('ROLLBACK').catch(onBroken);
+    await end('ROLLBACK').catch(onBroken);
     throw error;
   } finally {
-    connection.off?.('error', ignore);
+    connection.off?.('error', onLost);
   }
 }
 

@@ -103,6 +103,7 @@ export function pgConnection(client: PostgresConnection): SqlHandle {
     dialect: 'postgres',
     owner: client,
     inTransaction: undefined,
+    isSingle: true,
     ...statements(client),
     transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
     surviveLoss: () => survive(client),
@@ -120,13 +121,14 @@ function survive(emitter: Pick<PostgresPool, 'on'>): void {
 
 function ignore(): void {}
 
-function statements(client: Pick<PostgresConnection, 'query'>): Required<SqlStatements> {
+function statements(client: Pick<PostgresConnection, 'query'>): SqlStatements {
   const query = (text: string, values?: readonly unknown[]) =>
     client.query(numbered(text, values), values && [...values]);
   return {
-    rows: async (text, values) => (await query(text, values)).rows,
-    change: async (text, values) => (await query(text, values)).rowCount ?? 0,
+    rows: async (text, values) => (await query(text, values))?.rows,
+    change: async (text, values) => (await query(text, values))?.rowCount ?? Number.NaN,
     script: (texts) => query(texts.join('; ')),
+    lastRows: async (texts) => [await query(texts.join('; '))].flat().at(-1)?.rows ?? [],
   };
 }
 

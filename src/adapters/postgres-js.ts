@@ -23,7 +23,7 @@ export type PostgresJsTransaction<D extends PostgresJs> = D['begin'] extends {
   ? S
   : never;
 
-interface Sql {
+export interface Sql {
   readonly options?: Options;
   begin<T>(mode: string, body: (tx: Sql) => Promise<T>): Promise<T>;
   unsafe(text: string, values?: unknown[]): PromiseLike<Row[] & { count: number | null }>;
@@ -50,13 +50,16 @@ export const postgresJs: Adapter<SqlHandle> = {
   name: 'postgres (postgres.js)',
   ended: /\bCONNECT(ION)?_(CLOSED|ENDED|DESTROYED|TIMEOUT)\b/,
   open(sql) {
-    if (typeof sql !== 'function' || !has<Sql>(sql, 'unsafe')) return undefined;
+    if (typeof sql !== 'function' || !has<Sql>(sql, 'unsafe', 'typed')) return undefined;
     const { options } = sql;
     return {
       dialect: 'postgres',
       owner: sql,
       // The result of `reserve` is a single connection.
       inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
+      noTransaction: has(sql, 'begin')
+        ? undefined
+        : 'A reserved connection of postgres.js 3 begins no transaction. Pass its client.',
       unfenceable: has(sql, 'savepoint') && !has(sql, 'begin') ? VERSION_3 : undefined,
       ...statements(sql),
       transaction: (body, guard) => transact(sql, body, guard),
@@ -99,13 +102,19 @@ async function transact<T>(
   return (await begun).result;
 }
 
-function statements(sql: Sql): SqlStatements {
+export function statements(sql: Pick<Sql, 'unsafe'>): SqlStatements {
   const query = async (text: string, values?: readonly unknown[]) =>
     sql.unsafe(numbered(text, values), [...(values ?? [])]);
   return {
     rows: query,
-    change: async (text, values) => (await query(text, values)).count ?? 0,
+    change: async (text, values) => (await query(text, values))?.count ?? Number.NaN,
     script: (texts) => query(texts.join('; ')),
+    async lastRows(texts) {
+      // For several statements, the answer can be a list of answers.
+      const answer = await query(texts.join('; '));
+      const last: unknown = answer?.at(-1);
+      return Array.isArray(last) ? last : answer;
+    },
   };
 }
 

@@ -1,12 +1,16 @@
+import { warnOnce } from '../warnings.ts';
 import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,
+  INSTALL_GUARD,
   numbered,
   otherDialect,
   type Row,
   type SqlDialect,
   type SqlHandle,
   type SqlStatements,
+  StatementRefused,
+  UNWATCHED,
 } from './sql.ts';
 
 /** A `PrismaClient`, or one of its transactions. */
@@ -27,24 +31,41 @@ interface Template {
 interface Operation {
   /** For raw statements: the text and its values, or a template. */
   readonly args: Template | [string | Template, ...unknown[]] | undefined;
+  readonly __internalParams?: { readonly transaction?: { readonly kind?: string } };
   query(args: unknown): Promise<unknown>;
+}
+
+interface Extensions {
+  readonly extension: { readonly name?: string; readonly query?: object };
+  readonly previous?: Extensions;
 }
 
 interface Client {
   readonly _activeProvider: string;
+  readonly _clientVersion?: string;
+  readonly _extensions?: { readonly head?: Extensions };
   readonly _originalClient: Client;
   readonly _engineConfig: {
     readonly adapter?: { readonly externalPool?: unknown; readonly config?: object };
   };
   $queryRawUnsafe(text: string, ...values: unknown[]): Promise<Row[]>;
   $executeRawUnsafe(text: string, ...values: unknown[]): Promise<number>;
-  $extends(extension: { query: { $allOperations(operation: Operation): Promise<unknown> } }): Client;
+  $extends(extension: {
+    name: string;
+    query: { $allOperations(operation: Operation): Promise<unknown> };
+  }): Client;
   $transaction<T>(body: (tx: Client) => Promise<T>, options: object): Promise<T>;
 }
+
+const OWN_EXTENSION = 'pawl';
+const MOVED =
+  'An extension of Prisma has moved a query into a transaction of its own, where the fence cannot protect it. Pass the client ' +
+  'without this extension. For row-level security, call set_config on tx as the first step of the work.';
 
 export const prisma: Adapter<SqlHandle> = {
   name: 'Prisma',
   ended: /\b(P1001|P1017|P2028|ConnectionClosed|SocketTimeout|4500[19]|45013)\b/,
+  version: { of: (client) => (client as Client)._clientVersion, newestMajor: 7 },
   unwrap(error) {
     type Meta = { driverAdapterError?: unknown; code?: unknown } | undefined;
     const { meta, originalCode, originalMessage, detail } = error;
@@ -58,20 +79,30 @@ export const prisma: Adapter<SqlHandle> = {
     const dialect = dialectNamed(client._activeProvider);
     if (dialect === undefined) return otherDialect('Prisma', client._activeProvider);
     const options = dialect === 'postgres' ? { isolationLevel: 'ReadCommitted' } : {};
+    const inTransaction = !has(client, '$connect');
+    const isExtended = hasQueryExtension(client._extensions?.head);
+    if (inTransaction && isExtended) {
+      warnOnce(
+        UNWATCHED,
+        'This transaction of Prisma has an extension for queries. If the extension calls $transaction, as those for row-level ' +
+          `security do, its queries run outside the fenced transaction. Use lease.transaction, which notices that. ${INSTALL_GUARD}`,
+      );
+    }
     return {
       dialect,
       owner: client._engineConfig,
-      inTransaction: !has(client, '$connect'),
+      inTransaction,
       ...statements(client, dialect),
       transaction(body, guard) {
-        const $allOperations = ({ args, query }: Operation) => {
+        const $allOperations = async ({ args, query, __internalParams: given }: Operation) => {
+          if (isExtended && given?.transaction?.kind === 'batch') throw new StatementRefused(MOVED);
           const raw = Array.isArray(args) ? args[0] : args;
           return guard.send(typeof raw === 'string' ? raw : (raw?.strings?.join('0') ?? ''), () =>
             query(args),
           );
         };
         return client
-          .$extends({ query: { $allOperations } })
+          .$extends({ name: OWN_EXTENSION, query: { $allOperations } })
           .$transaction((tx) => body(tx, statements(tx, dialect)), options);
       },
       outside: async (text) => client._originalClient.$executeRawUnsafe(text),
@@ -88,6 +119,12 @@ export const prisma: Adapter<SqlHandle> = {
     };
   },
 };
+
+/** Whether an extension of the user sees queries. Inside Pawl's own extension, it is watched already. */
+function hasQueryExtension(last: Extensions | undefined): boolean {
+  if (last === undefined || last.extension.name === OWN_EXTENSION) return false;
+  return last.extension.query !== undefined || hasQueryExtension(last.previous);
+}
 
 function statements(client: Client, dialect: SqlDialect): SqlStatements {
   const textOf = (text: string, values?: readonly unknown[]) =>

@@ -1,11 +1,15 @@
+import { warnOnce } from '../warnings.ts';
 import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,
+  INSTALL_GUARD,
   otherDialect,
   type Row,
   type SqlHandle,
   type SqlStatements,
+  type SqlTransaction,
   type StatementGuard,
+  UNWATCHED,
 } from './sql.ts';
 
 /** A `Sequelize`, or one of its transactions. */
@@ -20,12 +24,25 @@ export type SequelizeTransaction<D> = D extends { transaction(...args: never[]):
 interface Transaction {
   readonly sequelize: Database;
   readonly parent?: Transaction;
-  readonly finished?: string;
+  finished?: string | undefined;
+}
+
+/** The namespace of `Sequelize.useCLS`. */
+interface Namespace {
+  get(key: string): unknown;
+  set(key: string, value: unknown): unknown;
+  run(inside: (context: unknown) => void): unknown;
+}
+
+interface Class {
+  readonly version?: string;
+  readonly _cls?: Namespace;
 }
 
 interface Options {
   readonly transaction?: Transaction | null;
   readonly completesTransaction?: boolean;
+  readonly isPastGuard?: boolean;
 }
 
 interface Database {
@@ -42,6 +59,7 @@ interface Database {
 export const sequelize: Adapter<SqlHandle> = {
   name: 'Sequelize',
   ended: /has been called on this transaction/,
+  version: { of: (client) => classOf((client as Transaction).sequelize ?? client).version, newestMajor: 6 },
   unwrap: (error) => error.original,
   open(client) {
     const own = has<Transaction>(client, 'afterCommit', 'commit') ? client : null;
@@ -52,44 +70,119 @@ export const sequelize: Adapter<SqlHandle> = {
     if (dialect === 'sqlite' && (db.options.storage ?? ':memory:') === ':memory:')
       return unsupported('In memory, all transactions of Sequelize share one connection. Use a file.');
     // With `Sequelize.useCLS`, the instance itself stands for the transaction of the present call.
-    const cls = (db.constructor as { _cls?: { get(key: string): Transaction | undefined } })._cls;
-    const present = own ?? cls?.get('transaction') ?? null;
+    const { _cls: cls, version } = classOf(db);
+    const present = own ?? (cls?.get('transaction') as Transaction | undefined) ?? null;
     return {
       dialect,
       owner: db,
       inTransaction: present !== null && present.finished === undefined,
+      noTransaction: version?.startsWith('7.')
+        ? 'Pawl cannot watch a transaction of Sequelize 7. Begin it with sequelize.transaction, and call lease.fence(transaction) in it.'
+        : undefined,
       ...statements(db, present),
       transaction(body, guard) {
         watch(db);
-        return db.transaction(dialect === 'postgres' ? { isolationLevel: 'READ COMMITTED' } : {}, (tx) => {
-          guards.set(tx, guard);
-          guard.watch(tx, 'commit', () => 'COMMIT');
-          return body(tx, statements(db, tx));
-        });
+        const options = dialect === 'postgres' ? { isolationLevel: 'READ COMMITTED' } : {};
+        return db.transaction(options, (tx) => guarded(db, tx, guard, body));
       },
       outside: (text) => statements(db, null).change(text),
     };
   },
 };
 
+function classOf(db: object): Class {
+  return db.constructor as Class;
+}
+
 const guards = new WeakMap<Transaction, StatementGuard>();
 const watched = new WeakSet<Database>();
+/** The key under which the work's context of CLS has its {@link Work}. */
+const WORK = 'pawl.work';
+
+interface Work {
+  readonly tx: Transaction;
+  state: 'running' | 'done' | 'failed';
+}
+
+async function guarded<T>(
+  db: Database,
+  tx: Transaction,
+  guard: StatementGuard,
+  body: (tx: unknown, inside: SqlTransaction) => Promise<T>,
+): Promise<T> {
+  guards.set(tx, guard);
+  const work: Work = { tx, state: 'running' };
+  for (const method of ['commit', 'rollback']) {
+    const end = Reflect.get(tx, method);
+    Reflect.set(tx, method, async () => {
+      guard.check(method);
+      // After a deadlock, Sequelize rolls back by itself, and gives back the connection with the fence's settings.
+      if (work.state !== 'running') await end.call(tx);
+    });
+  }
+  const past = { transaction: tx, completesTransaction: true, isPastGuard: true, raw: true };
+  const run = () => body(tx, { ...statements(db, tx), sendPast: (text) => db.query(text, past) });
+  try {
+    const result = await inContext(classOf(db)._cls, work, run);
+    work.state = 'done';
+    return result;
+  } catch (error) {
+    work.state = 'failed';
+    throw error;
+  }
+}
+
+/** The hooks of the transaction stay outside this context, so a statement shows whether it belongs to the work. */
+function inContext<T>(cls: Namespace | undefined, work: Work, run: () => Promise<T>): Promise<T> {
+  if (cls === undefined) return run();
+  return new Promise((resolve) =>
+    cls.run(() => {
+      cls.set(WORK, work);
+      resolve(run());
+    }),
+  );
+}
 
 function watch(db: Database): void {
   if (watched.has(db)) return;
   watched.add(db);
-  db.addHook('beforeQuery', ({ transaction, completesTransaction }, query) => {
-    let root = transaction;
+  db.addHook('beforeQuery', ({ transaction, completesTransaction, isPastGuard }, query) => {
+    let root = transaction ?? lateOf(db);
     while (root?.parent) root = root.parent;
     const guard = root && guards.get(root);
-    if (!guard) return;
-    const { run } = query;
+    if (!root || !guard || isPastGuard) return;
+    const [{ run }, tx] = [query, root];
     query.run = (...args) => {
-      const send = () => run.apply(query, args);
-      // After its own COMMIT or ROLLBACK, Sequelize refuses further statements itself.
-      return completesTransaction ? guard.observe(args[0], send()) : guard.send(args[0], send);
+      if (completesTransaction && /^ROLLBACK TO /.test(args[0]))
+        return guard.observe(args[0], run.apply(query, args));
+      return guard.send(args[0], async () => {
+        const { finished } = tx;
+        // After a deadlock, Sequelize marks the transaction as finished, and would then never give back its connection.
+        return run.apply(query, args).catch((error) => {
+          if (databaseErrno(error) === DEADLOCK) tx.finished = finished;
+          throw error;
+        });
+      });
     };
   });
+}
+
+const DEADLOCK = 1213;
+
+function databaseErrno(error: unknown): unknown {
+  return (error as { original?: { errno?: unknown } })?.original?.errno;
+}
+
+/** After its end, CLS no longer adds the transaction to a statement. @returns the transaction of a failed work that goes on */
+function lateOf(db: Database): Transaction | undefined {
+  const work = classOf(db)._cls?.get(WORK) as Work | undefined;
+  if (work?.tx.sequelize !== db || work.state === 'running') return undefined;
+  if (work.state === 'failed') return work.tx;
+  warnOnce(
+    UNWATCHED,
+    `The work of a fenced transaction of Sequelize has sent a statement after its commit, which is not fenced. Await all statements. ${INSTALL_GUARD}`,
+  );
+  return undefined;
 }
 
 function statements(db: Database, transaction: Transaction | null): SqlStatements {
@@ -97,6 +190,6 @@ function statements(db: Database, transaction: Transaction | null): SqlStatement
     db.query(text, { type, transaction, replacements, raw: true, useMaster: true });
   return {
     rows: async (text, values) => (await query('SELECT', text, values)) as Row[],
-    change: async (text, values) => Number(await query('BULKUPDATE', text, values)),
+    change: async (text, values) => Number((await query('BULKUPDATE', text, values)) ?? Number.NaN),
   };
 }

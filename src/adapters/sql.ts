@@ -10,20 +10,36 @@ export type Row = Readonly<Record<string, unknown>>;
 export interface SqlStatements {
   /** Runs a statement that returns rows. */
   rows(text: string, values?: readonly unknown[]): Promise<readonly Row[]>;
-  /** Runs a statement that returns no rows. @returns the number of changed rows */
+  /** Runs a statement that returns no rows. @returns the number of changed rows; `NaN` if the library gives none */
   change(text: string, values?: readonly unknown[]): Promise<number>;
   /** Runs several statements in one round trip. Leave it out if the library cannot. */
   script?(texts: readonly string[]): Promise<unknown>;
+  /** Like `script`, and returns the rows of the last statement. */
+  lastRows?(texts: readonly string[]): Promise<readonly Row[]>;
+  /** Like `rows`, for the user's own tables: with the plugins that change results, which `rows` leaves out. */
+  userRows?(text: string, values?: readonly unknown[]): Promise<readonly Row[]>;
+  /** MySQL: runs an `INSERT`, and returns the insert id of the answer. That saves a round trip. */
+  insertId?(text: string): Promise<unknown>;
+  /** Postgres will end the transaction and its connection if it is idle for `idleMs`. Keeps the process alive if it does. */
+  surviveLoss?(idleMs: number): Promise<void> | void;
 }
 
 /** The fence's access to an open transaction. */
 export interface SqlTransaction extends SqlStatements {
   /** Runs a last statement and commits, in one round trip. Leave it out if the library commits. */
   commitAfter?(text: string): Promise<unknown>;
-  /** The library itself refuses to commit after a failed statement or a lost connection. That saves a round trip in Postgres. */
+  /** The library or its adapter notices by itself if the transaction has failed or ended. That saves round trips. */
   readonly isWatched?: boolean;
   /** Writes the changes that the library has collected, as the last step of the work. */
   flush?(): Promise<unknown>;
+  /**
+   * Runs a statement on the transaction's connection, past the guard and past the library's own checks. Give it if the library's
+   * `COMMIT` and `ROLLBACK` go through {@link StatementGuard.send}. Then the fence knows whether the commit was sent and answered.
+   * Without it, each error after the work counts as one of the commit, and on MySQL the fence commits before the library does.
+   */
+  sendPast?(text: string): PromiseLike<unknown>;
+  /** With `sendPast`: the library has hooks around its commit, which may send statements after the work. */
+  readonly hasHooks?: boolean;
 }
 
 /**
@@ -33,7 +49,7 @@ export interface SqlTransaction extends SqlStatements {
 export interface StatementGuard {
   /** Calls `send` if the statement may run, and learns from its result. Rejects otherwise. */
   send<T>(text: string, send: () => PromiseLike<T>): Promise<T>;
-  /** For a statement with which the library ends a savepoint or the transaction, and which cannot wait. Returns `sent`. */
+  /** For a statement with which the library ends a savepoint, and which cannot wait. Returns `sent`. */
   observe<T>(text: string, sent: Promise<T>): Promise<T>;
   /** For statements that give no promise. @throws if the statement may not run */
   check(text: string): void;
@@ -67,8 +83,12 @@ export interface SqlHandle<Tx = unknown> extends SqlStatements {
   readonly outside?: RunOutside;
   /** For a transaction: why `lease.fence` cannot protect it, and what to do instead. */
   readonly unfenceable?: string | undefined;
-  /** For a transaction: keeps the process alive if the server ends its connection, as Postgres does after the idle limit. */
-  surviveLoss?(): Promise<void> | void;
+  /** Why `transaction` cannot work, and what to do instead. */
+  readonly noTransaction?: string | undefined;
+  /** The client has one connection, and its transactions take turns. */
+  readonly isSingle?: boolean;
+  /** Any library can be behind the object, so its statements may run on several connections. */
+  readonly mayBePool?: boolean;
   /** How an engine opens connections of its own to the same database. */
   source?(): ConnectionSource | Unsupported;
 }
@@ -88,7 +108,7 @@ export interface ConnectionSource {
   protect?(): () => void;
 }
 
-/** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3`. */
+/** `DatabaseSync` of `node:sqlite`, or a database of `better-sqlite3` or `bun:sqlite`. */
 export interface SqliteDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): {
@@ -127,6 +147,14 @@ export function otherDialect(library: string, name: unknown): Unsupported {
     reason: `${library} works on Postgres, MySQL and SQLite, not on "${name}".`,
   };
 }
+
+/** The code of the warning for a setup in which statements can leave the fenced transaction without Pawl noticing. */
+export const UNWATCHED = 'PAWL_UNWATCHED_CLIENT';
+export const INSTALL_GUARD =
+  'A guard on the table refuses such a write: see "pawl fence install" in docs/fences.md.';
+
+/** The error of an adapter that refuses a statement. The fence gives it to the user as a `FenceUsageError`. */
+export class StatementRefused extends Error {}
 
 /** The error of an adapter if the client's only connection already has a transaction. */
 export class ConnectionBusy extends Error {

@@ -1,11 +1,11 @@
 import { type Adapter, around, has } from './adapter.ts';
 import type { Row, SqliteDatabase, SyncSqliteHandle } from './sql.ts';
 
-const RUNNING = new Set<PropertyKey>(['run', 'get', 'all', 'iterate']);
+const RUNNING = new Set<PropertyKey>(['run', 'get', 'all', 'iterate', 'values', Symbol.iterator]);
 
-/** The two libraries have the same methods. */
+/** The libraries have the same methods. `bun:sqlite` adds `run` and `query`, and its `get` gives `null` for no row. */
 export const sqlite: Adapter<SyncSqliteHandle> = {
-  name: 'node:sqlite, better-sqlite3',
+  name: 'node:sqlite, better-sqlite3, bun:sqlite',
   open(database) {
     if (!has<SqliteDatabase>(database, 'prepare', 'exec')) return undefined;
     return {
@@ -17,10 +17,12 @@ export const sqlite: Adapter<SyncSqliteHandle> = {
         Number((database.prepare(text).run(...(values as string[])) as { changes: unknown }).changes),
       guarded: (check) =>
         around(database, (method, [text], call) => {
-          if (method === 'exec') check(String(text));
-          if (method !== 'prepare') return call();
+          if (method === 'exec' || method === 'run') check(String(text));
+          if (method !== 'prepare' && method !== 'query') return call();
+          // In `bun:sqlite`, `raw` runs the statement. In `better-sqlite3` it sets a mode.
+          const isBun = has(database, 'query');
           return around(call() as object, (used, _args, run) => {
-            if (RUNNING.has(used)) check(String(text));
+            if (RUNNING.has(used) || (isBun && used === 'raw')) check(String(text));
             return run();
           });
         }),

@@ -57,7 +57,7 @@ export const typeorm: Adapter<SqlHandle> = {
       };
       return {
         rows: async (text, values) => (await query(text, values)).records,
-        change: async (text, values) => (await query(text, values)).affected ?? 0,
+        change: async (text, values) => (await query(text, values)).affected ?? Number.NaN,
       };
     };
     const pool = openDriver(source.driver.master ?? source.driver.pool?.promise?.()) as SqlHandle | undefined;
@@ -69,8 +69,11 @@ export const typeorm: Adapter<SqlHandle> = {
       // A runner of its own is released at the end, and then refuses statements.
       transaction: (body, guard) =>
         source.manager.transaction(...(dialect === 'postgres' ? ['READ COMMITTED'] : []), (tx) => {
-          guard.watch(tx.queryRunner ?? {}, 'query', String);
-          return body(tx, statements(tx.queryRunner));
+          const runner = tx.queryRunner as Runner;
+          const { query } = runner;
+          const sendPast = (text: string) => query.call(runner, text, undefined, true);
+          guard.watch(runner, 'query', String);
+          return body(tx, { ...statements(runner), sendPast, hasHooks: true });
         }),
       outside: (text) => statements(undefined).change(text),
       ...(pool?.source === undefined ? {} : { source: pool.source }),

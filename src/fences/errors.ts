@@ -272,7 +272,7 @@ export class WriteUnknownError extends FenceError {
   constructor(resource: string, cause: unknown) {
     super(
       resource,
-      `"${resource}" may have been written or not, because the answer was lost (${messageOf(cause)}). Read it before you write again.`,
+      `"${resource}" may have been written or not, because the answer was lost (${messageOf(cause)}). Read it through the fence before you write again.`,
       { cause },
     );
   }

@@ -1,7 +1,11 @@
+import { databaseError } from '../adapters/errors.ts';
 import { ConnectionBusy, type SqlHandle, type SqlStatements, type StatementGuard } from '../adapters/sql.ts';
-import { firstText } from './sql.ts';
+import { commitFailure } from './commit.ts';
+import { NO_SUCH_SAVEPOINT } from './mysql/client.ts';
+import { firstText, unreadable } from './sql.ts';
+import { surroundings } from './surrounding.ts';
 
-/** No statement of a user runs in these transactions. */
+/** Pawl's own statements need no guard. */
 const UNGUARDED: StatementGuard = {
   send: async (_text, send) => send(),
   observe: (_text, sent) => sent,
@@ -11,40 +15,54 @@ const UNGUARDED: StatementGuard = {
 };
 
 /**
- * Runs Pawl's own statements in MySQL, and commits them whatever `autocommit` and `completion_type` say. Inside the user's
- * transaction, it commits nothing.
+ * Runs Pawl's own statements in MySQL so that they are committed when this resolves, whatever the connection's `autocommit`. Use
+ * it for reads too, which would leave a snapshot open. Inside the user's transaction, it commits nothing.
  *
- * @param step gets `isOwn: false` inside the user's transaction
+ * @param run gets `isOwn: false` if its statements are part of the user's transaction
+ * @throws what `run` throws; WriteUnknownError if the answer to the commit is lost
  */
 export async function ownWrite<T>(
   resource: string,
   handle: SqlHandle,
-  step: (db: SqlStatements, isOwn: boolean) => Promise<T>,
+  run: (sql: SqlStatements, isOwn: boolean) => Promise<T>,
 ): Promise<T> {
-  if (handle.inTransaction === true) return step(handle, false);
-  // An object with only `query` may send each statement on another connection, so it gets no transaction without need.
-  if (handle.inTransaction === undefined && (await hasAutocommit(resource, handle)))
-    return step(handle, !(await keepsSavepoint(handle)));
-  return handle
-    .transaction(async (_tx, inside) => {
-      const result = await step(inside, true);
-      await inside.change('COMMIT AND NO CHAIN NO RELEASE');
-      return result;
-    }, UNGUARDED)
-    .catch((error) => (error instanceof ConnectionBusy ? step(handle, false) : Promise.reject(error)));
+  if (handle.inTransaction === true) return run(handle, false);
+  const avoidsTransaction = handle.mayBePool || handle.noTransaction !== undefined;
+  if (avoidsTransaction && (await hasAutocommit(resource, handle)))
+    return run(handle, !(await isInTransaction(handle)));
+  // A single connection would wait for its turn behind the fenced transaction whose work this is.
+  const isInWork =
+    handle.isSingle && surroundings(handle.dialect, []).some(({ owner }) => owner === handle.owner);
+  if (isInWork && (await isInTransaction(handle))) return run(handle, false);
+  let done: { readonly value: T } | undefined;
+  let failure: { readonly error: unknown } | undefined;
+  try {
+    await handle.transaction(async (_tx, inside) => {
+      try {
+        done = { value: await run(inside, true) };
+      } catch (error) {
+        // A library may replace this error with that of its rollback.
+        failure = { error };
+        throw error;
+      }
+    }, UNGUARDED);
+  } catch (error) {
+    if (error instanceof ConnectionBusy) return run(handle, false);
+    throw done === undefined ? (failure?.error ?? error) : commitFailure(resource, error);
+  }
+  if (done === undefined) throw failure?.error ?? unreadable(resource, 'the client began no transaction');
+  return done.value;
 }
 
 async function hasAutocommit(resource: string, db: SqlStatements): Promise<boolean> {
-  return firstText(resource, await db.rows("SELECT CONCAT('is ', @@autocommit + 0) AS setting")) !== 'is 0';
+  return firstText(resource, await db.rows("SELECT CONCAT('is ', @@autocommit + 0) AS setting")) === 'is 1';
 }
 
-/** With `autocommit`, a savepoint outlives its statement only in an open transaction. */
-function keepsSavepoint(db: SqlStatements): Promise<boolean> {
-  return db
-    .change('SAVEPOINT pawl_own')
-    .then(() => db.change('RELEASE SAVEPOINT pawl_own'))
-    .then(
-      () => true,
-      () => false,
-    );
+/** A savepoint ends with its transaction. Outside of one, it ends at once. */
+export async function isInTransaction(connection: SqlStatements): Promise<boolean> {
+  await connection.change('SAVEPOINT pawl_probe');
+  return connection.change('RELEASE SAVEPOINT pawl_probe').then(
+    () => true,
+    (error) => databaseError(error).errno !== NO_SUCH_SAVEPOINT && Promise.reject(error),
+  );
 }

@@ -1,34 +1,37 @@
 import { databaseError, isConnectionError } from '../adapters/errors.ts';
-import { ConnectionBusy, type SqlHandle, type SqlTransaction } from '../adapters/sql.ts';
+import { ConnectionBusy, type SqlHandle, type SqlTransaction, StatementRefused } from '../adapters/sql.ts';
 import type { Checks } from './bearer.ts';
-import { FenceError, FenceUsageError, TransactionEndedError, WriteUnknownError } from './errors.ts';
-import { Guard } from './statement-guard.ts';
-import { nested, surroundings, within } from './surrounding.ts';
+import { Commit, type CommitSteps } from './commit.ts';
+import { FenceError, FenceUsageError, TransactionEndedError } from './errors.ts';
+import { type FenceCall, fencedAbove } from './fence-calls.ts';
+import { Guard, type GuardRules } from './statement-guard.ts';
+import { aroundWork, callerOf, nested, surroundings, within } from './surrounding.ts';
 
 /** What a dialect sends in one fenced transaction. */
-export interface Steps {
+export interface Steps extends Omit<GuardRules, 'caller'>, CommitSteps {
   /** Runs before the transaction begins. */
   prepare?(): Promise<void>;
   /** Whether a check would wait for another transaction. Does not wait itself. */
   wouldWait(inside: SqlTransaction, resource: string): Promise<boolean>;
+  /** Whether the transaction of an earlier `lease.fence` is still open. */
+  isOpen?(inside: SqlTransaction, call: FenceCall): Promise<boolean>;
+  /** Where equal tokens share the fence: keeps the transaction from waiting long for the rows of that of `lease.fence`. */
+  limitWaiting?(inside: SqlTransaction): Promise<unknown>;
+  /** Finds out how another connection can end a statement of this transaction. @returns a function that does so */
+  interruption?(inside: SqlTransaction): Promise<() => Promise<unknown>>;
   /** Checks the tokens. */
   check(inside: SqlTransaction): Promise<void>;
-  /** Whether the database may have rolled back the transaction because of this error, and goes on without one. */
-  isFatal(error: unknown): boolean;
-  /**
-   * Makes sure that the transaction is intact after the work. The library commits next.
-   *
-   * @param commit runs a commit that the dialect sends itself
-   */
-  finish(inside: SqlTransaction, commit: (sent: Promise<unknown>) => Promise<void>): Promise<void>;
-  /** Runs after an error, before the library rolls back. */
+  /** Makes sure that the transaction is intact after the work. */
+  finish(inside: SqlTransaction, commit: Commit): Promise<void>;
+  /** Runs after an error, before the library rolls back. No statement of the work is under way, except in Postgres. */
   abandon?(inside: SqlTransaction): Promise<void>;
 }
 
 /**
  * Checks the tokens and runs `work`, in one transaction of the user's library.
  *
- * @throws what `work` throws; errors of the check; TransactionEndedError, WriteUnknownError, FenceUsageError
+ * @throws what `work` or a hook of the library throws; errors of the check; TransactionEndedError, WriteUnknownError,
+ *   FenceUsageError
  */
 export async function sqlTransaction<T>(
   handle: SqlHandle,
@@ -36,21 +39,24 @@ export async function sqlTransaction<T>(
   checks: Checks,
   work: (tx: unknown) => T,
 ): Promise<Awaited<T>> {
-  const [{ resource }] = checks;
+  const [{ resource, signal }] = checks;
   const shared = sharedWithOuter(handle, checks);
   if (handle.inTransaction === true) throw alreadyOpen(resource);
-  const guard = new Guard(resource, handle.dialect, steps.isFatal);
-  let isFinished = false;
-  let isCommitted = false;
-  const commit = async (sent: Promise<unknown>) => {
-    await sent.catch((error) => Promise.reject(commitFailure(resource, error)));
-    isCommitted = true;
-  };
+  if (handle.noTransaction !== undefined) throw new FenceUsageError(resource, handle.noTransaction);
+  const guard = new Guard(resource, handle.dialect, { ...steps, caller: () => callerOf(checks) });
+  const commit = new Commit(checks, steps);
 
   const body = async (tx: unknown, given: SqlTransaction): Promise<Awaited<T>> => {
     const inside = guard.unguarded(given);
+    let interrupt = () => {};
     try {
-      for (const name of shared) if (await steps.wouldWait(inside, name)) throw nested(name);
+      await refuseNested(handle, steps, inside, checks, shared);
+      if (signal !== undefined && !handle.isSingle && steps.interruption !== undefined) {
+        const run = await steps.interruption(inside);
+        interrupt = () => void run().catch(() => {});
+        signal.addEventListener('abort', interrupt);
+      }
+      signal?.throwIfAborted();
       await steps.check(inside);
       const result = await within(handle, checks, () =>
         guard.during(async () => {
@@ -59,13 +65,20 @@ export async function sqlTransaction<T>(
           return { value };
         }),
       );
+      signal?.throwIfAborted();
       await steps.finish(inside, commit);
-      isFinished = true;
+      commit.allow();
       return result.value;
     } catch (error) {
-      const failure = await failureInside(resource, error, inside);
+      // An interrupted statement fails with an error of its own.
+      const isGivenUp = signal?.aborted && !(error instanceof FenceError);
+      const failure = isGivenUp ? signal.reason : await failureInside(resource, error, inside);
       await steps.abandon?.(inside).catch(() => {});
       throw failure;
+    } finally {
+      signal?.removeEventListener('abort', interrupt);
+      if (given.sendPast !== undefined)
+        guard.awaitEnd(commit.byLibrary(given.sendPast, given.hasHooks === true));
     }
   };
 
@@ -74,20 +87,21 @@ export async function sqlTransaction<T>(
   let failure: { readonly error: unknown } | undefined;
   try {
     await steps.prepare?.();
-    await handle.transaction((tx, inside) => {
-      running = body(tx, inside);
-      return running;
-    }, guard);
+    await aroundWork(handle, checks, () =>
+      handle.transaction((tx, inside) => {
+        running = body(tx, inside);
+        return running;
+      }, guard),
+    );
   } catch (error) {
-    failure = { error };
+    if (error instanceof ConnectionBusy) throw alreadyOpen(resource);
+    failure = commit.failureFor(error);
   }
   guard.release();
-  const gaveUpEarly = !isFinished;
-  if (running === undefined) throw failureBeforeCommit(resource, failure?.error);
+  if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
   const result = await running;
-  if (failure === undefined || (isCommitted && isConnectionError(failure.error))) return result;
-  if (isCommitted) throw failure.error;
-  throw gaveUpEarly ? failureBeforeCommit(resource, failure.error) : commitFailure(resource, failure.error);
+  if (failure !== undefined) throw failure.error;
+  return result;
 }
 
 /**
@@ -98,15 +112,31 @@ export async function sqlTransaction<T>(
 function sharedWithOuter(handle: SqlHandle, checks: Checks): string[] {
   return surroundings(handle.dialect, checks).flatMap(({ owner, shared }) => {
     // SQLite, and a single connection, have one transaction at a time.
-    const isSingle = handle.dialect === 'sqlite' || handle.inTransaction === undefined;
+    const isSingle = handle.dialect === 'sqlite' || handle.isSingle || handle.inTransaction === undefined;
     if (owner === handle.owner && (shared.length > 0 || isSingle))
       throw nested(shared[0] ?? checks[0].resource);
     return shared;
   });
 }
 
+/** @throws FenceUsageError if the database shows that this transaction would wait for one of its caller */
+async function refuseNested(
+  { dialect }: SqlHandle,
+  { wouldWait, isOpen, limitWaiting }: Steps,
+  inside: SqlTransaction,
+  checks: Checks,
+  shared: readonly string[],
+): Promise<void> {
+  for (const name of shared) if (await wouldWait(inside, name)) throw nested(name);
+  const fenced = isOpen && (await fencedAbove(dialect, checks, (call) => isOpen(inside, call)));
+  if (fenced === undefined) return;
+  if (limitWaiting === undefined || (await wouldWait(inside, fenced))) throw nested(fenced);
+  await limitWaiting(inside);
+}
+
 /** The work may have lost a connection of its own, so only the transaction's connection can tell whether it has ended. */
 async function failureInside(resource: string, error: unknown, inside: SqlTransaction): Promise<unknown> {
+  if (error instanceof StatementRefused) return new FenceUsageError(resource, error.message);
   if (error instanceof FenceError || !isConnectionError(error)) return error;
   return inside.change('SELECT 1').then(
     () => error,
@@ -118,18 +148,11 @@ async function failureInside(resource: string, error: unknown, inside: SqlTransa
   );
 }
 
-function failureBeforeCommit(resource: string, error: unknown): unknown {
-  if (error instanceof ConnectionBusy) return alreadyOpen(resource);
-  return isConnectionError(error) ? new TransactionEndedError(resource, error) : error;
-}
-
-/** Only an answer of the database shows that a failed commit has not happened. */
-function commitFailure(resource: string, error: unknown): unknown {
-  const { code, errno } = databaseError(error);
-  // Postgres ended the idle transaction before the commit arrived.
-  if (code === '25P03') return new TransactionEndedError(resource, error);
-  const isAnswer = errno > 0 || /^(\d|F0|HV|P[02W]|XX|SQLITE|ERR_SQLITE)/.test(code);
-  return isAnswer && !isConnectionError(error) ? error : new WriteUnknownError(resource, error);
+function neverBegun(resource: string): FenceUsageError {
+  return new FenceUsageError(
+    resource,
+    `The client for "${resource}" began no transaction, so the work did not run. If it is a mock, test on a real database.`,
+  );
 }
 
 function alreadyOpen(resource: string): FenceUsageError {

@@ -1,6 +1,7 @@
 import type { Row, SqlStatements } from '../adapters/sql.ts';
+import { warnOnce } from '../warnings.ts';
 import type { Claim } from './bearer.ts';
-import { FenceUsageError } from './errors.ts';
+import { FenceUsageError, WriteUnknownError } from './errors.ts';
 import { staleToken } from './stale-token.ts';
 
 /** The default table for the tokens of a fence, in SQLite and MySQL. */
@@ -98,13 +99,45 @@ export function unreadable(resource: string, why: string): FenceUsageError {
   );
 }
 
+export function unconfirmed(resource: string): FenceUsageError {
+  return unreadable(
+    resource,
+    'the database did not answer with the token. Pass a client that sends each statement and returns its rows',
+  );
+}
+
+/**
+ * The number of rows that a write has changed.
+ *
+ * @throws WriteUnknownError if the client gave none, because the write may have happened
+ */
+export function changedRows(resource: string, count: unknown): number {
+  if (Number.isInteger(count) || typeof count === 'bigint') return Number(count);
+  throw new WriteUnknownError(resource, new Error('the client gave no number of changed rows'));
+}
+
+/** @param place the table or schema of the fence */
+export function warnOfLostTokens(place: string): void {
+  warnOnce(
+    'PAWL_FENCE_TOKENS_GONE',
+    `The fence in ${place} has lost its tokens, because its table was emptied, dropped, or copied without rows. It works again, ` +
+      'but cannot refuse a holder from before that. Outside of tests, leave its tables out of clean-ups and schema tools.',
+  );
+}
+
 /** A text in hexadecimal digits. Libraries replace `?`, `$1` or `:id` even in quotes, and leave digits alone. */
 export function hex(text: string): string {
   return Buffer.from(text, 'utf8').toString('hex');
 }
 
-/** Runs statements one after the other, in one round trip if the client can. */
-export async function runAll(client: SqlStatements, texts: readonly string[]): Promise<void> {
+/** Runs statements one after the other, in one round trip if the client can. @returns the rows of `last` */
+export async function rowsAfter(
+  client: SqlStatements,
+  texts: readonly string[],
+  last: string,
+): Promise<readonly Row[]> {
+  if (client.lastRows !== undefined) return client.lastRows([...texts, last]);
   if (client.script !== undefined) await client.script(texts);
   else for (const text of texts) await client.change(text);
+  return client.rows(last);
 }

@@ -1,6 +1,25 @@
 import type { SqlDialect, SqlTransaction, StatementGuard } from '../adapters/sql.ts';
 import { FenceUsageError } from './errors.ts';
-import { endsTransaction, isRollbackToSavepoint } from './statement-kinds.ts';
+import { endsTransaction, isOrdinary, isRollbackToSavepoint } from './statement-kinds.ts';
+
+/** What a guard needs to know of its transaction. */
+export interface GuardRules {
+  /** Whether the database may have rolled back the transaction because of this error, and goes on without one. */
+  isFatal(error: unknown): boolean;
+  /** Runs before each statement that might end the transaction unseen. Not in Postgres, where none can. */
+  beforeUnusual?(): Promise<unknown>;
+  /** Whose code is running. */
+  caller(): 'work' | 'library' | undefined;
+}
+
+/** How the transaction of a library ends whose COMMIT and ROLLBACK pass the guard. */
+export interface Ending {
+  /** Whether the library's hooks may send statements after the work. */
+  readonly hasHooks: boolean;
+  /** @param stopped why the transaction may not commit */
+  commit<T>(send: () => PromiseLike<T>, stopped: Error | undefined): Promise<T>;
+  rollback<T>(send: () => PromiseLike<T>): Promise<T>;
+}
 
 /**
  * Stands between the work and its connection. After a transaction has ended, the database would commit each further statement by
@@ -12,20 +31,21 @@ import { endsTransaction, isRollbackToSavepoint } from './statement-kinds.ts';
 export class Guard implements StatementGuard {
   readonly #resource: string;
   readonly #dialect: SqlDialect;
-  readonly #isFatal: (error: unknown) => boolean;
+  readonly #rules: GuardRules;
   readonly #unwatch: (() => void)[] = [];
-  #phase: 'checking' | 'working' | 'over' = 'checking';
+  /** `ending`: the work is over, and the library has not yet committed or rolled back. */
+  #phase: 'checking' | 'working' | 'ending' | 'over' = 'checking';
+  #ending: Ending | undefined;
   /** The statement that the fence itself is sending. */
   #own: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
   /** Why the work may send nothing more. */
   #stopped: FenceUsageError | undefined;
 
-  /** @param isFatal whether the database may have rolled back the transaction because of this error */
-  constructor(resource: string, dialect: SqlDialect, isFatal: (error: unknown) => boolean) {
+  constructor(resource: string, dialect: SqlDialect, rules: GuardRules) {
     this.#resource = resource;
     this.#dialect = dialect;
-    this.#isFatal = isFatal;
+    this.#rules = rules;
   }
 
   /** Runs the work, and waits for the statements that it has not awaited. @throws also if the transaction has ended meanwhile */
@@ -42,6 +62,12 @@ export class Guard implements StatementGuard {
     }
   }
 
+  /** From now on, the library ends the transaction. */
+  awaitEnd(ending: Ending): void {
+    this.#phase = 'ending';
+    this.#ending = ending;
+  }
+
   /** The same transaction, for statements of the fence. Some libraries pass them through the guard too. */
   unguarded(inside: SqlTransaction): SqlTransaction {
     const change = (text: string) => {
@@ -56,18 +82,22 @@ export class Guard implements StatementGuard {
   /** Called when the library has ended the transaction. Leaves its objects as they were. */
   release(): void {
     this.#phase = 'over';
+    this.#ending = undefined;
     for (const unwatch of this.#unwatch.splice(0)) unwatch();
   }
 
   check(text: string): void {
-    if (this.#phase === 'checking' || text === this.#own) return;
-    if (this.#phase === 'over') throw usedAfterEnd(this.#resource);
-    if (this.#stopped !== undefined && !isRollbackToSavepoint(text)) throw this.#stopped;
+    if (this.#phase === 'checking' || text === this.#own || this.#isEnd(text)) return;
+    const isHook = this.#ending?.hasHooks === true && this.#rules.caller() === 'library';
+    if (this.#phase !== 'working' && !isHook) throw usedAfterEnd(this.#resource);
+    if (this.#phase === 'over') return;
+    if (this.#stopped !== undefined && !isRollbackToSavepoint(text, this.#dialect)) throw this.#stopped;
     if (endsTransaction(text, this.#dialect)) throw wouldEnd(this.#resource, this.#dialect);
   }
 
   async send<T>(text: string, send: () => PromiseLike<T>): Promise<T> {
-    if (this.#dialect === 'postgres' || this.#phase !== 'working') {
+    if (this.#ending !== undefined && this.#isEnd(text)) return this.#end(this.#ending, text, send);
+    if (this.#dialect === 'postgres' || this.#phase === 'checking' || this.#phase === 'over') {
       this.check(text);
       return send();
     }
@@ -87,11 +117,16 @@ export class Guard implements StatementGuard {
     const watched = (...args: [A, ...unknown[]]) => {
       const text = textOf(args[0]);
       const send = () => original.apply(object, args);
-      if (this.#phase === 'working' || text === this.#own || !endsTransaction(text, this.#dialect))
-        return this.send(text, send);
-      // The library ends its transaction.
+      const isUnseenEnd = () =>
+        this.#phase !== 'working' &&
+        this.#ending === undefined &&
+        text !== this.#own &&
+        endsTransaction(text, this.#dialect);
+      const isEnd = this.#isEnd(text);
+      if (!isEnd && !isUnseenEnd()) return this.send(text, send);
+      const sent = isEnd ? this.send(text, send) : send();
       if (isShared) this.release();
-      return send();
+      return sent;
     };
     Object.defineProperty(object, method, { value: watched, configurable: true, writable: true });
     this.#unwatch.push(() =>
@@ -103,15 +138,38 @@ export class Guard implements StatementGuard {
     this.#stopped = endedEarly(this.#resource);
   }
 
+  /** Whether this is the library's own COMMIT or ROLLBACK. */
+  #isEnd(text: string): boolean {
+    if (this.#phase !== 'ending' || this.#rules.caller() === 'work') return false;
+    return /^(commit|rollback)\b/i.test(text) && !isRollbackToSavepoint(text, this.#dialect);
+  }
+
+  async #end<T>(ending: Ending, text: string, send: () => PromiseLike<T>): Promise<T> {
+    this.#phase = 'over';
+    await this.#last;
+    if (/^rollback/i.test(text)) return ending.rollback(send);
+    return ending.commit(send, this.#stopped).catch((error) => {
+      // The library may roll back, or try again.
+      if (this.#ending !== undefined) this.#phase = 'ending';
+      throw error;
+    });
+  }
+
   async #sendInTurn<T>(text: string, send: () => PromiseLike<T>): Promise<T> {
     this.check(text);
     try {
+      if (
+        this.#rules.beforeUnusual !== undefined &&
+        this.#phase === 'working' &&
+        !isOrdinary(text, this.#dialect)
+      )
+        await this.#rules.beforeUnusual();
       const result = await send();
       // The savepoint still exists, so the transaction does.
-      if (isRollbackToSavepoint(text)) this.#stopped = undefined;
+      if (isRollbackToSavepoint(text, this.#dialect)) this.#stopped = undefined;
       return result;
     } catch (error) {
-      if (this.#isFatal(error)) this.#stopped ??= rolledBack(this.#resource, error);
+      if (this.#rules.isFatal(error)) this.#stopped ??= rolledBack(this.#resource, error);
       throw error;
     }
   }

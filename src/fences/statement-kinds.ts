@@ -1,39 +1,45 @@
 import type { SqlDialect } from '../adapters/sql.ts';
+import { headsOf } from './statement-heads.ts';
 
-/** Comments, and texts and names in quotes. MySQL runs what stands in a comment that begins with `/*!`. */
-const QUOTED: Readonly<Record<SqlDialect, RegExp>> = {
-  postgres:
-    /--.*|\/\*[\s\S]*?\*\/|\be'(?:[^'\\]|\\[\s\S]|'')*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$)[\s\S]*?\1/gi,
-  mysql: /(?:--\s|#).*|\/\*M?!\d*|\/\*[\s\S]*?\*\/|'(?:[^'\\]|\\[\s\S])*'|"(?:[^"\\]|\\[\s\S])*"|`[^`]*`/g,
-  sqlite: /--.*|\/\*[\s\S]*?\*\/|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]/g,
-};
-
-const TO_SAVEPOINT = String.raw`\s+(?:(?:work|transaction)\s+)?to\b`;
-const EVERYWHERE = `begin|commit|rollback(?!${TO_SAVEPOINT})`;
+const TO_SAVEPOINT = ' (?:(?:work|transaction) )?to';
+const EVERYWHERE = `begin|commit|rollback(?!${TO_SAVEPOINT} )`;
+const starting = (words: string) => new RegExp(`^(?:${words}) `);
 
 /** How the statements begin that start or end a transaction. For MySQL, see "Statements That Cause an Implicit Commit" in its manual. */
-const STARTS: Readonly<Record<SqlDialect, string>> = {
-  postgres: String.raw`${EVERYWHERE}|end|abort|(?:start|prepare)\s+transaction`,
-  mysql:
-    String.raw`${EVERYWHERE}|start|xa|(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary|\s+prepare)|alter|rename|truncate|grant|revoke|` +
-    String.raw`lock|flush|reset|(?:un)?install|(?:analyze|check|optimize|repair)(?:\s+\w+)?\s+tables?|set\s[^;]*\bautocommit|set\s+password`,
-  sqlite: `${EVERYWHERE}|end`,
+const ENDING: Readonly<Record<SqlDialect, RegExp>> = {
+  postgres: starting(`${EVERYWHERE}|end|abort|(?:start|prepare) transaction`),
+  mysql: starting(
+    `${EVERYWHERE}|start|xa|(?:create|drop)(?! (?:or replace )?temporary| prepare)|alter|rename|truncate|grant|revoke|` +
+      String.raw`lock|flush|reset|(?:un)?install|(?:analyze|check|optimize|repair)(?: \w+)? tables?|set (?:.* )?autocommit|set password`,
+  ),
+  sqlite: starting(`${EVERYWHERE}|end`),
 };
-
-const atStart = (dialect: SqlDialect) => new RegExp(String.raw`(?:^|;)\s*(?:${STARTS[dialect]})\b`, 'i');
-const AT_START = { postgres: atStart('postgres'), mysql: atStart('mysql'), sqlite: atStart('sqlite') };
-/** Most texts are one statement that begins with an ordinary word. */
-const ORDINARY = /^\s*(?:select|insert|update|delete|with)\b[^;]*;?\s*$/i;
 /** The body of a trigger or function has statements, and ends with `; END`. */
-const BODY = /\b(?:begin\s+atomic|create\s+(?:temp\w*\s+)?trigger\b[^;]*?\bbegin)\b[\s\S]*?;\s*end\b/gi;
-const ROLLBACK_TO = new RegExp(String.raw`^\s*rollback${TO_SAVEPOINT}[^;]*;?\s*$`, 'i');
+const OPENS_BODY = starting(
+  String.raw`create (?:.* )?begin atomic|create (?:temp\w* )?trigger (?:.* )?begin`,
+);
+const ROLLBACK_TO = starting(`rollback${TO_SAVEPOINT}`);
+const ORDINARY = starting('select|insert|update|delete|replace|with');
 
 /** Whether one of the statements in `text` begins or ends a transaction. This finds mistakes, not attacks. */
 export function endsTransaction(text: string, dialect: SqlDialect): boolean {
-  if (ORDINARY.test(text)) return false;
-  return AT_START[dialect].test(text.replace(QUOTED[dialect], ' ').replace(BODY, 'body'));
+  let isInBody = false;
+  for (const head of headsOf(text, dialect)) {
+    if (isInBody) isInBody = !head.startsWith('end ');
+    else if (ENDING[dialect].test(head)) return true;
+    else isInBody = OPENS_BODY.test(head);
+  }
+  return false;
 }
 
-export function isRollbackToSavepoint(text: string): boolean {
-  return ROLLBACK_TO.test(text);
+export function isRollbackToSavepoint(text: string, dialect: SqlDialect): boolean {
+  if (!/^\s*rollback\b/i.test(text)) return false;
+  const [head = '', second] = headsOf(text, dialect);
+  return second === undefined && ROLLBACK_TO.test(head);
+}
+
+/** Whether `text` only reads and writes rows. Any other statement, such as `CALL`, might end the transaction unseen. */
+export function isOrdinary(text: string, dialect: SqlDialect): boolean {
+  for (const head of headsOf(text, dialect)) if (!ORDINARY.test(head)) return false;
+  return true;
 }

@@ -14,6 +14,8 @@ interface Frame {
   readonly client: Client;
   readonly checks: readonly Check[];
   readonly outer: Frame | undefined;
+  /** Set for the code of the library around the work, which includes its hooks. */
+  readonly isLibrary?: boolean;
   isOpen: boolean;
 }
 
@@ -21,15 +23,30 @@ const frames = new AsyncLocalStorage<Frame>();
 let openTransactions = 0;
 
 /** Runs the work of a transaction, so that {@link surroundings} lists the transaction. */
-export async function within<T>(
+export function within<T>(client: Client, checks: readonly Check[], work: () => Promise<T>): Promise<T> {
+  return inFrame({ client, checks, outer: frames.getStore(), isOpen: true }, work);
+}
+
+/** Runs a library's transaction, so that {@link callerOf} can tell its hooks from the work. */
+export function aroundWork<T>(
   client: Client,
   checks: readonly Check[],
-  work: () => Promise<T>,
+  transaction: () => Promise<T>,
 ): Promise<T> {
-  const own = { client, checks, outer: frames.getStore(), isOpen: true };
+  return inFrame({ client, checks, outer: frames.getStore(), isOpen: false, isLibrary: true }, transaction);
+}
+
+/** Whose code is running, for the transaction with these checks. `undefined` for all other code. */
+export function callerOf(checks: readonly Check[]): 'work' | 'library' | undefined {
+  let frame = frames.getStore();
+  while (frame !== undefined && frame.checks !== checks) frame = frame.outer;
+  return frame && (frame.isLibrary ? 'library' : 'work');
+}
+
+async function inFrame<T>(own: Frame, run: () => Promise<T>): Promise<T> {
   openTransactions += 1;
   try {
-    return await frames.run(own, work);
+    return await frames.run(own, run);
   } finally {
     own.isOpen = false;
     if (--openTransactions === 0) disableStorage(frames);
@@ -54,7 +71,7 @@ export function surroundings(
   return found;
 }
 
-function isBehind(inner: Check, outer: Check): boolean {
+export function isBehind(inner: Check, outer: Check): boolean {
   const tokenOf = (bearer: Bearer) => (typeof bearer === 'object' ? bearer?.token : bearer);
   const [own, other] = [tokenOf(inner.bearer), tokenOf(outer.bearer)];
   const isLower = typeof own === 'bigint' && typeof other === 'bigint' && own < other;

@@ -298,13 +298,12 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     await own.raise(pool, resource, 2n);
   });
 
-  it('a table without its first row, as after a crash in migrate, is reported, and transaction completes it', async () => {
+  it('a table without its first row, as after a crash in migrate, gets it from the next check', async () => {
     const own = mysqlFence({ table: 'half_made' });
     await own.migrate(pool);
     await pool.query('DELETE FROM half_made');
-    await expect(own.raise(pool, 'a', 2n)).rejects.toThrow(
-      expect.objectContaining({ code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('migrate') }),
-    );
+    await own.raise(pool, 'a', 2n);
+    await pool.query('DELETE FROM half_made');
     expect(await own.transaction(pool, 'a', 2n, () => 'done')).toBe('done');
     await expect(own.raise(pool, 'a', 1n)).rejects.toThrow(stale);
     await own.raise(pool, 'b', 1n);

@@ -141,12 +141,11 @@ describe.skipIf(!havePostgres())('fenced transactions in Postgres that end befor
     await expect(write).rejects.toMatchObject({ code: '23505' });
   });
 
-  it('if the tables of the fence were dropped, one transaction fails, and the next one makes them again', async () => {
+  it('if the tables of the fence were dropped, the next transaction makes them again', async () => {
     const own = postgresFence({ schema: 'dropped' });
     const write = () => own.transaction(pool, 'x', 1n, () => 'written');
     for (const _ of [1, 2]) await write();
     await pool.query('DROP SCHEMA dropped CASCADE');
-    await expect(write()).rejects.toThrow(/does not exist/);
     expect(await write()).toBe('written');
   });
 });

@@ -11,7 +11,7 @@ import { numbered, type SqlHandle } from '../sql.ts';
 /** The handle for an object that only has `getConnection` or `query`. */
 export function plainMysql(client: unknown): SqlHandle | undefined {
   if (has<MysqlPool>(client, 'getConnection')) return mysqlPool(client);
-  return has<MysqlClient>(client, 'query') ? mysqlConnection(client) : undefined;
+  return has<MysqlClient>(client, 'query') ? { ...mysqlConnection(client), mayBePool: true } : undefined;
 }
 
 /** Whether an object has the methods that the engine for Postgres needs of a pool. */
@@ -28,12 +28,12 @@ export function plainPostgres(client: unknown): SqlHandle | undefined {
 
 /** Any library can be behind `query`, so it gets one statement at a time, and its answers have several forms. */
 function plainHandle(client: PostgresConnection): SqlHandle {
-  const { script: _, ...connection } = pgConnection(client);
+  const { script: _script, lastRows: _lastRows, ...connection } = pgConnection(client);
   return {
     ...connection,
     rows: async (text, values) => rowsOf(await client.query(numbered(text, values), values && [...values])),
     change: async (text, values) =>
-      (await client.query(numbered(text, values), values && [...values]))?.rowCount ?? 0,
+      (await client.query(numbered(text, values), values && [...values]))?.rowCount ?? Number.NaN,
   };
 }
 

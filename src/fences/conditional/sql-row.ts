@@ -1,8 +1,13 @@
-import { has } from '../../adapters/adapter.ts';
-import { numbered } from '../../adapters/sql.ts';
+import { has, overlay } from '../../adapters/adapter.ts';
+import { handleOf } from '../../adapters/list.ts';
+import { type MysqlClient, type MysqlPool, mysqlConnection, mysqlPool } from '../../adapters/mysql2.ts';
+import { numbered, type SqlHandle, type SqliteDatabase, type SyncSqliteHandle } from '../../adapters/sql.ts';
 import { handleFor } from '../clients.ts';
 import { FenceUsageError } from '../errors.ts';
-import { PLAIN_NAME, QUALIFIED_NAME } from '../sql.ts';
+import { ownWrite } from '../own-write.ts';
+import { DURABLY } from '../postgres/client.ts';
+import { changedRows, PLAIN_NAME, QUALIFIED_NAME } from '../sql.ts';
+import { durably, inTransaction } from '../sqlite/client.ts';
 import type { SqlDatabase } from '../transaction.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import type { Versioned } from './update.ts';
@@ -57,7 +62,10 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
   return {
     name,
     async read() {
-      const [row, second] = await sql.rows(`SELECT * FROM ${table} WHERE ${isKey}`, Object.values(key));
+      const rows = await sql.rows(`SELECT * FROM ${table} WHERE ${isKey}`, Object.values(key));
+      if (!Array.isArray(rows))
+        throw new FenceUsageError(name, `The client for ${name} gave no list of rows.`);
+      const [row, second] = rows;
       if (row === undefined) throw new FenceUsageError(name, `There is no row ${name}.`);
       if (second !== undefined) throw new FenceUsageError(name, `Several rows have the key of ${name}.`);
       const found = row[version];
@@ -82,16 +90,42 @@ export function sqlRow<Row extends object = Record<string, unknown>>(
         ...Object.values(key),
         found as SqlValue,
       ]);
-      return changed > 0;
+      return changedRows(name, changed) > 0;
     },
   };
 }
 
 function runnerOf(name: string, db: SqlDatabase | SqlRunner): SqlRunner {
-  const runner = has(db, 'rows', 'change') ? db : handleFor(name, db);
-  if (has<SqlRunner>(runner, 'rows', 'change')) return runner;
+  if (has<SqlRunner>(db, 'rows', 'change'))
+    return ofPostgres.has(db)
+      ? { ...db, change: (text, values) => db.change(text + AND_DURABLY, values) }
+      : db;
+  const handle = handleFor(name, db);
+  if ('rows' in handle) return committing(name, handle);
   throw new FenceUsageError(name, `${name} needs a client of an SQL database.`);
 }
+
+/** Outside the user's transaction, a write of this runner is committed and durable when it resolves. */
+function committing(name: string, handle: SqlHandle | SyncSqliteHandle): SqlRunner {
+  if (handle.dialect === 'sqlite-sync') return sqliteRunner(handle.database as SqliteLike);
+  const rows = (text: string, values: readonly SqlValue[]) =>
+    (handle.userRows ?? handle.rows).call(handle, text, values);
+  if (handle.dialect !== 'mysql') {
+    const end = handle.dialect === 'postgres' ? AND_DURABLY : '';
+    return { rows, change: (text, values) => handle.change(text + end, values) };
+  }
+  return {
+    // Without `autocommit`, a plain read would keep its snapshot, and each attempt would see the same old version.
+    rows: (text, values) =>
+      ownWrite(name, handle, (sql) => (sql.userRows ?? sql.rows).call(sql, text, values)),
+    change: (text, values) => ownWrite(name, handle, (sql) => sql.change(text, values)),
+  };
+}
+
+/** A further condition for a write in Postgres, which is always true. */
+const AND_DURABLY = ` AND concat(${DURABLY}) IS NOT NULL`;
+/** The runners of {@link pgRunner}. */
+const ofPostgres = new WeakSet<SqlRunner>();
 
 function checkName(resource: string, name: string, form: RegExp): void {
   if (typeof name === 'string' && form.test(name)) return;
@@ -109,10 +143,12 @@ export interface PgLike {
 /** Makes a {@link SqlRunner} from a pool or client of `pg`. */
 export function pgRunner(db: PgLike): SqlRunner {
   const query = (sql: string, values: readonly unknown[]) => db.query(numbered(sql, values), [...values]);
-  return {
-    rows: async (sql, values) => (await query(sql, values)).rows as Record<string, unknown>[],
-    change: async (sql, values) => (await query(sql, values)).rowCount ?? 0,
+  const runner: SqlRunner = {
+    rows: async (sql, values) => (await query(sql, values))?.rows as Record<string, unknown>[],
+    change: async (sql, values) => (await query(sql, values))?.rowCount ?? Number.NaN,
   };
+  ofPostgres.add(runner);
+  return runner;
 }
 
 /** A database of `node:sqlite` (`DatabaseSync`) or `better-sqlite3`. */
@@ -127,7 +163,10 @@ export interface SqliteLike {
 export function sqliteRunner(db: SqliteLike): SqlRunner {
   return {
     rows: async (sql, values) => db.prepare(sql).all(...(values as never[])) as Record<string, unknown>[],
-    change: async (sql, values) => Number(db.prepare(sql).run(...(values as never[])).changes),
+    async change(sql, values) {
+      const run = () => Number(db.prepare(sql).run(...(values as never[]))?.changes);
+      return has<SqliteDatabase>(db, 'exec') && !inTransaction(db) ? durably(db, run) : run();
+    },
   };
 }
 
@@ -136,13 +175,32 @@ export interface MysqlLike {
   execute(sql: string, values: never[]): Promise<[unknown, unknown]>;
 }
 
+/** A view of a connection that sends statements with values as prepared ones. */
+function executing<C extends MysqlClient>(connection: C): C {
+  const query = (text: string, values?: unknown[]) =>
+    values === undefined
+      ? connection.query(text)
+      : (connection as unknown as MysqlLike).execute(text, values as never[]);
+  return overlay(connection, { query });
+}
+
 /** Runs statements on MySQL or MariaDB. */
 export function mysqlRunner(db: MysqlLike): SqlRunner {
+  if (handleOf(db)?.dialect === 'mysql') {
+    const handle = has<MysqlPool>(db, 'getConnection')
+      ? mysqlPool({ getConnection: async () => executing(await db.getConnection()) })
+      : {
+          ...mysqlConnection(executing(db as unknown as MysqlClient)),
+          owner: (handleOf(db) as SqlHandle).owner,
+          mayBePool: true,
+        };
+    return committing('the row', handle);
+  }
   return {
     rows: async (sql, values) => (await db.execute(sql, values as never[]))[0] as Record<string, unknown>[],
     change: async (sql, values) => {
       const [result] = await db.execute(sql, values as never[]);
-      return (result as { affectedRows: number }).affectedRows;
+      return (result as { affectedRows: number })?.affectedRows;
     },
   };
 }

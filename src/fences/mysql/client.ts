@@ -7,6 +7,7 @@ import { sqlHandleFor } from '../clients.ts';
 export const DEADLOCK = 1213;
 /** Error number: the statement waited too long for a row that another transaction has locked. */
 export const LOCKED = 1205;
+export const NO_SUCH_SAVEPOINT = 1305;
 
 /** The handle for a client of a known library, or for an object that only has `getConnection` or `query`. */
 export function mysqlHandle(resource: string, client: unknown): SqlHandle {

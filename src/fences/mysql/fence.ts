@@ -1,15 +1,16 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient, SqlTransactionOf } from '../../adapters/list.ts';
 import type { MysqlClient, MysqlPool, MysqlPoolConnection } from '../../adapters/mysql2.ts';
-import type { SqlHandle } from '../../adapters/sql.ts';
+import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import type { Token } from '../../token.ts';
 import { type Bearer, type BearerRules, checkToken } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import type { IdleOptions } from '../idle-limit.ts';
 import { inEitherOrder } from '../legacy/argument-order.ts';
-import { firstText } from '../sql.ts';
-import { Guard } from '../statement-guard.ts';
+import { ownWrite } from '../own-write.ts';
+import { changedRows, firstText, firstToken, unreadable } from '../sql.ts';
 import { DEADLOCK, LOCKED, mysqlHandle } from './client.ts';
+import { FLOOR } from './table.ts';
 import { MysqlTokens } from './tokens.ts';
 
 type Client = MysqlClient | OrmClient;
@@ -100,21 +101,26 @@ export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
 }
 
 async function forget(handle: SqlHandle, table: string, below: Token): Promise<number> {
-  await impatiently(
-    handle,
-    `UPDATE ${table} SET token = GREATEST(token, ${below}) WHERE resource = ''`,
-  ).catch((cause) => Promise.reject(databaseError(cause).errno === LOCKED ? busy(table, cause) : cause));
-  let forgotten = 0;
-  for (let after = "''"; ; ) {
-    const rows = await handle.rows(
-      `SELECT HEX(resource) AS name FROM ${table} WHERE resource > ${after} AND token < ${below} ORDER BY resource LIMIT 200`,
+  const floor = await impatiently(handle, table, async (sql) => {
+    await sql.change(
+      `INSERT INTO ${table} (resource, token) VALUES (${FLOOR}, ${below}) ON DUPLICATE KEY UPDATE token = GREATEST(token, ${below})`,
     );
+    return sql.rows(`SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${FLOOR} FOR UPDATE`);
+  }).catch((cause) => Promise.reject(databaseError(cause).errno === LOCKED ? busy(table, cause) : cause));
+  if ((firstToken(table, floor) ?? 0n) < below)
+    throw unreadable(table, 'the database did not confirm the lowest token');
+  let forgotten = 0;
+  for (let after = FLOOR; ; ) {
+    const old = `SELECT HEX(resource) AS name FROM ${table} WHERE resource > ${after} AND token < ${below} ORDER BY resource LIMIT 200`;
+    const rows = await ownWrite(table, handle, (sql) => sql.rows(old));
     const names = rows.map((row) => `X'${firstText(table, [row])}'`);
     const last = names.at(-1);
     if (last === undefined) return forgotten;
     after = last;
     const remove = `DELETE FROM ${table} WHERE resource IN (${names.join(', ')}) AND token < ${below}`;
-    forgotten += await impatiently(handle, remove).catch((error) => {
+    forgotten += await impatiently(handle, table, async (sql) =>
+      changedRows(table, await sql.change(remove)),
+    ).catch((error) => {
       // A transaction is using one of these rows, so they stay until the next call.
       if ([LOCKED, DEADLOCK].includes(databaseError(error).errno)) return 0;
       throw error;
@@ -122,20 +128,18 @@ async function forget(handle: SqlHandle, table: string, below: Token): Promise<n
   }
 }
 
-/** Runs a statement that waits at most a second for a lock, because all checks of tokens would queue behind it. */
-function impatiently(handle: SqlHandle, text: string): Promise<number> {
-  // Only a transaction keeps the statements on one connection, in every library.
-  return handle.transaction(
-    async (_tx, inside) => {
-      await inside.change('SET @pawl_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1');
-      const changed = await inside
-        .change(text)
-        .finally(() => inside.change('SET innodb_lock_wait_timeout = CAST(@pawl_lock_wait AS UNSIGNED)'));
-      await inside.change('COMMIT');
-      return changed;
-    },
-    new Guard('forget', 'mysql', () => false),
-  );
+/** Runs statements that wait at most a second for a lock, because all checks of tokens would queue behind them. */
+function impatiently<T>(
+  handle: SqlHandle,
+  table: string,
+  run: (sql: SqlStatements) => Promise<T>,
+): Promise<T> {
+  return ownWrite(table, handle, async (sql) => {
+    await sql.change('SET @pawl_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1');
+    return run(sql).finally(() =>
+      sql.change('SET innodb_lock_wait_timeout = CAST(@pawl_lock_wait AS UNSIGNED)'),
+    );
+  });
 }
 
 function busy(table: string, cause: unknown): FenceBusyError {

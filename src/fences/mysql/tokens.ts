@@ -1,10 +1,12 @@
 import { databaseError } from '../../adapters/errors.ts';
-import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
+import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { systemClock, within } from '../../clock.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
-import { checkFormat, formatComment } from '../format.ts';
+import { forgetFenceCalls, noteFenceCall } from '../fence-calls.ts';
+import { checkFormat } from '../format.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
+import { isInTransaction, ownWrite } from '../own-write.ts';
 import {
   checkFenceTable,
   DEFAULT_TABLE,
@@ -13,20 +15,18 @@ import {
   hex,
   outsideTransaction,
   textsOf,
+  unconfirmed,
+  warnOfLostTokens,
 } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
-import { staleToken } from '../stale-token.ts';
-import { endedEarly } from '../statement-guard.ts';
 import { DEADLOCK, despiteDeadlocks, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
+import { type Known, stepsAround } from './steps.ts';
+import { createTable, FLOOR, floorRow, LONGEST_NAME, orLacksRights } from './table.ts';
 
 const NO_SUCH_TABLE = 1146;
-const NO_SUCH_SAVEPOINT = 1305;
-const NOT_PREPARABLE = 1295;
 /** Error number: the transaction has read before the table was created. */
 const TABLE_TOO_NEW = 1412;
-/** Error numbers: the account lacks a right. */
-const NOT_ALLOWED = [1044, 1142];
 /** Error number: `NOWAIT` found the row locked. */
 const NOT_WAITING = 3572;
 /** Error numbers after which InnoDB has rolled back: a deadlock, a full lock table, and MariaDB's write conflict. */
@@ -34,17 +34,8 @@ const ROLLED_BACK = [DEADLOCK, 1206, 1020];
 /** How long a transaction waits for another connection, in ms. All connections of a pool may be in transactions that wait. */
 const OUTSIDE_LIMIT_MS = 4000;
 const REPETITIONS = 5;
-const LONGEST_NAME = 2048;
-/** A savepoint ends with its transaction, so its release shows that this transaction is open. */
-const SAVEPOINT = 'SAVEPOINT pawl_fence';
-/*
- * MySQL has no idle limit for one transaction, only for the connection. The connection's own limit waits in a variable, and comes
- * back after the commit. Before the commit, a holder could stop without a limit.
- */
-const OWN_LIMIT = 'CAST(COALESCE(@pawl_wait_timeout, @@wait_timeout) AS UNSIGNED)';
-const RESET_IDLE_LIMIT = `SET wait_timeout = ${OWN_LIMIT}, @pawl_wait_timeout = NULL`;
 
-/** The table, or its first row, is missing. */
+/** The table is missing. */
 class NotMigrated extends Error {}
 
 /** Checks tokens in one table of MySQL or MariaDB, through any library. */
@@ -53,8 +44,9 @@ export class MysqlTokens {
   readonly #options: MysqlFenceOptions;
   /** The errors that roll back a transaction on this server. Known after the first look at the table. */
   #fatal: readonly number[] | undefined;
-  /** False for a client that prepares every statement, because MySQL cannot prepare SAVEPOINT. */
-  #hasSavepoints = true;
+  readonly #known: Known = { hasSavepoints: true };
+  /** Whether this fence has created the table without its first row, so that no token is lost. */
+  #lacksFloor = false;
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: MysqlFenceOptions) {
@@ -74,14 +66,13 @@ export class MysqlTokens {
     for (let left = REPETITIONS; ; left -= 1) {
       let hasBegun = false;
       try {
-        return await sqlTransaction(handle, this.#steps(checks), checks, (tx) => {
+        return await sqlTransaction(handle, this.#steps(handle, checks), checks, (tx) => {
           hasBegun = true;
           return work(tx);
         });
       } catch (error) {
         if (hasBegun || left === 0) throw error;
-        if (isNotMigrated(error)) await this.migrate(handle);
-        else if (databaseError(error).errno !== DEADLOCK) throw error;
+        await this.#mend(handle, error);
       }
     }
   }
@@ -90,24 +81,47 @@ export class MysqlTokens {
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
     const [{ resource }] = checks;
     if (handle.inTransaction === false) throw outsideTransaction(resource);
-    if (handle.inTransaction === undefined || handle.mayHaveEnded) {
-      await handle.change(SAVEPOINT);
-      await release(handle, () => outsideTransaction(resource));
-    }
+    noteFenceCall('mysql', checks);
+    const isUnsure = handle.inTransaction === undefined || handle.mayHaveEnded;
+    if (isUnsure && !(await isInTransaction(handle))) throw outsideTransaction(resource);
     const { outside } = handle;
     for (const check of checks) {
-      await this.raise(handle, check).catch(async (error) => {
-        // If only the first row is missing, this transaction has locked its place.
+      await this.#check(handle, check).catch(async (error) => {
         if (outside === undefined || databaseError(error).errno !== NO_SUCH_TABLE) throw error;
-        if (!(await within(systemClock, OUTSIDE_LIMIT_MS, this.#create(outside))))
-          throw notYetCreated(this.table);
-        await this.raise(handle, check);
+        const created = await within(systemClock, OUTSIDE_LIMIT_MS, createTable(this.table, outside));
+        if (created === undefined) throw notYetCreated(this.table);
+        this.#lacksFloor = !created.value;
+        await this.#check(handle, check);
       });
     }
   }
 
-  async raise(client: SqlStatements, { resource, bearer }: Check): Promise<void> {
+  /** Outside the user's transaction, the token is committed when this resolves, and a missing table is created. */
+  async raise(handle: SqlHandle, check: Check): Promise<void> {
+    for (let left = REPETITIONS; ; left -= 1) {
+      let isOwn = false;
+      try {
+        return await ownWrite(check.resource, handle, (sql, own) => {
+          isOwn = own;
+          return this.#check(sql, check);
+        });
+      } catch (error) {
+        if (!isOwn || left === 0) throw error;
+        await this.#mend(handle, error);
+      }
+    }
+  }
+
+  /** @throws `error`, unless another attempt can succeed */
+  async #mend(handle: SqlHandle, error: unknown): Promise<void> {
+    if (isNotMigrated(error)) await this.migrate(handle);
+    else if (databaseError(error).errno !== DEADLOCK) throw error;
+  }
+
+  /** @param isFirst whether nothing of the user has run in the transaction, so that `LAST_INSERT_ID()` may change */
+  async #check(client: SqlStatements, check: Check, isFirst = false, mayRefill = true): Promise<void> {
     const { table } = this;
+    const { resource, bearer } = check;
     const name = nameOf(resource);
     const claim = claimOf(resource, bearer, this.#options);
     const { token, floor } = claim;
@@ -119,105 +133,88 @@ export class MysqlTokens {
         ),
       );
     if (this.#fatal === undefined) await this.checkFormat(client);
+    // With `LAST_INSERT_ID(x)`, the answer to the upsert has the token that the row now holds. Otherwise the next statement reads it.
+    const insertId = isFirst && token <= Number.MAX_SAFE_INTEGER ? client.insertId : undefined;
+    const shown = (value: string) => (insertId === undefined ? value : `LAST_INSERT_ID(${value})`);
     const isNear = `AND (forgotten.token >= ${floor} OR EXISTS (SELECT 1 FROM ${table} known WHERE known.resource = ${name}))`;
-    // The row with the empty name stores the lowest token that `forget` still allows. Each check locks this row, so `forget`
-    // cannot run at the same time. Libraries hide what an upsert did, so the next statement reads it.
-    await client
-      .change(`INSERT INTO ${table} (resource, token) SELECT ${name}, ${token} FROM ${table} forgotten
-        WHERE forgotten.resource = '' AND forgotten.token <= ${token} ${floor === 0n ? '' : isNear} LOCK IN SHARE MODE
-        ON DUPLICATE KEY UPDATE token = IF(${table}.token BETWEEN ${floor} AND ${token}, ${token}, ${table}.token)`)
-      .catch(async (error) => {
-        const { errno } = databaseError(error);
-        if (errno === NO_SUCH_TABLE || errno === TABLE_TOO_NEW) throw notMigrated(resource, table, error);
-        if (NOT_ALLOWED.includes(errno)) throw lacksRights(table, error);
-        throw errno === LOCKED ? kept(resource, error) : error;
-      });
+    // Each check locks the row with the lowest allowed token, so `forget` cannot run at the same time.
+    const upsert = `INSERT INTO ${table} (resource, token) SELECT ${name}, ${shown(`${token} + 0 * forgotten.token`)} FROM ${table} forgotten
+        WHERE forgotten.resource = ${FLOOR} AND forgotten.token <= ${token} ${floor === 0n ? '' : isNear} LOCK IN SHARE MODE
+        ON DUPLICATE KEY UPDATE token = ${shown(`IF(${table}.token BETWEEN ${floor} AND ${token}, ${token}, ${table}.token)`)}`;
+    const send = async (text: string, run = client.change as (text: string) => Promise<unknown>) =>
+      run.call(client, text).catch((error) => Promise.reject(this.#failure(resource, error)));
+    const answer = await send(upsert, insertId);
+    if (insertId !== undefined && String(answer) === String(token)) return;
     const honoured = await stored(name, 'FOR UPDATE');
     if (honoured === token) return;
-    const forgotten = await stored("''", 'LOCK IN SHARE MODE');
-    if (forgotten === undefined) throw notMigrated(resource, table);
+    const forgotten = await stored(FLOOR, 'LOCK IN SHARE MODE');
+    if (forgotten === undefined && mayRefill) {
+      await send(floorRow(table));
+      await this.#check(client, check, isFirst, false);
+      if (!this.#lacksFloor) warnOfLostTokens(table);
+      return;
+    }
+    if (forgotten === undefined) throw unconfirmed(resource);
     const known =
       honoured !== undefined && honoured > token
         ? honoured
         : forgotten > token
           ? forgotten
           : (honoured ?? (forgotten || undefined));
-    throw refusal(resource, claim, known) ?? staleToken(resource, claim.bearer, token, known ?? 0n);
+    throw refusal(resource, claim, known) ?? unconfirmed(resource);
+  }
+
+  #failure(resource: string, error: unknown): unknown {
+    const { errno } = databaseError(error);
+    if (errno === NO_SUCH_TABLE && this.#fatal !== undefined) warnOfLostTokens(this.table);
+    if (errno === NO_SUCH_TABLE || errno === TABLE_TOO_NEW) return notMigrated(resource, this.table, error);
+    return errno === LOCKED ? kept(resource, error) : orLacksRights(this.table, error);
   }
 
   /** @returns whether the table exists @throws FenceVersionError if a newer version of Pawl has changed it */
   async checkFormat(client: SqlStatements): Promise<boolean> {
     const { table } = this;
-    // A query of `information_schema` would fix the transaction's snapshot, perhaps before the check of a further token.
-    const rows = await client.rows(`SHOW CREATE TABLE ${table}`).catch((error) => {
-      const { errno } = databaseError(error);
-      if (errno !== NO_SUCH_TABLE) throw NOT_ALLOWED.includes(errno) ? lacksRights(table, error) : error;
-    });
-    if (rows === undefined) return false;
-    checkFormat(table, textsOf(table, rows).join(' '));
+    try {
+      // A query of `information_schema` would fix the transaction's snapshot, perhaps before the check of a further token.
+      checkFormat(table, textsOf(table, await client.rows(`SHOW CREATE TABLE ${table}`)).join(' '));
+    } catch (error) {
+      if (databaseError(error).errno === NO_SUCH_TABLE) return false;
+      throw orLacksRights(table, error);
+    }
     const setting = await client.rows('SELECT CAST(@@innodb_rollback_on_timeout + 0 AS CHAR) AS setting');
     this.#fatal = firstText(table, setting) === '0' ? ROLLED_BACK : [...ROLLED_BACK, LOCKED];
     return true;
   }
 
   /** `IF NOT EXISTS` alone would need the right to create, even if the table exists. */
-  async migrate(client: SqlStatements): Promise<void> {
-    await this.#create((text) => client.change(text), await this.checkFormat(client));
-  }
-
-  async #create(run: (text: string) => Promise<unknown>, exists = false): Promise<void> {
+  async migrate(handle: SqlHandle): Promise<void> {
     const { table } = this;
-    // The column for names has bytes, not text. MySQL ignores spaces at the end of texts, so two resources could share one row.
-    const columns = `resource VARBINARY(${LONGEST_NAME}) PRIMARY KEY, token BIGINT NOT NULL`;
-    // One statement, so that no check finds the table without its first row.
-    const create = `CREATE TABLE IF NOT EXISTS ${table} (${columns}) ENGINE = InnoDB COMMENT = '${formatComment()}' SELECT '' AS resource, 0 AS token`;
-    const text = exists ? `INSERT IGNORE INTO ${table} (resource, token) VALUES ('', 0)` : create;
-    await despiteDeadlocks(() => run(text)).catch((error) => {
-      throw NOT_ALLOWED.includes(databaseError(error).errno) ? lacksRights(table, error) : error;
-    });
+    if (!(await this.checkFormat(handle)) && (await createTable(table, (text) => handle.change(text))))
+      return;
+    await despiteDeadlocks(() => ownWrite(table, handle, (sql) => sql.change(floorRow(table)))).catch(
+      (error) => {
+        throw orLacksRights(table, error);
+      },
+    );
   }
 
-  #steps(checks: Checks): Steps {
+  #steps(handle: SqlHandle, checks: Checks): Steps {
     const [{ resource, bearer }] = checks;
+    const wouldWait = (inside: SqlTransaction, name: string) =>
+      inside.rows(`SELECT 1 FROM ${this.table} WHERE resource = ${nameOf(name)} FOR UPDATE NOWAIT`).then(
+        () => false,
+        (error) => [NOT_WAITING, LOCKED].includes(databaseError(error).errno),
+      );
     return {
-      wouldWait: (inside, name) =>
-        inside.rows(`SELECT 1 FROM ${this.table} WHERE resource = ${nameOf(name)} FOR UPDATE NOWAIT`).then(
-          () => false,
-          (error) => [NOT_WAITING, LOCKED].includes(databaseError(error).errno),
-        ),
-      check: async (inside) => {
-        const seconds = Math.ceil(idleLimitMs(bearer, this.#options) / 1000);
-        await inside.change(
-          `SET @pawl_wait_timeout = ${OWN_LIMIT}, wait_timeout = CAST(LEAST(${OWN_LIMIT}, ${seconds}) AS UNSIGNED)`,
-        );
-        for (const check of checks) await this.raise(inside, check);
-        if (!this.#hasSavepoints) return;
-        await inside.change(SAVEPOINT).catch((error) => {
-          if (databaseError(error).errno !== NOT_PREPARABLE) throw error;
-          this.#hasSavepoints = false;
-        });
-      },
+      ...stepsAround(resource, handle, idleLimitMs(bearer, this.#options), this.#known, async (inside) => {
+        for (const check of checks) await this.#check(inside, check, true);
+        forgetFenceCalls(checks);
+      }),
+      wouldWait,
+      isOpen: (inside, { check }) => wouldWait(inside, check.resource),
       isFatal: (error) => (this.#fatal ?? ROLLED_BACK).includes(databaseError(error).errno),
-      finish: async (inside, commit) => {
-        // Either statement shows whether the connection has ended before the commit.
-        await (this.#hasSavepoints
-          ? release(inside, (cause) => endedEarly(resource, cause))
-          : inside.change('DO 0'));
-        await commit(inside.change('COMMIT'));
-        // If this fails, the connection is broken, and the transaction is still committed.
-        await inside.change(RESET_IDLE_LIMIT).catch(() => {});
-      },
-      abandon: async (inside) => {
-        await inside.change('ROLLBACK').finally(() => inside.change(RESET_IDLE_LIMIT));
-      },
     };
   }
-}
-
-async function release(client: SqlStatements, gone: (cause: unknown) => Error): Promise<void> {
-  await client.change(`RELEASE ${SAVEPOINT}`).catch((error) => {
-    throw databaseError(error).errno === NO_SUCH_SAVEPOINT ? gone(error) : error;
-  });
 }
 
 function nameOf(resource: string): string {
@@ -237,8 +234,8 @@ function isNotMigrated(error: unknown): boolean {
 function notMigrated(resource: string, table: string, cause?: unknown): FenceUsageError {
   return new FenceUsageError(
     resource,
-    `The table ${table} of the fences does not exist, or is not complete. Call mysqlFence().migrate(db) once, outside a transaction.`,
-    { cause: new NotMigrated('The table or its first row is missing.', { cause }) },
+    `The table ${table} of the fences does not exist. Call mysqlFence().migrate(db) once, outside a transaction.`,
+    { cause: new NotMigrated('The table is missing.', { cause }) },
   );
 }
 
@@ -259,13 +256,4 @@ function kept(resource: string, cause: unknown): FenceBusyError {
   );
   // Programs repeat a transaction after this error number.
   return Object.assign(error, { errno: LOCKED });
-}
-
-function lacksRights(table: string, cause: unknown): FenceUsageError {
-  return new FenceUsageError(
-    table,
-    `The account may not create or use the table ${table} (${databaseError(cause).message}). Call mysqlFence().migrate with an account that may. ` +
-      'Then grant SELECT, INSERT and UPDATE on the table.',
-    { cause },
-  );
 }

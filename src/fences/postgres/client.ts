@@ -22,6 +22,14 @@ export function textValue(text: string): string {
   return `convert_from(decode('${hex(text)}', 'hex'), 'UTF8')`;
 }
 
+/** An SQL expression that makes the present transaction's commit wait for the disk, and for the synchronous standbys. */
+export const DURABLY = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END`;
+
+/** One statement that runs these statements of PL/pgSQL. They must have no characters that a library replaces. */
+export function block(statements: string): string {
+  return `DO 'BEGIN ${statements.replaceAll("'", "''")} END'`;
+}
+
 /** An SQL literal for `text`, for places where SQL allows no expression. */
 export function literal(text: string): string {
   const quoted = text.replaceAll("'", "''");

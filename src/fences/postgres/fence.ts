@@ -6,8 +6,8 @@ import { type Bearer, type BearerRules, checkToken } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import type { IdleOptions } from '../idle-limit.ts';
 import { inEitherOrder } from '../legacy/argument-order.ts';
-import { firstText } from '../sql.ts';
-import { type PostgresClient, postgresHandle, textValue } from './client.ts';
+import { firstText, firstToken, unreadable } from '../sql.ts';
+import { DURABLY, type PostgresClient, postgresHandle, textValue } from './client.ts';
 import { prepareSchema } from './schema.ts';
 import { PostgresTokens } from './tokens.ts';
 
@@ -121,10 +121,13 @@ export function postgresFence(options: PostgresFenceOptions = {}): PostgresFence
       checkToken(schema, below);
       const handle = postgresHandle(schema, client);
       if (!(await prepareSchema(handle, schema)).canForget) throw tooOldToForget(schema);
-      await handle.change(
-        `INSERT INTO ${schema}.token AS t (resource, token) VALUES ('', '${below}')
-         ON CONFLICT (resource) DO UPDATE SET token = greatest(t.token, excluded.token)`,
+      const floor = await handle.rows(
+        `WITH raised AS (INSERT INTO ${schema}.token AS t (resource, token) VALUES ('', '${below}')
+           ON CONFLICT (resource) DO UPDATE SET token = greatest(t.token, excluded.token) RETURNING token)
+         SELECT concat(token, left(${DURABLY}, 0)) AS token FROM raised`,
       );
+      if ((firstToken(schema, floor) ?? 0n) < below)
+        throw unreadable(schema, 'the database did not confirm the lowest token');
       let [forgotten, after] = [0, ''];
       for (;;) {
         const batch = firstText(schema, await handle.rows(forgetSome(schema, below, after)));

@@ -3,8 +3,8 @@ import type { RunOutside, SqlStatements } from '../../adapters/sql.ts';
 import { systemClock, within } from '../../clock.ts';
 import { FenceBusyError, FenceUsageError, FenceVersionError } from '../errors.ts';
 import { checkFormat, FORMAT, formatComment } from '../format.ts';
-import { firstText, unreadable } from '../sql.ts';
-import { textValue } from './client.ts';
+import { firstText, unreadable, warnOfLostTokens } from '../sql.ts';
+import { block, textValue } from './client.ts';
 import { guardFunctions } from './guard-functions.ts';
 import { procedures } from './procedures.ts';
 
@@ -32,8 +32,25 @@ CREATE TABLE IF NOT EXISTS ${schema}.unfenced (
   role text NOT NULL, query text NOT NULL, count bigint NOT NULL, first_at timestamptz NOT NULL, last_at timestamptz NOT NULL
 ) WITH (fillfactor = 70);
 CREATE INDEX IF NOT EXISTS unfenced_path ON ${schema}.unfenced (path);
-INSERT INTO ${schema}.meta VALUES (1, ${FORMAT}) ON CONFLICT DO NOTHING;
-${guardFunctions(schema)}`;
+${guardFunctions(schema)}
+IF EXISTS (SELECT FROM pg_trigger WHERE tgfoid = to_regproc('${schema}.guard')) THEN PERFORM ${schema}.first_guard(); END IF;`;
+}
+
+/** An SQL condition: all tables exist. */
+function hasTables(schema: string): string {
+  return ['meta', 'token', 'unfenced']
+    .map((table) => `to_regclass('${schema}.${table}') IS NOT NULL`)
+    .join(' AND ');
+}
+
+/** `TRUNCATE` and a dump of the schema leave out the rows that the fence begins with. An account adds those that it may. */
+function firstRows(schema: string): string {
+  const insert = (rest: string) =>
+    `BEGIN INSERT INTO ${schema}.${rest} ON CONFLICT DO NOTHING; EXCEPTION WHEN insufficient_privilege THEN NULL; END;`;
+  return `DO $rows$ BEGIN
+${insert(`meta VALUES (1, ${FORMAT})`)}
+${insert("token (resource, token) VALUES ('', 0)")}
+END $rows$`;
 }
 
 /**
@@ -44,23 +61,26 @@ ${guardFunctions(schema)}`;
  * out of date. Reading a table refreshes the cache, so the script does this before it looks for the schema. If nothing is left
  * to do, an exception gives the lock back, which the transaction would otherwise keep.
  */
-function setUp(schema: string): string {
+export function setUp(schema: string): string {
+  const isCurrent = `coalesce(substring(${commentOf(schema)} FROM 'revision ([0-9]+)')::int, 0) >= ${REVISION}`;
   return `DO $setup$ BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
-IF coalesce(substring(${commentOf(schema)} FROM 'revision ([0-9]+)')::int, 0) >= ${REVISION} THEN RAISE no_data_found; END IF;
+IF ${isCurrent} AND ${hasTables(schema)} THEN RAISE no_data_found; END IF;
 IF to_regnamespace('${schema}') IS NULL THEN CREATE SCHEMA ${schema}; END IF;
-IF to_regclass('${schema}.meta') IS NULL THEN ${tables(schema)} END IF;
+IF NOT (${hasTables(schema)}) THEN ${tables(schema)} END IF;
+IF ${isCurrent} THEN RETURN; END IF;
 COMMENT ON TABLE ${schema}.meta IS '${formatComment(REVISION)}';
 ${procedures(schema)}
 EXCEPTION WHEN no_data_found THEN NULL; WHEN insufficient_privilege THEN
-  IF to_regclass('${schema}.meta') IS NULL THEN RAISE; END IF;
-END $setup$`;
+  IF NOT (${hasTables(schema)}) THEN RAISE; END IF;
+END $setup$;
+${firstRows(schema)}`;
 }
 
 /** One statement that runs `script`, and has no characters that a library replaces. */
 function opaque(script: string): string {
-  return `DO 'BEGIN EXECUTE ${textValue(script).replaceAll("'", "''")}; END'`;
+  return block(`EXECUTE ${textValue(script)};`);
 }
 
 /**
@@ -108,21 +128,50 @@ export interface Installed {
   readonly canForget: boolean;
   /** False if the present transaction may have created this, so that a rollback removes it. */
   readonly isLasting: boolean;
+  /** Whether `meta` has its row. */
+  readonly hasFormat: boolean;
+  /** Whether `token` has the row with the lowest allowed token. Since revision 1, it lacks it only after it was emptied. */
+  readonly hasFloor: boolean;
+  /** False in PGlite, where the idle limit would end the whole database. */
+  readonly canLimitIdleTime: boolean;
 }
 
-/** @returns `undefined` if the transaction sees no row in `meta` */
-async function installed(client: SqlStatements, schema: string): Promise<Installed | undefined> {
-  const text = `SELECT concat_ws(' ', format,
+async function installed(client: SqlStatements, schema: string): Promise<Installed> {
+  const text = `SELECT concat_ws(' ', coalesce((SELECT format FROM ${schema}.meta), 0),
       coalesce(has_function_privilege(to_regprocedure('${schema}.admit(text, bigint, int)'), 'EXECUTE'), false),
       EXISTS (SELECT FROM pg_proc WHERE oid = to_regprocedure('${schema}.honour(text, bigint, bigint)') AND strpos(prosrc, 'transaction_isolation') > 0),
-      txid_current_if_assigned() IS NULL, ${commentOf(schema)}) AS state FROM ${schema}.meta`;
-  const state = firstText(schema, await client.rows(text));
-  if (state === undefined) return undefined;
-  const [, format, canAdmit, canForget, isLasting] = /^(\d+) ([tf]) ([tf]) ([tf])/.exec(state) ?? [];
-  if (format === undefined) throw noFormat(schema);
+      txid_current_if_assigned() IS NULL, ${hasFloor(schema)}, version() !~* 'emscripten|wasm|pglite', ${commentOf(schema)}) AS state`;
+  const state = firstText(schema, await client.rows(text)) ?? '';
+  const [, format, flags] = /^(\d+)((?: [tf]){5})/.exec(state) ?? [];
+  if (format === undefined || flags === undefined) throw noFormat(schema);
   if (Number(format) > FORMAT) throw new FenceVersionError(schema, Number(format), FORMAT);
-  const revision = checkFormat(schema, state);
-  return { revision, canAdmit: canAdmit === 't', canForget: canForget === 't', isLasting: isLasting === 't' };
+  const is = (index: number) => flags[2 * index + 1] === 't';
+  return {
+    revision: checkFormat(schema, state),
+    hasFormat: format !== '0',
+    canAdmit: is(0),
+    canForget: is(1),
+    isLasting: is(2),
+    hasFloor: is(3),
+    canLimitIdleTime: is(4),
+  };
+}
+
+/** An SQL condition, see {@link Installed.hasFloor}. */
+export function hasFloor(schema: string): string {
+  return `EXISTS (SELECT FROM ${schema}.token WHERE resource = '')`;
+}
+
+/** @returns what is installed, if all tables exist; and whether an earlier fence has lost its tokens */
+async function look(client: SqlStatements, schema: string): Promise<{ found?: Installed; hasLost: boolean }> {
+  const text = `SELECT concat_ws(' ', ${hasTables(schema)}, to_regclass('${schema}.token') IS NULL AND
+    to_regprocedure('${schema}.honour(text, bigint)') IS NOT NULL, ${commentOf(schema)}) AS state`;
+  const state = firstText(schema, await client.rows(text)) ?? '';
+  if (!/^[tf] [tf]/.test(state)) throw unreadable(schema, 'the client gave no answer of the database');
+  checkFormat(schema, state);
+  if (state.startsWith('f')) return { hasLost: state.startsWith('f t') };
+  const found = await installed(client, schema);
+  return { found, hasLost: !found.hasFloor && (found.revision >= 1 || !found.hasFormat) };
 }
 
 /**
@@ -137,12 +186,11 @@ export async function prepareSchema(
   outside: readonly RunOutside[] = [],
 ): Promise<Installed> {
   try {
-    const found = (await isPrepared(client, schema)) ? await installed(client, schema) : undefined;
-    if (found !== undefined && found.revision >= REVISION) return found;
+    const { found, hasLost } = await look(client, schema);
+    if (found !== undefined && found.revision >= REVISION && found.hasFormat && found.hasFloor) return found;
     if (!(await setUpOutside(client, schema, outside))) await client.change(opaque(setUp(schema)));
-    const created = await installed(client, schema);
-    if (created === undefined) throw noFormat(schema);
-    return created;
+    if (hasLost) warnOfLostTokens(schema);
+    return await installed(client, schema);
   } catch (error) {
     const { code } = databaseError(error);
     if (code === NOT_SERIALIZABLE) throw newerThanTransaction(schema, error);

@@ -1,3 +1,4 @@
+import { databaseError } from '../../adapters/errors.ts';
 import type { Row, SqliteDatabase } from '../../adapters/sql.ts';
 import { sqliteResultCode } from '../../sqlite-driver.ts';
 import { FenceBusyError } from '../errors.ts';
@@ -10,7 +11,7 @@ export type { SqliteDatabase };
 const BUSY = 5;
 
 export function hasTable(db: SqliteDatabase, table: string): boolean {
-  return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").get(table) !== undefined;
+  return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?").all(table).length > 0;
 }
 
 /** Reads a setting of SQLite that is a number. Some connections return it as a bigint. */
@@ -73,6 +74,28 @@ export function atomically<T>(db: SqliteDatabase, work: () => T): T {
     if (inTransaction(db)) db.exec('ROLLBACK');
     throw error;
   }
+}
+
+/** The level of `PRAGMA synchronous` at which a commit survives a power loss, in every mode of the journal. */
+const FULL = 2;
+
+/** Runs `write` outside a transaction, so that its commit waits for the disk. */
+export function durably<T>(db: SqliteDatabase, write: () => T): T {
+  const level = pragma(db, 'synchronous');
+  if (level >= FULL) return write();
+  db.exec(`PRAGMA synchronous = ${FULL}`);
+  try {
+    return write();
+  } finally {
+    db.exec(`PRAGMA synchronous = ${level}`);
+  }
+}
+
+/** Whether an error says that somebody has dropped `table`. */
+export function isDropped(table: string, error: unknown): boolean {
+  return new RegExp(`no such table: (main\\.)?${table}(?![\\w$])`).test(
+    databaseError(error).message || String(error),
+  );
 }
 
 export function literal(text: string): string {

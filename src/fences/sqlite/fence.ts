@@ -1,4 +1,5 @@
-import { parseToken, type Token } from '../../token.ts';
+import type { Row } from '../../adapters/sql.ts';
+import type { Token } from '../../token.ts';
 import {
   type Bearer,
   type BearerRules,
@@ -8,15 +9,24 @@ import {
   checkSynchronous,
   checkToken,
   claimOf,
+  refusal,
 } from '../bearer.ts';
-import { TokenJumpError } from '../errors.ts';
-import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
-import { staleToken } from '../stale-token.ts';
+import {
+  checkFenceTable,
+  DEFAULT_TABLE,
+  firstToken,
+  outsideTransaction,
+  unconfirmed,
+  unreadable,
+  warnOfLostTokens,
+} from '../sql.ts';
 import { CarriedTokens } from './carried.ts';
 import {
   atomically,
   createFenceTable,
+  durably,
   inTransaction,
+  isDropped,
   reservation,
   type SqliteDatabase,
   whenFree,
@@ -90,9 +100,10 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     `INSERT INTO ${table} (resource, token)
      SELECT ?, ? WHERE EXISTS (SELECT 1 FROM ${table} WHERE resource = ?) OR ${forgotten} BETWEEN ? AND ?
      ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token >= token AND token >= ?
-     RETURNING 1 AS honoured`,
+     RETURNING CAST(token AS TEXT) AS token`,
   );
-  const current = db.prepare(`SELECT 1 FROM ${table} WHERE resource = ? AND token = ?`);
+  const current = db.prepare(`SELECT CAST(token AS TEXT) AS token FROM ${table} WHERE resource = ?`);
+  const anyRow = db.prepare(`SELECT 1 FROM ${table} LIMIT 1`);
   const reserve = db.prepare(`${reservation(table)} RETURNING 1`);
   const begin = db.prepare('BEGIN IMMEDIATE');
   const commit = db.prepare('COMMIT');
@@ -101,19 +112,35 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     `SELECT CAST(token AS TEXT) AS token FROM ${table} WHERE resource IN (?, '') ORDER BY resource DESC LIMIT 1`,
   );
 
+  /** Whether this fence has committed a token. From then on, the table is never empty. */
+  let hasStored = false;
+
+  /** Creates the table again if somebody has dropped it. */
+  const despiteDrop = <T>(act: () => T): T => {
+    try {
+      return act();
+    } catch (error) {
+      if (!isDropped(table, error)) throw error;
+      createFenceTable(db, table);
+      warnOfLostTokens(table);
+      return act();
+    }
+  };
+  const lock = (resource: string) => whenFreeInOwn(resource, () => despiteDrop(() => reserve.all()));
+
   const raise = (resource: string, bearer: Bearer): Token => {
     checkResource(resource);
-    const { token, floor } = claimOf(resource, bearer, options);
+    const claim = claimOf(resource, bearer, options);
+    const { token, floor } = claim;
+    const tokenIn = (rows: unknown[]) => firstToken(resource, rows as Row[]);
+    const stored = tokenIn(despiteDrop(() => current.all(resource)));
     // Most writes have the same token as the write before. Then the token is already stored.
-    if (current.get(resource, token) !== undefined) return token;
+    if (stored === token) return token;
+    if (stored === undefined && hasStored && anyRow.all().length === 0) warnOfLostTokens(table);
     // `get` would not report an error of the commit. `all` does.
-    if (honour.all(resource, token, resource, floor, token, floor).length > 0) return token;
-    const row = highest.get(resource) as { token: string } | undefined;
-    const honoured = parseToken(row?.token);
-    // The stored token only rises. So if the given token is not too low now, it was not too low before. Then `maxJump` was the
-    // reason.
-    if (honoured === undefined || token >= honoured) throw new TokenJumpError(resource, token, honoured);
-    throw staleToken(resource, bearer, token, honoured);
+    if (tokenIn(honour.all(resource, token, resource, floor, token, floor)) === token) return token;
+    // The stored token only rises, so the reason for the refusal still holds.
+    throw refusal(resource, claim, tokenIn(highest.all(resource)) || undefined) ?? unconfirmed(resource);
   };
 
   const check = (resource: string, bearer: Bearer): void => {
@@ -122,7 +149,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     }
     // Lock the database for other writers. `raise` does not do this if the token is already stored. Your own write may not do it
     // either, if your data is in another, attached database.
-    whenFreeInOwn(resource, () => reserve.get());
+    lock(resource);
     carried.add(resource, raise(resource, bearer), true);
   };
 
@@ -136,6 +163,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
       checkFinished(resource, result);
       if (isGuarded) carried.clear();
       whenFree(db, resource, () => commit.run());
+      hasStored = true;
       return result;
     } catch (error) {
       // After some errors, SQLite has already rolled back.
@@ -145,9 +173,10 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
   };
 
   const forget = (below: Token): number => {
-    db.prepare(
-      `INSERT INTO ${table} VALUES ('', ?) ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)`,
-    ).run(below);
+    const raised = `INSERT INTO ${table} VALUES ('', ?) ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)
+      RETURNING CAST(token AS TEXT) AS token`;
+    const floor = firstToken(table, despiteDrop(() => db.prepare(raised).all(below)) as Row[]);
+    if ((floor ?? 0n) < below) throw unreadable(table, 'the database did not confirm the lowest token');
     const { changes } = db.prepare(`DELETE FROM ${table} WHERE token < ? AND resource <> ''`).run(below) as {
       changes: number | bigint;
     };
@@ -157,15 +186,20 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
   return {
     raise: (resource, bearer) => {
       // An open transaction may have read an old token. Then SQLite refuses to lock the database for it, so this throws an error.
-      if (inTransaction(db)) whenFreeInOwn(resource, () => reserve.get());
-      whenFree(db, resource, () => raise(resource, bearer));
+      if (inTransaction(db)) {
+        lock(resource);
+        raise(resource, bearer);
+        return;
+      }
+      whenFree(db, resource, () => durably(db, () => raise(resource, bearer)));
+      hasStored = true;
     },
     check,
     finish: () => carried.clear(),
     transaction,
     forget: (below) => {
       checkToken(table, below);
-      return whenFree(db, table, () => atomically(db, () => forget(below)));
+      return whenFree(db, table, () => durably(db, () => atomically(db, () => forget(below))));
     },
   };
 }

@@ -25,8 +25,9 @@ export class SyncSqliteTokens {
     work: (tx: unknown) => unknown,
   ): Promise<unknown> {
     const { database } = handle;
-    const [{ resource, bearer }, ...others] = checks;
+    const [{ resource, bearer, signal }, ...others] = checks;
     checkSynchronous(resource, work);
+    signal?.throwIfAborted();
     if (inTransaction(database)) throw alreadyOpen(resource);
     this.#fence ??= sqliteFence(database, this.#options);
     const fence = this.#fence;

@@ -3,16 +3,26 @@ import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import { checkFormat } from '../format.ts';
-import { checkFenceTable, DEFAULT_TABLE, firstText, firstToken, outsideTransaction } from '../sql.ts';
+import {
+  checkFenceTable,
+  DEFAULT_TABLE,
+  firstText,
+  firstToken,
+  outsideTransaction,
+  unconfirmed,
+  warnOfLostTokens,
+} from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
-import { definitionOf, fenceTable, reservation } from './client.ts';
+import { definitionOf, fenceTable, isDropped, reservation } from './client.ts';
 import { guardTables } from './guard-tables.ts';
 
 /** Checks tokens in one table of SQLite, through a library whose transactions are asynchronous. */
 export class SqliteTokens {
   readonly #table: string;
   #isPrepared = false;
+  /** Whether this fence has committed a token. From then on, the table is never empty. */
+  #hasStored = false;
 
   /** @throws FenceUsageError if the name of the table is invalid */
   constructor({ table = DEFAULT_TABLE }: { readonly table?: string }) {
@@ -20,8 +30,9 @@ export class SqliteTokens {
     this.#table = table;
   }
 
-  transaction<T>(handle: SqlHandle, checks: Checks, work: (tx: unknown) => T): Promise<Awaited<T>> {
+  async transaction<T>(handle: SqlHandle, checks: Checks, work: (tx: unknown) => T): Promise<Awaited<T>> {
     const { carried } = guardTables(this.#table);
+    const clear = `DELETE FROM "${carried}"`;
     let isGuarded = false;
     const steps: Steps = {
       prepare: async () => {
@@ -31,6 +42,7 @@ export class SqliteTokens {
       // SQLite itself gives up after its busy timeout.
       wouldWait: async () => false,
       check: async (inside) => {
+        await this.#reserve(inside, checks[0].resource);
         for (const check of checks) await this.#check(inside, check);
         isGuarded = (await inside.rows(definitionOf(carried))).length > 0;
         if (!isGuarded) return;
@@ -41,10 +53,15 @@ export class SqliteTokens {
       },
       isFatal: mayHaveRolledBack,
       finish: async (inside) => {
-        await inside.change(isGuarded ? `DELETE FROM "${carried}"` : 'SAVEPOINT pawl_fence');
+        // The library's hooks may still write to a guarded table.
+        const isLast = isGuarded && inside.sendPast === undefined;
+        await inside.change(isLast ? clear : 'SAVEPOINT pawl_fence');
       },
+      beforeCommit: async (send) => isGuarded && send(clear),
     };
-    return sqlTransaction(handle, steps, checks, work);
+    const result = await sqlTransaction(handle, steps, checks, work);
+    this.#hasStored = true;
+    return result;
   }
 
   /** Checks the tokens in a transaction that is open. A table that this creates is part of the transaction. */
@@ -56,7 +73,26 @@ export class SqliteTokens {
       await handle.change(reservation(this.#table)).catch(() => {});
       await this.#prepare(handle);
     }
+    await this.#reserve(handle, checks[0].resource);
     for (const check of checks) await this.#check(handle, check);
+  }
+
+  /** Locks the database for other writers, and notices if somebody has emptied or dropped the table. */
+  async #reserve(client: SqlStatements, resource: string): Promise<void> {
+    const table = this.#table;
+    try {
+      await client.change(reservation(table));
+    } catch (error) {
+      if (!isDropped(table, error)) throw orBusy(resource, error);
+      await this.#prepare(client);
+      warnOfLostTokens(table);
+    }
+    if (!this.#hasStored) return;
+    const state = firstText(
+      table,
+      await client.rows(`SELECT 'rows ' || EXISTS (SELECT 1 FROM ${table}) AS state`),
+    );
+    if (state === 'rows 0') warnOfLostTokens(table);
   }
 
   async #prepare(client: SqlStatements): Promise<void> {
@@ -68,8 +104,7 @@ export class SqliteTokens {
   async #check(client: SqlStatements, { resource, bearer }: Check): Promise<void> {
     checkResource(resource);
     const [table, name, token] = [this.#table, textValue(resource), tokenOf(resource, bearer)];
-    // A write comes first, because it locks the database for other writers. The row with the empty name stores the lowest token
-    // that `forget` still allows.
+    // The row with the empty name stores the lowest token that `forget` still allows.
     await client
       .change(`INSERT INTO ${table} (resource, token) SELECT ${name}, ${token}
         WHERE EXISTS (SELECT 1 FROM ${table} WHERE resource = ${name}) OR NOT EXISTS (SELECT 1 FROM ${table} WHERE resource = '' AND token > ${token})
@@ -77,7 +112,8 @@ export class SqliteTokens {
       .catch((error) => Promise.reject(orBusy(resource, error)));
     const text = `SELECT CAST(token AS TEXT) AS highest FROM ${table} WHERE resource IN (${name}, '') ORDER BY resource DESC LIMIT 1`;
     const highest = firstToken(resource, await client.rows(text));
-    if (highest !== token) throw staleToken(resource, bearer, token, highest ?? 0n);
+    if (highest === undefined || highest < token) throw unconfirmed(resource);
+    if (highest > token) throw staleToken(resource, bearer, token, highest);
   }
 }
 

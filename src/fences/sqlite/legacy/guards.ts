@@ -11,7 +11,7 @@ export function oldUnfencedTable(db: SqliteDatabase, fenceTable: string): string
   const column = db
     .prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = 'finish_first'")
     .get(`${fenceTable}_carried`);
-  return column === undefined ? undefined : `${fenceTable}_unfenced`;
+  return column == null ? undefined : `${fenceTable}_unfenced`;
 }
 
 /**

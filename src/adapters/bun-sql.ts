@@ -1,0 +1,75 @@
+import { type Adapter, has, unsupported } from './adapter.ts';
+import { type Sql, statements } from './postgres-js.ts';
+import type { SqlHandle, StatementGuard } from './sql.ts';
+
+interface BunSql extends Pick<Sql, 'unsafe'> {
+  readonly options?: { readonly adapter?: string };
+  begin<T>(mode: string, body: (tx: BunSql) => Promise<T>): Promise<T>;
+}
+
+/** `Bun.SQL` copies the interface of postgres.js, so it has the same types. Its queries and errors differ. */
+export const bunSql: Adapter<SqlHandle> = {
+  name: 'Bun.SQL',
+  ended: /\bERR_POSTGRES_(CONNECTION_\w+|IDLE_TIMEOUT|LIFETIME_TIMEOUT)\b/,
+  version: { of: () => process.versions.bun, newestMajor: 1 },
+  unwrap: ({ code, errno, message, detail }) =>
+    code === 'ERR_POSTGRES_SERVER_ERROR' ? { code: errno, message, detail } : undefined,
+  open(sql) {
+    if (typeof sql !== 'function' || !has<BunSql>(sql, 'unsafe', 'beginDistributed')) return undefined;
+    const { adapter = 'postgres' } = sql.options ?? {};
+    if (adapter !== 'postgres')
+      return unsupported(`Bun.SQL works on Postgres, not on "${adapter}". Use bun:sqlite or mysql2/promise.`);
+    return {
+      dialect: 'postgres',
+      owner: sql.options ?? sql,
+      // The result of `reserve` is a single connection.
+      inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
+      ...statements(sql),
+      async transaction(body, guard) {
+        // The result is wrapped, because `begin` would treat an array as a list of queries.
+        const wrapped = async (tx: BunSql) => ({ result: await body(guarded(tx, guard), statements(tx)) });
+        return (await sql.begin('ISOLATION LEVEL READ COMMITTED', wrapped)).result;
+      },
+    };
+  },
+};
+
+/** A query is lazy: one of these methods sends it. */
+const SENDING = ['then', 'catch', 'finally', 'execute', 'run'];
+
+function guarded(tx: BunSql, guard: StatementGuard): BunSql {
+  const watch = (query: unknown, statement: unknown) => {
+    if (!has<Record<string, (...args: unknown[]) => unknown>>(query, 'execute', 'then')) return query;
+    const text = Array.isArray(statement) ? statement.join('0') : String(statement);
+    let sent: object | undefined;
+    for (const method of SENDING) {
+      const own = query[method];
+      query[method] = (...args) => {
+        try {
+          if (sent === undefined) guard.check(text);
+          sent ??= query;
+        } catch (error) {
+          sent = Promise.reject(error);
+        }
+        if (sent === query) return own?.apply(query, args);
+        return Reflect.get(sent, method)?.apply(sent, args) ?? sent;
+      };
+    }
+    return query;
+  };
+  const nested = (argument: unknown) =>
+    typeof argument === 'function' ? (inner: BunSql) => argument(guarded(inner, guard)) : argument;
+  return new Proxy(tx, {
+    apply: (_, self, args) => watch(Reflect.apply(tx as BunSql & (() => unknown), self, args), args[0]),
+    get(_, name) {
+      const member = Reflect.get(tx, name);
+      if (name === 'unsafe') return (...args: unknown[]) => watch(member(...args), args[0]);
+      if (name === 'file') return (...args: unknown[]) => guard.send('', () => member(...args));
+      // These roll back, or lend another connection.
+      if (name === 'close' || name === 'end' || name === 'reserve')
+        return async () => guard.check('ROLLBACK');
+      if (name !== 'savepoint') return member;
+      return (...args: unknown[]) => guard.send('SAVEPOINT', () => member(...args.map(nested)));
+    },
+  });
+}

@@ -1,0 +1,166 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { neon } from '@neondatabase/serverless';
+import { Redis as Upstash } from '@upstash/redis';
+import { drizzle as drizzleOnNeon } from 'drizzle-orm/neon-http';
+import createKnex from 'knex';
+import { Kysely, MssqlDialect, PostgresDialect } from 'kysely';
+import { PostgresJSDialect } from 'kysely-postgres-js';
+import mariadbDriver from 'mariadb';
+import pg from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
+import { connect } from '../../src/index.ts';
+import { kysely } from './clients/kysely.ts';
+import { prisma } from './clients/prisma.ts';
+import { mariadb } from './databases/mysql.ts';
+import { postgres } from './databases/postgres.ts';
+import { setUp, warningsOf } from './set-up.ts';
+
+const ended = { code: 'PAWL_TRANSACTION_ENDED' };
+const closing = (db) => ({ db, close: () => db.destroy() });
+const setTotal = (total) => (tx) => tx.updateTable('invoice').set({ total }).execute();
+
+// None of these clients connects before its first statement, and Pawl sends none.
+const LOOK_ALIKES = [
+  ["Neon's HTTP client", () => neon('postgres://app:secret@127.0.0.1:1/shop'), /Neon.*Pass a Pool/],
+  ['Drizzle on it', () => drizzleOnNeon(neon('postgres://app:secret@127.0.0.1:1/shop')), /Drizzle.*Neon/],
+  [
+    'Upstash',
+    () => new Upstash({ url: 'http://127.0.0.1:1', token: 'none', enableTelemetry: false }),
+    /Upstash.*memoryEngine/,
+  ],
+  [
+    'libSQL',
+    async () => (await import('@libsql/client')).createClient({ url: ':memory:' }),
+    /libSQL.*better-sqlite3/,
+  ],
+  [
+    'Kysely on SQL Server',
+    () =>
+      new Kysely({
+        dialect: new MssqlDialect({ tarn: { Pool: Object, options: {} }, tedious: { ISOLATION_LEVEL: {} } }),
+      }),
+    /Kysely works on/,
+  ],
+];
+
+it.each(LOOK_ALIKES)('%s is refused by name', async (_, open, message) => {
+  await using pawl = await connect(memoryEngine());
+  const client = await open();
+  await expect(pawl.transaction('a', client, () => expect.unreachable())).rejects.toThrow(message);
+  await expect(postgresFence().raise(client, 'a', 1n)).rejects.toThrow(message);
+  await expect(connect(client)).rejects.toThrow(message);
+});
+
+describe.skipIf(!postgres.have())('on Postgres', () => {
+  it('an unknown major version works, and gets one warning', async () => {
+    const { db, pawl } = await setUp(postgres, prisma);
+    const warnings = warningsOf('PAWL_UNKNOWN_VERSION');
+    db._clientVersion = '99.0.0';
+    for (const _ of [1, 2]) expect(await pawl.transaction('a', db, () => 'done')).toBe('done');
+    expect(warnings).toEqual([expect.stringMatching(/Prisma.*version 99/)]);
+  });
+
+  it('S7: an extension of Prisma that moves a query out of the transaction is refused, or gets a warning', async () => {
+    const { db: base, client, pawl, database } = await setUp(postgres, prisma);
+    const warnings = warningsOf('PAWL_UNWATCHED_CLIENT');
+    const extended = ($allOperations) => base.$extends({ query: { $allModels: { $allOperations } } });
+    const logging = extended(({ args, query }) => query(args));
+    await pawl.transaction('a', logging, (tx) => client.write(tx, 1));
+    const moving = extended(({ args, query }) =>
+      base.$transaction([base.$executeRaw`SELECT 1`, query(args)]),
+    );
+    await expect(pawl.transaction('a', moving, (tx) => client.write(tx, 666))).rejects.toMatchObject({
+      code: 'PAWL_FENCE_USAGE',
+      message: expect.stringContaining('extension'),
+    });
+    expect([await database.value(), warnings]).toEqual([1, []]);
+    await pawl.withLock('a', (lease) => moving.$transaction((tx) => lease.fence(tx)));
+    expect(warnings).toEqual([expect.stringMatching(/extension.*guard/)]);
+  });
+
+  it('C6: in the pipeline mode of pg, the idle limit below Kysely does not end the process', async () => {
+    const pool = (connectionString) =>
+      new pg.Pool({ connectionString, pipeline: true }).on('error', () => {});
+    const { db, pawl } = await setUp(postgres, ({ url }) =>
+      closing(new Kysely({ dialect: new PostgresDialect({ pool: pool(url) }) })),
+    );
+    await using lease = await pawl.acquire('a');
+    const slowly = (tx) => sleep(3500).then(() => setTotal(1)(tx));
+    await expect(lease.transaction(db, slowly, { maxIdleMs: 1000 })).rejects.toMatchObject(ended);
+  });
+
+  describe.each(['postgres-oldest', 'postgres'])('Kysely on %s', (from) => {
+    it.each(['transaction', 'fence'])(
+      'S7: after the idle limit of lease.%s, nothing more is written',
+      async (call) => {
+        const { default: postgresJs } = await import(from);
+        const { db, pawl, database } = await setUp(postgres, ({ url }) =>
+          closing(
+            new Kysely({
+              dialect: new PostgresJSDialect({ postgres: postgresJs(url, { max: 1, onnotice() {} }) }),
+            }),
+          ),
+        );
+        await using lease = await pawl.acquire('a');
+        await lease.transaction(db, setTotal(1));
+        const work = async (tx) => {
+          await database.raise('a', lease.token + 1n);
+          // The pool reconnects for this statement.
+          await db.selectFrom('invoice').selectAll().execute();
+          await setTotal(666)(tx);
+        };
+        const limit = { maxIdleMs: 1000 };
+        const own = () => db.transaction().execute((tx) => lease.fence(tx, limit).then(() => work(tx)));
+        await expect(call === 'fence' ? own() : lease.transaction(db, work, limit)).rejects.toThrow(/idle/);
+        expect(await database.value()).toBe(1);
+      },
+    );
+  });
+
+  it("S7: plugins that change results do not reach the fence or a write's count", async () => {
+    const { db: plain, address, pawl, database } = await setUp(postgres, kysely);
+    await plain.schema
+      .alterTable('invoice')
+      .addColumn('version', 'integer', (each) => each.defaultTo(1))
+      .execute();
+    const wrap = (rows) => rows.map((row) => ({ ...row, seen: true }));
+    const knex = createKnex({
+      client: 'pg',
+      connection: address.url,
+      postProcessResponse: (answer) => ({ rows: wrap(answer.rows) }),
+    });
+    onTestFinished(() => knex.destroy());
+    const plugin = {
+      transformQuery: ({ node }) => node,
+      transformResult: async ({ result }) => ({ rows: wrap(result.rows) }),
+    };
+    for (const db of [plain.withPlugin(plugin), knex]) {
+      expect(await pawl.transaction('a', db, () => 'done')).toBe('done');
+      const row = sqlRow(db, { table: 'invoice', key: { id: 1 } });
+      expect(await updateIfUnchanged(row, ({ total }) => ({ total: total + 1 }))).toMatchObject({
+        attempts: 1,
+        value: { seen: true },
+      });
+    }
+    expect(await database.value()).toBe(2);
+  });
+});
+
+describe.skipIf(!mariadb.have())('the driver mariadb', () => {
+  beforeAll(() => mariadb.start(), 600_000);
+  afterAll(() => mariadb.stop());
+
+  it('is refused by name', async () => {
+    const { db, pawl } = await setUp(mariadb, ({ url }) => {
+      const pool = mariadbDriver.createPool(url.replace('mysql:', 'mariadb:'));
+      return { db: pool, close: () => pool.end() };
+    });
+    const connection = await db.getConnection();
+    for (const client of [db, connection])
+      await expect(pawl.transaction('a', client, () => {})).rejects.toThrow(/driver mariadb.*mysql2/);
+    await connection.release();
+  });
+});
