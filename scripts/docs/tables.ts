@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { COMMANDS, type CommandSpec } from '../../src/cli/options.ts';
+import { MOST_SHARDS } from '../../src/client/shard-list.ts';
 import { MAX_HOLDERS } from '../../src/core/holders.ts';
 import { MOST_ERROR_LENGTH } from '../../src/core/jobs.ts';
 import { MAX_NAME_BYTES } from '../../src/core/names.ts';
@@ -104,6 +105,12 @@ export function fixedLimits(): string {
       ['locks in one `acquireAll`', number(MOST_LOCKS), refused],
       ['permits of a semaphore', number(MAX_HOLDERS), refused],
       ['holders of a shared lock', number(MAX_HOLDERS), 'further requests wait'],
+      ['shards of a group of `spread`', number(MOST_SHARDS), '`PAWL_INVALID_ARGUMENT`'],
+      [
+        'replicas of a group of `spread`',
+        number(MAX_HOLDERS),
+        'further replicas report `PAWL_HELD`, and try again',
+      ],
       ['`ttlMs`, `waitMs`, `lockDelayMs`', days(LONGEST_MS), refused],
       ['`everyMs` and `overdueAfterMs` of a job', days(LONGEST_INTERVAL_MS), refused],
       ['how far a tick is in the future', days(MOST_AHEAD_MS), refused],
