@@ -7,6 +7,8 @@ export class Gateway {
   connections = 0;
   /** How many pieces of data clients have sent. */
   messages = 0;
+  /** Called with each of them. */
+  onMessage = (_data: Buffer) => {};
   /** The length of the longest chain of messages in which each was sent after the one before had arrived. */
   #hops = 0;
   readonly #pairs = new Set<{ near: Socket; far: Socket; isDropped: boolean }>();
@@ -58,6 +60,7 @@ export class Gateway {
     let asked = this.#hops;
     near.on('data', (data) => {
       this.messages += 1;
+      this.onMessage(data);
       const hops = this.#hops + 1;
       later(() => {
         asked = hops;

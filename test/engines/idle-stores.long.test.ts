@@ -5,7 +5,7 @@ import { connect } from '../../src/index.ts';
 import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
 import { haveMysql, MysqlServer } from '../fences/mysql-server.ts';
 import { EtcdServer, haveEtcd } from './etcd-server.ts';
-import { silentGateway } from './silent-gateway.ts';
+import { Gateway } from './gateway.ts';
 import { haveZooKeeper, ZooKeeperServer } from './zookeeper-server.ts';
 
 const STORES = [
@@ -46,17 +46,21 @@ describe.concurrent.each(STORES)(
     const server = make();
     beforeAll(() => server.start(), 600_000);
     afterAll(() => server.stop());
+    const newGateway = async () => {
+      const gateway = await new Gateway(portOf(server)).start();
+      return Object.assign(gateway, { [Symbol.asyncDispose]: () => gateway.stop() });
+    };
     const connectAt = (port: number) => connect(form.replace('HOST', `127.0.0.1:${port}`));
 
     it('C3: works at once after a gateway has dropped its idle connections, and keeps its new lease', async ({
       expect,
     }) => {
-      using gateway = await silentGateway(portOf(server));
+      await using gateway = await newGateway();
       await using pawl = await connectAt(gateway.port);
       // This opens the connections for renewals and messages too.
       await pawl.withLock('before', { ttlMs: 8000 }, () => sleep(3000));
       await sleep(15_000);
-      gateway.drop();
+      gateway.dropInSilence();
       await sleep(TRUSTED_MS);
       const lease = await pawl.acquire('after', { waitMs: 0 });
       await sleep(7000);
@@ -66,29 +70,31 @@ describe.concurrent.each(STORES)(
     it('sends nothing 15 s after its last lock, apart from the heartbeats of a driver', async ({
       expect,
     }) => {
-      using gateway = await silentGateway(portOf(server));
+      await using gateway = await newGateway();
       await using pawl = await connectAt(gateway.port);
       await Promise.all([1, 2].map(() => pawl.withLock('idle', () => sleep(3500))));
       await sleep(17_000);
-      gateway.sent.length = 0;
+      const sent = [];
+      gateway.onMessage = (data) => sent.push(String(data));
       await sleep(12_000);
-      expect(gateway.sent.filter((chunk) => !/hello|ismaster/i.test(chunk.toString()))).toEqual([]);
+      expect(sent.filter((chunk) => !/hello|ismaster/i.test(chunk))).toEqual([]);
       await pawl.withLock('idle', () => {});
     });
 
     it.runIf(name === 'MySQL')(
       'never sends a query twice, and as a standby at most 5 in a second',
       async ({ expect }) => {
-        using gateway = await silentGateway(portOf(server));
+        await using gateway = await newGateway();
         await using leader = await connectAt(portOf(server));
         await using standby = await connectAt(gateway.port);
         const lease = await leader.acquire('leader');
         const waiting = standby.acquire('leader', { waitMs: 100_000 });
         await sleep(6000);
-        gateway.sent.length = 0;
+        const sent = [];
+        gateway.onMessage = (data) => sent.push(String(data));
         await sleep(20_000);
-        const queries = gateway.sent.map(String).filter((text) => text.includes('pawl_'));
-        expect(gateway.sent.length).toBeLessThanOrEqual(100);
+        const queries = sent.filter((text) => text.includes('pawl_'));
+        expect(sent.length).toBeLessThanOrEqual(100);
         expect(new Set(queries).size).toBe(queries.length);
         await lease.release();
         await waiting;
