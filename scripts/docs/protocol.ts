@@ -55,7 +55,7 @@ export function methods(): string {
 }
 
 export function eventShapes(): string {
-  return `${listed('`hello`', hello.schema)}\n${listed('`change` of `session`', sessionEvent.schema)}`;
+  return `${listed('`hello`', hello.schema)}\n${listed('`change` of `session` or `notice`', sessionEvent.schema)}`;
 }
 
 export function namedTypes(): string {

@@ -42,6 +42,7 @@ class Client:
         *,
         ttl: float = 10.0,
         wait: float | None = None,
+        max_hold: float | None = None,
         shared: bool = False,
         permits: int | None = None,
         owner: dict[str, str] | None = None,
@@ -55,6 +56,7 @@ class Client:
         ttl:     how long the lock stays closed if this process dies, in seconds.
         wait:    how long to wait for the lock, in seconds. 0 for one attempt, None for no limit. A wait above 0 bounds the
                  whole call, plus at most 1 s, also if no server answers.
+        max_hold: the longest time to hold the lock, in seconds. Then the lease is lost, even if your work hangs.
         shared:  hold the lock together with other shared holders.
         permits: how many may hold it at the same time, if it is a semaphore.
         owner:   what others see of the holder. Unless given: host and pid.
@@ -69,7 +71,7 @@ class Client:
         After an error nothing is held.
         """
         run = run_of(name, tick, every, overdue_after)
-        lease = Lease(self._servers, name, ttl, is_job=run is not None, record_error=record_error)
+        lease = Lease(self._servers, name, ttl, is_job=run is not None, record_error=record_error, max_hold=max_hold)
         options = {"mode": "shared" if shared else "exclusive", "permits": permits, "owner": owner, "tick": run}
         try:
             lease._acquire(wait, {key: value for key, value in options.items() if value is not None})
@@ -77,6 +79,16 @@ class Client:
             explain_earlier_server(error)
             raise
         return lease
+
+    def request_finish(self, name: str, token: int | None = None) -> int:
+        """Asks the present holders of a lock to finish, or only those with `token`. Needs the right `break`.
+
+        Returns how many holders were asked. They keep the lock until they release it.
+        """
+        body = {} if token is None else {"token": str(token)}
+        # Sent only once: a repetition could reach the next holder.
+        answer, _ = about_lock(name, "request-finish", body, lambda *call: self._servers.ask("POST", *call, PATIENCE))
+        return int(answer["asked"])
 
     def reset_job(self, name: str, done_tick: date | int | None = None) -> int | None:
         """Forgets the last done tick of a job, or replaces it by `done_tick`. Needs the right `break`.

@@ -32,11 +32,19 @@ class Lease:
     session gives back all that a lost answer may have left behind, and no lease has to know of another one.
     """
 
-    def __init__(self, servers: Servers, name: str, ttl: float, is_job: bool = False, record_error: bool = True) -> None:
+    def __init__(
+        self, servers: Servers, name: str, ttl: float, is_job: bool = False, record_error: bool = True, max_hold: float | None = None
+    ) -> None:
+        if max_hold is not None and _ms("max_hold", max_hold) == 0:
+            raise InvalidArgumentError("max_hold must be above 0, or None for no limit.")
         #: The lock's name.
         self.name = name
         #: The fencing token: higher than that of each earlier holder. 0 before the lock is granted.
         self.token = 0
+        #: Set at the next renewal after somebody has asked this holder to finish. The lease stays valid.
+        self.finish_requested = threading.Event()
+        self._max_hold = max_hold
+        self._hold_until = math.inf
         self._servers = servers
         self._ttl = ttl
         self._request = str(uuid.uuid4())
@@ -54,7 +62,7 @@ class Lease:
     @property
     def remaining(self) -> float:
         """Seconds until the lease ends unless it is renewed. 0 once it is over, and from then on for ever."""
-        return 0.0 if self._over.is_set() else max(0.0, self._deadline - now())
+        return 0.0 if self._over.is_set() else max(0.0, min(self._deadline, self._hold_until) - now())
 
     def check(self) -> None:
         """Raises LeaseLostError if the lease is over.
@@ -116,6 +124,9 @@ class Lease:
             self.token = int(self._wait(until, limit, wait == 0, options)["token"])
             if self.remaining == 0:
                 raise SessionEndedError("The session could not be renewed while the client waited. Acquire again.")
+            if self._max_hold is not None:
+                self._hold_until = now() + self._max_hold
+                threading.Thread(target=self._cut_off, name=f"pawl {self.name} limit", daemon=True).start()
         except BaseException:
             self.token = 0
             self._end(min(1.0, limit - now()))
@@ -138,6 +149,13 @@ class Lease:
                 if self.remaining == 0 or now() + RETRY_PAUSE >= limit:
                     raise
             time.sleep(RETRY_PAUSE)
+
+    def _cut_off(self) -> None:
+        """Ends the lease when `max_hold` is over. Runs in a thread of its own."""
+        # Waits in steps, because a wait does not count the time that the machine sleeps.
+        while not self._over.wait(min(1.0, max(0.0, self._hold_until - now()))):
+            if now() >= self._hold_until:
+                self._end()
 
     def _keep_alive(self) -> None:
         """Renews the session until the lease is over. Runs in a thread of its own."""
@@ -162,6 +180,8 @@ class Lease:
             # too.
             if taken or now() >= self._deadline:
                 return self._end()
+            if any(each.get("finishRequested") for each in answer["requests"]):
+                self.finish_requested.set()
             self._deadline, pause = sent + self._ttl * DRIFT, self._ttl / 3
 
     def _end(self, patience: float = 1.0) -> None:

@@ -44,6 +44,20 @@ class ClientTest(unittest.TestCase):
         self.client = pawl.Client(self.server.url)
         self.lock = self.id().rsplit(".", 1)[1]
 
+    def test_l1_max_hold_ends_the_lease_of_work_that_hangs(self) -> None:
+        hung = self.client.acquire(self.lock, ttl=600, max_hold=0.2)
+        with self.client.acquire(self.lock, wait=LIMIT):
+            self.assertRaises(pawl.LeaseLostError, hung.release)
+        for wrong in (0, -1, "1s"):
+            self.assertRaisesRegex(pawl.InvalidArgumentError, "^max_hold", self.client.acquire, self.lock, max_hold=wrong)
+
+    def test_a_holder_hears_a_request_to_finish_and_keeps_its_lease(self) -> None:
+        with self.client.acquire(self.lock, ttl=6) as lease:
+            self.assertEqual(0, self.client.request_finish(self.lock, lease.token + 1))
+            self.assertEqual(1, self.client.request_finish(self.lock))
+            self.assertTrue(lease.finish_requested.wait(LIMIT))
+            lease.check()
+
     def proxy(self) -> Proxy:
         proxy = Proxy(self.server)
         self.addCleanup(proxy.close)

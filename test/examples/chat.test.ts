@@ -1,0 +1,55 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
+import { Application } from './application.ts';
+
+describe.skipIf(!haveRedis())('examples/chat', () => {
+  const app = new Application('examples/chat');
+
+  it('S2, S7: runs one answer at a time, through Stop, newer messages, a death and a pause', async () => {
+    const server = new RedisServer();
+    onTestFinished(() => server.stop());
+    await server.start();
+    const start = (WORDS) => app.start({ REDIS_URL: `redis://127.0.0.1:${server.port}`, WORDS });
+    const [one, other, brief] = await Promise.all(['10000', '10000', '3'].map(start));
+    const history = async (id) => (await fetch(`${brief.url}/chats/${id}/messages`)).json();
+    /** Resolves when the answer has begun. */
+    const send = async ({ url }, id, body, signal?) => {
+      const response = await fetch(`${url}/chats/${id}/messages`, { method: 'POST', body, signal });
+      const [watched, whole] = response.body.tee();
+      await watched.getReader().read();
+      return { text: new Response(whole).text().catch(() => 'cut') };
+    };
+    const user = (text) => ({ role: 'user', text });
+    const answer = (text, isComplete = false) => ({ role: 'assistant', text, isComplete });
+    const last = [user('last'), answer('last-1 last-2 last-3 ', true)];
+
+    const stopped = await send(one, 'stop', 'hello');
+    expect((await other.post('/chats/stop/stop')).body).toEqual({ stopped: true });
+    const partial = await stopped.text;
+    expect(await history('stop')).toEqual([user('hello'), answer(partial)]);
+    expect((await other.post('/chats/stop/stop')).body).toEqual({ stopped: false });
+
+    const runs = [
+      await send(one, 'new', 'a'),
+      await send(other, 'new', 'b'),
+      await send(brief, 'new', 'last'),
+    ];
+    const [a, b] = await Promise.all(runs.map(({ text }) => text));
+    expect(await history('new')).toEqual([user('a'), answer(a), user('b'), answer(b), ...last]);
+
+    const reader = new AbortController();
+    await send(one, 'gone', 'bye', reader.signal);
+    reader.abort();
+    await expect
+      .poll(() => history('gone'), { timeout: 30_000 })
+      .toEqual([user('bye'), answer(expect.stringMatching(/^bye-1 /))]);
+
+    const hurt = [await send(one, 'killed', 'first'), await send(other, 'paused', 'first')];
+    other.pause();
+    await one.kill();
+    await Promise.all(['killed', 'paused'].map(async (id) => (await send(brief, id, 'last')).text));
+    other.resume();
+    expect(await Promise.all(hurt.map(({ text }) => text))).toEqual(['cut', 'cut']);
+    for (const id of ['killed', 'paused']) expect(await history(id)).toEqual([user('first'), ...last]);
+  });
+});
