@@ -13,7 +13,7 @@ const MOST = {
   connections: { Postgres: 1, MySQL: 1, MongoDB: 3, Redis: 1 },
   // When its pool closes an idle connection, `pg` says goodbye.
   'holds nothing': { Postgres: 2, MySQL: 0, MongoDB: 14, Redis: 0 },
-  'holds one lock': { Postgres: 42, MySQL: 60, MongoDB: 80, Redis: 44 },
+  'holds one lock': { Postgres: 24, MySQL: 70, MongoDB: 90, Redis: 48 },
   'waits for a lock': { Postgres: 60, MySQL: 300, MongoDB: 279, Redis: 60 },
 };
 

@@ -210,8 +210,7 @@ export class Committer {
       const result = results[i];
       if (result?.kind === 'committed') {
         const known = plan.decision.after(result.version);
-        if (plan.group.every(onlyTries) && writes[i] && changesNothing(writes[i]))
-          this.#lastKnown.confirm(known);
+        if (writes[i] && changesNothing(writes[i])) this.#lastKnown.confirm(known);
         this.#lastKnown.note(known);
         this.#finish(plan, result.version);
         continue;

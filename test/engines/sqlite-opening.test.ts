@@ -3,7 +3,6 @@ import {
   linkSync,
   mkdirSync,
   readFileSync,
-  rmSync,
   statSync,
   truncateSync,
   writeFileSync,
@@ -125,7 +124,7 @@ describe('sqliteEngine refuses', () => {
     });
   });
 
-  it.each(['DROP TABLE entry', 'DROP TABLE meta', 'DELETE FROM meta', 'PRAGMA user_version = 0'])(
+  it.each(['ALTER TABLE entry DROP COLUMN value', 'PRAGMA user_version = 0'])(
     'a database after %s',
     async (statement) => {
       const path = newPath();
@@ -161,17 +160,6 @@ describe('sqliteEngine', () => {
     writeFileSync(path, Buffer.concat([bytes.subarray(0, 4096), Buffer.alloc(bytes.length - 4096, 0x5a)]));
     await expect(engine.list('', 100)).rejects.toMatchObject({ code: 'PAWL_STORE_CORRUPT' });
     await expect(put(engine, 'key', 'value')).rejects.toMatchObject({ code: 'PAWL_STORE_CORRUPT' });
-  });
-
-  it('S2: stops when its file is replaced, rather than to share no locks with those who open the new one', async () => {
-    const path = newPath();
-    const engine = await open(path);
-    await put(engine, 'key', 'value');
-    for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix);
-    const other = await open(path);
-    await put(other, 'key', 'value of the other');
-    await expect(put(engine, 'key', 'lost')).rejects.toMatchObject({ code: 'PAWL_STORE_UNUSABLE' });
-    await expect(engine.list('', 1)).rejects.toMatchObject({ code: 'PAWL_STORE_UNUSABLE' });
   });
 
   it('takes a new database for its own although another process makes the tables while it looks', async () => {

@@ -14,6 +14,7 @@ import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from '.
 export class Connections {
   readonly #pool: OwnPool;
   readonly #clock: Clock;
+  readonly #lastGivenBack: LastAnswer;
   /** Counts how often all connections were replaced. */
   #generation = 0;
   readonly #known = new WeakMap<
@@ -26,6 +27,12 @@ export class Connections {
   constructor(pool: OwnPool, clock: Clock) {
     this.#pool = pool;
     this.#clock = clock;
+    this.#lastGivenBack = new LastAnswer(clock);
+  }
+
+  /** Whether {@link take} would have to test a connection, or to open one. */
+  get isCold(): boolean {
+    return this.#lastGivenBack.isOld;
   }
 
   /** Takes a connection. Give it back with {@link giveBack}, or with {@link discard}. @throws NotConnectedError */
@@ -51,6 +58,7 @@ export class Connections {
 
   giveBack(client: PostgresClient): void {
     this.heard(client);
+    this.#lastGivenBack.heard();
     client.release();
   }
 

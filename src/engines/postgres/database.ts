@@ -48,6 +48,8 @@ export class Database {
   readonly #storeClock: StoreClock;
   readonly #onPool: Query;
   readonly #onKept: Query;
+  /** For statements that wait for no commit. A client that only polls then needs no second connection. */
+  readonly #onEither: Query;
   readonly #connections: Connections;
   readonly #readOnly: boolean;
   #revision = 0;
@@ -67,6 +69,8 @@ export class Database {
     this.#storeClock = new StoreClock(clock);
     this.#onPool = (text, values) => connections.query(text, values);
     this.#onKept = (text, values) => kept.query(text, values);
+    this.#onEither = (text, values) =>
+      (kept.isFree && connections.isCold ? kept : connections).query(text, values);
     this.#connections = connections;
   }
 
@@ -100,11 +104,16 @@ export class Database {
     return this.#ask(this.#onPool, this.#calling<Row>(name, values));
   }
 
-  /** Calls the SQL function `commit`. @param hasPuts whether it takes a version. */
-  async commit<Answer>(values: readonly unknown[], hasPuts: boolean): Promise<Answer> {
+  /** Calls the SQL function `read`. */
+  read(values: readonly unknown[]): Promise<EntryRow[]> {
+    return this.#ask(this.#onEither, this.#calling<EntryRow>('read', values));
+  }
+
+  /** Calls the SQL function `commit`. @param effect the most that the batch does. */
+  async commit<Answer>(values: readonly unknown[], effect: 'checks' | 'deletes' | 'puts'): Promise<Answer> {
     const { text } = this.#calling('commit', values);
-    const [row] = await this.#ask<{ answer: Answer }>(this.#onPool, {
-      text: () => (hasPuts ? `${text()} AND ${this.#keepsUp()}` : text()),
+    const [row] = await this.#ask<{ answer: Answer }>(effect === 'checks' ? this.#onEither : this.#onPool, {
+      text: () => (effect === 'puts' ? `${text()} AND ${this.#keepsUp()}` : text()),
       values,
       showsDamage: isEmpty,
     });

@@ -4,6 +4,7 @@ import { ClosedError, InvalidArgumentError } from '../../errors.ts';
 import {
   type CommitResult,
   type ConditionalWrite,
+  changesNothing,
   commitWithout,
   type Engine,
   type Entry,
@@ -142,7 +143,8 @@ class PostgresEngine implements Engine {
   }
 
   async #read(keys: readonly string[], bounds: readonly Bounds[]): Promise<ReturnType<typeof entriesByPart>> {
-    return entriesByPart(await this.#call<EntryRow>('read', readArguments(keys, bounds)));
+    await this.#ready();
+    return entriesByPart(await this.#database.read(readArguments(keys, bounds)));
   }
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
@@ -170,7 +172,8 @@ class PostgresEngine implements Engine {
       if (writes.length === 0) return [];
       const batch = new Batch(writes);
       await this.#ready();
-      const answer = await this.#database.commit<CommitAnswer>(batch.values, writes.some(hasPuts));
+      const effect = writes.some(hasPuts) ? 'puts' : writes.every(changesNothing) ? 'checks' : 'deletes';
+      const answer = await this.#database.commit<CommitAnswer>(batch.values, effect);
       if ('versions' in answer) return batch.results(answer);
       if ('behind' in answer) await this.#call('raise', [null]);
       else {

@@ -30,6 +30,7 @@ export class KeptConnection {
   readonly #onMessage: (channel: string, payload: string) => void;
   readonly #reconnection: Reconnection<Line>;
   #line: Line | undefined;
+  #running = 0;
   #closed = false;
 
   /** @param onMessage called with each notification of a channel that {@link listen} has subscribed to. */
@@ -50,7 +51,17 @@ export class KeptConnection {
     const checking = this.check();
     if (checking !== undefined) await checking;
     if (this.#closed) throw new NotConnectedError('it was closed');
-    return (await this.#reconnection.get()).query(text, values);
+    this.#running += 1;
+    try {
+      return await (await this.#reconnection.get()).query(text, values);
+    } finally {
+      this.#running -= 1;
+    }
+  }
+
+  /** Whether the connection is open, and runs no statement. */
+  get isFree(): boolean {
+    return this.#line !== undefined && this.#running === 0;
   }
 
   /** Gives the connection up if it has died in silence. @returns `undefined` if there is no reason to doubt it. Never rejects. */

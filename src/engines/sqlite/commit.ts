@@ -1,3 +1,4 @@
+import { tokenAt } from '../../clock-token.ts';
 import { StoreUnusableError } from '../../errors.ts';
 import { MAX_TOKEN } from '../../token.ts';
 import { type CommitResult, type ConditionalWrite, whyRefused } from '../engine.ts';
@@ -31,6 +32,8 @@ export function commitOne(
     if (transaction.version >= MAX_TOKEN) {
       throw new StoreUnusableError(where, 'it has no more versions, because they were raised too far');
     }
+    const byClock = tokenAt(transaction.wallMs);
+    if (byClock > transaction.version) transaction.version = byClock;
     transaction.version += 1n;
   }
   const { version } = transaction;

@@ -22,6 +22,13 @@ const SQLITE_NOTADB = 26;
 
 const UNUSABLE = new Set([SQLITE_PERM, SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_AUTH]);
 
+/** The database is not the one that was opened, and the call has had no effect. Opening it again may help. */
+export class FileChangedError extends StoreUnusableError {
+  constructor(where: string, options?: ErrorOptions) {
+    super(where, 'its file was removed, replaced or emptied while it was open. Try again', options);
+  }
+}
+
 /** Whether the error means that another connection has locked the database. In this case, a retry can succeed. */
 export function isBusy(error: unknown): boolean {
   const code = sqliteResultCode(error);
@@ -57,6 +64,8 @@ export function storeError(error: unknown, where: string, outcome: ErrorOutcome)
   const code = sqliteResultCode(error);
   if (code === undefined || isPawlError(error)) return error;
   const said = messageOf(error);
+  if (code === SQLITE_ERROR && said.startsWith('no such table'))
+    return new FileChangedError(where, { cause: error });
   switch (code) {
     // Pawl's SQL statements never change. So "SQL logic error" means that somebody has changed a table or a column.
     case SQLITE_ERROR:

@@ -138,7 +138,12 @@ export class Inboxes {
     try {
       const dataVersion = this.#connection.dataVersion();
       if (dataVersion === this.#seenDataVersion) return;
-      for (const subscription of this.#subscriptions.all()) this.#deliverNewer(subscription);
+      const lastSeq = this.#lastSeq();
+      for (const subscription of this.#subscriptions.all()) {
+        // After a restore, the numbers are used again.
+        if (lastSeq < subscription.seen) subscription.seen = 0n;
+        this.#deliverNewer(subscription);
+      }
       this.#seenDataVersion = dataVersion;
     } catch {
       // Ignore the error. The next check comes soon. If the database fails, callers of the engine get errors too.

@@ -22,7 +22,8 @@ import { Entries } from './entries.ts';
 import { openingError } from './failures.ts';
 import { sqliteFindings } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
-import { checkPath, nameOf, openDatabase, watchFile } from './opening.ts';
+import { checkPath, nameOf, OpenedFile, openDatabase } from './opening.ts';
+import { type FileEngine, ReopeningEngine } from './reopening.ts';
 import { SqliteSessions } from './sessions.ts';
 import { Snapshots } from './snapshots.ts';
 import { type Transaction, Transactions } from './transactions.ts';
@@ -47,6 +48,8 @@ export interface SqliteEngineOptions {
   readonly path: string;
   /** How long to wait if another process has locked the database, in ms. 0 or more. Default 5000. */
   readonly busyTimeoutMs?: number;
+  /** Whether the engine is only for reading. It then creates nothing, and needs no right to write. */
+  readonly readOnly?: boolean;
   /** The clock that decides when sessions expire. Default: the clock of this machine. */
   readonly clock?: Clock;
 }
@@ -66,8 +69,8 @@ export interface SqliteEngineOptions {
  * @throws EngineUnavailableError if other processes keep the database locked, or if the disk fails.
  */
 export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine> {
-  checkOptions(options, { path: 1, busyTimeoutMs: 1, clock: 1 });
-  const { busyTimeoutMs = 5000, clock = systemClock } = options;
+  checkOptions(options, { path: 1, busyTimeoutMs: 1, readOnly: 1, clock: 1 });
+  const { busyTimeoutMs = 5000, readOnly = false, clock = systemClock } = options;
   const path = checkPath(options.path);
   if (!Number.isFinite(busyTimeoutMs) || busyTimeoutMs < 0) {
     throw new InvalidArgumentError('busyTimeoutMs', 'a number of milliseconds, at least 0', busyTimeoutMs);
@@ -75,19 +78,25 @@ export async function sqliteEngine(options: SqliteEngineOptions): Promise<Engine
   const where = nameOf(path);
   if (!(await SystemClock.share(clock))) throw new StoreUnusableError(where, NO_SHARED_CLOCK);
   const busyRetry = new BusyRetry(clock, busyTimeoutMs, where);
-  const db = await openDatabase(path, busyRetry, clock.bootId());
-  try {
-    const checkFile = watchFile(path, where);
-    // The constructor prepares SQL statements. For this, SQLite reads the schema, which another process may have locked.
-    const engine = await busyRetry.run(
-      () => new SqliteEngine(new SqliteConnection(db, where, checkFile), path, clock, busyRetry),
-    );
-    await engine.noticeRestart();
-    return engine;
-  } catch (error) {
-    db.close();
-    throw openingError(error, where);
-  }
+  let file: OpenedFile | undefined;
+  const open = async (): Promise<FileEngine> => {
+    await file?.untilSettled();
+    const db = await openDatabase(path, busyRetry, clock.bootId(), readOnly);
+    try {
+      const opened = new OpenedFile(path);
+      // The constructor prepares SQL statements. For this, SQLite reads the schema, which another process may have locked.
+      const engine = await busyRetry.run(
+        () => new SqliteEngine(new SqliteConnection(db, where, () => opened.check()), path, clock, busyRetry),
+      );
+      if (!readOnly) await engine.noticeRestart();
+      file = opened;
+      return engine;
+    } catch (error) {
+      db.close();
+      throw openingError(error, where);
+    }
+  };
+  return new ReopeningEngine(await open(), open);
 }
 
 /** An engine for an open SQLite database that has Pawl's tables. */

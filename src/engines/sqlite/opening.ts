@@ -1,15 +1,21 @@
-import { accessSync, constants, type Stats, statSync } from 'node:fs';
+import { accessSync, constants, rmSync, type Stats, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
+import { pathToFileURL } from 'node:url';
+import { sleep, systemClock } from '../../clock.ts';
 import { InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
 import { openSqlite } from '../../sqlite-driver.ts';
+import { NoStoreError } from '../no-store.ts';
 import type { BusyRetry } from './busy-retry.ts';
 import { undo } from './connection.ts';
-import { openingError } from './failures.ts';
+import { FileChangedError, openingError } from './failures.ts';
+import { hasColumn } from './legacy/tables.ts';
 import { createTables, identify, upgradeTables } from './schema.ts';
 
 /** When SQLite's write-ahead log has this number of pages, SQLite copies it into the database. 4096 pages are 16 MiB. */
 const CHECKPOINT_PAGES = 4096;
+/** A path is opened again when nothing has changed there for this long, in ms. */
+const SETTLE_MS = 250;
 
 /** The name of a database in error messages. */
 export function nameOf(path: string): string {
@@ -46,14 +52,16 @@ export async function openDatabase(
   path: string,
   busyRetry: BusyRetry,
   bootId: string,
+  readOnly: boolean,
 ): Promise<DatabaseSync> {
   const where = nameOf(path);
-  checkAccess(path, where);
+  if (!readOnly) checkAccess(path, where);
+  else if (!stat(path, where)?.isFile()) throw new NoStoreError(where);
   let db: DatabaseSync | undefined;
   try {
-    const opened = openSqlite(path);
+    const opened = openSqlite(readOnly ? nameForReading(path, where) : path);
     db = opened;
-    await busyRetry.run(() => prepare(opened, where, bootId));
+    await busyRetry.run(() => prepare(opened, path, bootId, readOnly));
     return db;
   } catch (error) {
     db?.close();
@@ -61,25 +69,77 @@ export async function openDatabase(
   }
 }
 
-/**
- * Remembers which file is at `path` now. Later, somebody may replace the file while processes use it. Then some processes would
- * use the old file and some the new one, and two clients could get the same lock.
- *
- * @returns a function that throws if another file is at `path` now, or none. It takes only microseconds.
- */
-export function watchFile(path: string, where: string): () => void {
-  const opened = stat(path, where);
-  return () => {
-    const now = stat(path, where);
-    if (now?.ino === opened?.ino && now?.dev === opened?.dev) return;
-    throw new StoreUnusableError(
-      where,
-      'its file was removed or replaced while it was open. Stop every process that uses it, then start them again',
-    );
-  };
+/** A reader that may not write would create logs that the owner cannot write. Without a log, no process has the file open. */
+function nameForReading(path: string, where: string): string {
+  const mayWrite = allows(path, constants.W_OK) && allows(dirname(path), constants.W_OK);
+  return mayWrite || stat(`${path}-wal`, where) !== undefined ? path : `${pathToFileURL(path)}?immutable=1`;
 }
 
-function prepare(db: DatabaseSync, where: string, bootId: string): void {
+/** Remembers which files are at a path. If processes used different ones, two clients could get the same lock. */
+export class OpenedFile {
+  readonly #path: string;
+  readonly #where: string;
+  readonly #file: Stats | undefined;
+  readonly #log: Stats | undefined;
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#where = nameOf(path);
+    this.#file = stat(path, this.#where);
+    this.#log = stat(`${path}-wal`, this.#where);
+  }
+
+  /** Takes only microseconds. @throws FileChangedError if another file is at the path now, or none. */
+  check(): void {
+    if (!isSameFile(this.#file, stat(this.#path, this.#where))) throw new FileChangedError(this.#where);
+  }
+
+  /**
+   * Waits until the path can be opened again: whoever has removed the file may be about to put a copy there.
+   *
+   * @throws StoreUnusableError if the copy would be mixed with the log of the old file.
+   */
+  async untilSettled(): Promise<void> {
+    const [path, where] = [this.#path, this.#where];
+    let [before, now] = [this.#file, stat(path, where)];
+    if (isSameFile(before, now)) return;
+    do {
+      await sleep(systemClock, SETTLE_MS);
+      [before, now] = [now, stat(path, where)];
+    } while (!isSameFile(before, now) || before?.size !== now?.size);
+    if (now?.size && this.#log !== undefined && isSameFile(this.#log, stat(`${path}-wal`, where)))
+      throw new StoreUnusableError(
+        where,
+        `its file was replaced, but the log of the old one is still there. Remove "${path}-wal" and "${path}-shm" too`,
+      );
+  }
+}
+
+function isSameFile(one: Stats | undefined, other: Stats | undefined): boolean {
+  return one?.ino === other?.ino && one?.dev === other?.dev;
+}
+
+/** If only the database was deleted, the index of its log is left, and SQLite would trust it while any process has it open. */
+function removeOldIndex(db: DatabaseSync, path: string, where: string): void {
+  const isLeft = () => stat(path, where)?.size === 0 && stat(`${path}-shm`, where) !== undefined;
+  if (!isLeft()) return;
+  // With this lock on an empty file, no other process can have begun a new log.
+  db.exec('BEGIN EXCLUSIVE');
+  try {
+    if (isLeft()) rmSync(`${path}-shm`, { force: true });
+  } finally {
+    undo(db);
+  }
+}
+
+function prepare(db: DatabaseSync, path: string, bootId: string, readOnly: boolean): void {
+  const where = nameOf(path);
+  if (readOnly) {
+    const found = identifyAtOnce(db, where);
+    if (found === 'incomplete' && !hasColumn(db, 'entry', 'key')) throw new NoStoreError(where);
+    if (found !== 'old') return;
+  }
+  removeOldIndex(db, path, where);
   // On macOS, flushed data reaches the disk only with `fullfsync`. On other systems, this setting has no effect.
   db.exec('PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON');
   // SQLite copies the log into the database only when the log has this size. Each copy costs two flushes to disk. So copy rarely:
@@ -97,9 +157,8 @@ function prepare(db: DatabaseSync, where: string, bootId: string): void {
   db.exec('BEGIN IMMEDIATE');
   try {
     // Another process may have created or upgraded the tables since the first check.
-    const now = identify(db, where);
-    if (now === 'empty') createTables(db, bootId);
-    if (now === 'old') upgradeTables(db);
+    if (identify(db, where) === 'incomplete') createTables(db, bootId);
+    if (identify(db, where) === 'old') upgradeTables(db);
     db.exec('COMMIT');
   } catch (error) {
     undo(db);

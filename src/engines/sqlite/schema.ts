@@ -1,6 +1,6 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreCorruptError, StoreUnusableError, StoreVersionError } from '../../errors.ts';
-import { upgradeToRevision1 } from './legacy/tables.ts';
+import { hasColumn, upgradeToRevision1 } from './legacy/tables.ts';
 
 /**
  * SQLite stores this number in the database file. It shows that the database belongs to Pawl. Its bytes are the letters "Pawl".
@@ -22,74 +22,88 @@ const REVISION = UPGRADES.length;
  * expires. For an ended session, it is the time at which another engine must remove its locks.
  */
 const TABLES = `
-  CREATE TABLE meta (
+  CREATE TABLE IF NOT EXISTS meta (
     id INTEGER PRIMARY KEY CHECK (id = 1),
     version INTEGER NOT NULL,
     message_seq INTEGER NOT NULL,
     boot_id TEXT NOT NULL,
     revision INTEGER NOT NULL DEFAULT ${REVISION}
   ) STRICT;
-  CREATE TABLE entry (
+  CREATE TABLE IF NOT EXISTS entry (
     key BLOB PRIMARY KEY,
     value BLOB NOT NULL,
     version INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
-  CREATE TABLE session (
+  CREATE TABLE IF NOT EXISTS session (
     id TEXT PRIMARY KEY,
     ttl_ms REAL NOT NULL,
     ended INTEGER NOT NULL,
     due_ms REAL NOT NULL
   ) STRICT, WITHOUT ROWID;
-  CREATE INDEX session_due ON session (due_ms);
-  CREATE TABLE message (
+  CREATE INDEX IF NOT EXISTS session_due ON session (due_ms);
+  CREATE TABLE IF NOT EXISTS message (
     seq INTEGER PRIMARY KEY,
     inbox TEXT NOT NULL,
     text BLOB NOT NULL,
     version INTEGER NOT NULL,
     at_ms REAL NOT NULL
   ) STRICT;
-  CREATE INDEX message_inbox ON message (inbox);
-  PRAGMA application_id = ${APPLICATION_ID};
-  PRAGMA user_version = ${FORMAT};
+  CREATE INDEX IF NOT EXISTS message_inbox ON message (inbox);
+  INSERT OR IGNORE INTO meta (id, version, message_seq, boot_id)
+    VALUES (1, (SELECT coalesce(max(version), 0) FROM entry), (SELECT coalesce(max(seq), 0) FROM message), '');
 `;
+const TABLE_NAMES = ['meta', 'entry', 'session', 'message'];
+
+/** A script that creates the tables that are missing. The first engine then marks the file as Pawl's. */
+export function schemaSql(): string {
+  return `BEGIN IMMEDIATE;${TABLES}COMMIT;\n`;
+}
 
 /**
  * Finds out whether the database has Pawl's tables.
  *
- * @returns `empty` if there are no tables, `old` if the tables have an older format or revision, otherwise `ready`.
+ * @returns `incomplete` if a table, the row of `meta` or Pawl's mark is missing, `old` if the tables have an older format or revision, otherwise `ready`.
  * @throws StoreUnusableError if the database belongs to another application.
  * @throws StoreVersionError if a newer Pawl created the tables.
  * @throws StoreCorruptError if the database has Pawl's mark but not Pawl's data.
  */
-export function identify(db: DatabaseSync, where: string): 'empty' | 'old' | 'ready' {
+export function identify(db: DatabaseSync, where: string): 'incomplete' | 'old' | 'ready' {
   const applicationId = pragma(db, 'application_id');
   const format = pragma(db, 'user_version');
+  const objects = db
+    .prepare("SELECT DISTINCT tbl_name FROM sqlite_schema WHERE tbl_name NOT LIKE 'sqlite\\_%' ESCAPE '\\'")
+    .all();
+  const tables = objects.map((row) => String(row.tbl_name));
   if (applicationId === APPLICATION_ID) {
     if (format > FORMAT) throw new StoreVersionError(where, format, FORMAT);
     if (format < 1)
       throw new StoreCorruptError(where, `its format number is ${format}, which does not exist`);
-    const tables = db.prepare("SELECT name FROM sqlite_schema WHERE name = 'meta'").all();
-    if (tables.length === 0 || db.prepare('SELECT id FROM meta').all().length === 0) {
-      throw new StoreCorruptError(where, 'the record with its version is missing');
-    }
-    return revisionOf(db) < REVISION ? 'old' : 'ready';
+    const hasRow = tables.includes('meta') && db.prepare('SELECT id FROM meta').all().length > 0;
+    if (hasRow && revisionOf(db) < REVISION) return 'old';
+    if (format < FORMAT) throw new StoreCorruptError(where, 'the record with its version is missing');
+    return hasRow && TABLE_NAMES.every((name) => tables.includes(name)) ? 'ready' : 'incomplete';
   }
-  const { objects } = db.prepare('SELECT count(*) AS objects FROM sqlite_schema').get() as {
-    objects: number;
-  };
-  if (applicationId !== 0 || format !== 0 || objects > 0) {
+  // A dump has the tables, but not the mark.
+  const isDumped =
+    tables.length === TABLE_NAMES.length &&
+    TABLE_NAMES.every((name) => tables.includes(name)) &&
+    hasColumn(db, 'meta', 'message_seq');
+  if (applicationId !== 0 || format !== 0 || (tables.length > 0 && !isDumped)) {
     throw new StoreUnusableError(
       where,
       'it is an SQLite database of another application. Use a separate file for Pawl',
     );
   }
-  return 'empty';
+  return 'incomplete';
 }
 
-/** Creates the tables. Call this within a transaction, and only if {@link identify} has returned `empty`. */
+/** Creates what is missing. Call this within a transaction, and only if {@link identify} has returned `incomplete`. */
 export function createTables(db: DatabaseSync, bootId: string): void {
-  db.exec(TABLES);
-  db.prepare('INSERT INTO meta (id, version, message_seq, boot_id) VALUES (1, 0, 0, ?)').run(bootId);
+  db.exec(`${TABLES} PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${FORMAT}`);
+  // Sessions of an unknown boot get their whole TTL again.
+  db.prepare("UPDATE meta SET boot_id = ? WHERE boot_id = '' AND NOT EXISTS (SELECT 1 FROM session)").run(
+    bootId,
+  );
 }
 
 /** Upgrades the tables. Call this within a transaction, and only if {@link identify} has returned `old`. */

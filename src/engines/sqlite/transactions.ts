@@ -1,15 +1,17 @@
 import type { StatementSync } from 'node:sqlite';
-import { type Clock, turn } from '../../clock.ts';
+import { type Clock, isSameBoot, turn } from '../../clock.ts';
 import { ClosedError } from '../../errors.ts';
 import type { Message, Version } from '../engine.ts';
 import type { BusyRetry } from './busy-retry.ts';
 import type { SqliteConnection } from './connection.ts';
-import { isBusy, storeError } from './failures.ts';
+import { FileChangedError, isBusy, storeError } from './failures.ts';
 
 /** The state of a write transaction. The jobs of the transaction read and change it. */
 export interface Transaction {
   /** The time since boot, in ms. It is read once, after the database was locked. The whole transaction uses this time. */
   readonly nowMs: number;
+  /** The wall clock, in ms since the epoch. Versions keep up with it. */
+  readonly wallMs: number;
   /** The version of the last write in the store. */
   version: Version;
   /** The number of the last message in the database. */
@@ -54,13 +56,14 @@ export class Transactions {
    * different.
    */
   #last: { readonly meta: Meta; readonly dataVersion: unknown } | undefined;
+  #bootId: string | undefined;
   #running = false;
   #closed = false;
 
   constructor(options: TransactionsOptions) {
     const { db } = options.connection;
     this.#options = options;
-    this.#meta = db.prepare('SELECT version, message_seq AS messageSeq FROM meta');
+    this.#meta = db.prepare('SELECT version, message_seq AS messageSeq, boot_id AS bootId FROM meta');
     this.#meta.setReadBigInts(true);
     this.#saveMeta = db.prepare('UPDATE meta SET version = ?, message_seq = ?');
   }
@@ -163,6 +166,7 @@ export class Transactions {
     const { version, messageSeq } = this.#lastMeta();
     const transaction: Transaction = {
       nowMs: this.#options.clock.sinceBootMs(),
+      wallMs: this.#options.clock.wallMs(),
       version,
       messageSeq,
       alive: new Set(),
@@ -195,6 +199,13 @@ export class Transactions {
   }
 
   #readMeta(): Meta {
-    return this.#meta.get() as Meta;
+    const { connection, clock } = this.#options;
+    const row = this.#meta.get() as (Meta & { bootId: string }) | undefined;
+    if (row == null) throw new FileChangedError(connection.where);
+    // A restore can bring back sessions whose times count from an earlier start of the machine.
+    const isOther = this.#bootId !== undefined && row.bootId !== this.#bootId;
+    if (isOther && !isSameBoot(row.bootId, clock.bootId())) throw new FileChangedError(connection.where);
+    this.#bootId = row.bootId;
+    return row;
   }
 }

@@ -49,6 +49,6 @@ function rewriteRecords(entries: Entries): void {
     for (const { key, value, version } of page) entries.put(key, rewriteRecord(key, value, version), version);
 }
 
-function hasColumn(db: DatabaseSync, table: string, column: string): boolean {
+export function hasColumn(db: DatabaseSync, table: string, column: string): boolean {
   return db.prepare('SELECT 1 FROM pragma_table_info(?) WHERE name = ?').get(table, column) !== undefined;
 }
