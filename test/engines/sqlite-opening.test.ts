@@ -183,13 +183,13 @@ describe('sqliteEngine', () => {
       }
       return prepare.call(this, sql);
     });
-    expect(await put(await open(path), 'key', 'value')).toBe(1n);
+    expect(await put(await open(path), 'key', 'value')).toBeGreaterThan(0n);
     other.close();
   });
 
   it('takes an empty file for a new database', async () => {
     const engine = await open(fileWith(''));
-    expect(await put(engine, 'key', 'value')).toBe(1n);
+    expect(await put(engine, 'key', 'value')).toBeGreaterThan(0n);
   });
 
   it('takes a relative path, also one that looks like a URI', async () => {

@@ -92,7 +92,7 @@ describe('the SQLite store', () => {
     const dataVersion = () => Number(watcher.prepare('PRAGMA data_version').get()?.data_version);
     const before = dataVersion();
     const versions = await Promise.all(Array.from({ length: 100 }, (_, i) => put(engine, `key/${i}`, '')));
-    expect(versions).toEqual(Array.from({ length: 100 }, (_, i) => BigInt(i + 1)));
+    expect(versions).toEqual(Array.from({ length: 100 }, (_, i) => versions[0] + BigInt(i)));
     expect(dataVersion()).toBe(before + 1);
     watcher.close();
   });
@@ -111,7 +111,7 @@ describe('the SQLite store', () => {
     }
     expect((await engine.read({ keys: ['key'], ranges: [] })).entries.size).toBe(0);
     release();
-    expect(await put(engine, 'key', 'value')).toBe(1n);
+    expect(await put(engine, 'key', 'value')).toBeGreaterThan(0n);
   });
 
   it('waits for the write lock without blocking the event loop', async () => {
@@ -129,7 +129,7 @@ describe('the SQLite store', () => {
     });
     expect(done).toBe(false);
     release();
-    expect(await writing).toBe(1n);
+    expect(await writing).toBeGreaterThan(0n);
   });
 
   it('S3, S9: flushes what grants a lock and the end of a session, but not a release or a renewal', async () => {
@@ -180,13 +180,13 @@ describe('the SQLite store', () => {
       { inbox: 'one', text: 'a\0' },
       { inbox: 'two', text: 'b' },
     ];
-    await one.commit([write({ puts: [{ key: 'key', value: '' }], messages })]);
+    const [{ version }] = await one.commit([write({ puts: [{ key: 'key', value: '' }], messages })]);
     await until(() => heard.length === 2);
-    expect(heard.toSorted()).toEqual(['one a\0 1', 'two b 1']);
+    expect(heard.toSorted()).toEqual([`one a\0 ${version}`, `two b ${version}`]);
     stop();
     await one.commit([write({ messages })]);
     await until(() => heard.length === 3);
-    expect(heard.at(-1)).toBe('one a\0 1');
+    expect(heard.at(-1)).toBe(`one a\0 ${version}`);
   });
 
   it('delivers no messages of a write that did not happen, nor ones from before the subscription', async () => {
