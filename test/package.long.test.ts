@@ -216,8 +216,8 @@ describe('the README, followed in an empty project', () => {
         await newcomer.installBetterSqlite(join(folder, 'better_sqlite3.node'));
       }
       expect(await newcomer.runReadme(postgres.port)).toEqual([
-        'I have the lock, with token 1\n',
-        'The total is 100, written with token 1\n',
+        expect.stringMatching(/^I have the lock, with token \d+\n$/),
+        expect.stringMatching(/^The total is 100, written with token \d+\n$/),
       ]);
       expect(await newcomer.lockByHttp()).toMatchObject({ token: expect.stringMatching(/^\d+$/) });
     },

@@ -1,4 +1,5 @@
 import { dirname } from 'node:path';
+import { warnOnce } from '../warnings.ts';
 import { type Adapter, has, type Unsupported, unsupported } from './adapter.ts';
 import {
   type ConnectionSource,
@@ -40,7 +41,13 @@ interface Options {
   readonly user?: unknown;
   readonly pass?: unknown;
   readonly ssl?: unknown;
-  readonly connection?: { readonly role?: unknown; readonly options?: unknown };
+  readonly sslnegotiation?: unknown;
+  readonly channel_binding?: unknown;
+  readonly require_auth?: unknown;
+  /** In seconds. */
+  readonly keep_alive?: number | null;
+  /** The parameters that are sent with the login. */
+  readonly connection?: Readonly<Record<string, unknown>>;
 }
 
 const VERSION_3 =
@@ -159,13 +166,27 @@ function guarded(tx: Sql, check: (text: string) => void, fail?: (error: unknown)
   });
 }
 
+/** Who logs in, and the parameters of extensions and applications. Postgres' other parameters change queries or their results. */
+const OF_THE_LOGIN = /^(role|session_authorization)$|\./;
+
 function sourceOf(options: Options): ConnectionSource | Unsupported {
   const { host, port, path, socket, database, user, pass: password, ssl, connection = {} } = options;
   const advice = 'Pass the address of the database, or a Pool of pg.';
   if (host.length > 1) return unsupported(`Pawl needs a client with one host. ${advice}`);
   if (socket) return unsupported(`Pawl's own connections cannot use the option "socket". ${advice}`);
-  const role = connection.role && `-c role=${String(connection.role).replace(/[\\\s]/g, '\\$&')}`;
-  const startup = [connection.options, role].filter(Boolean).join(' ');
+  if (typeof user === 'function' || typeof database === 'function')
+    return unsupported(
+      `Pawl's own connections cannot take the user or the database from a function. ${advice}`,
+    );
+  if (options.require_auth)
+    warnOnce(
+      'PAWL_IGNORED_OPTION',
+      `Pawl's own connections use pg, which does not know the option "require_auth".`,
+    );
+  const parameters = Object.entries(connection)
+    .filter(([name, value]) => value && OF_THE_LOGIN.test(name))
+    .map(([name, value]) => `-c ${`${name}=${value}`.replace(/[\\\s]/g, '\\$&')}`);
+  const startup = [connection.options, ...parameters].filter(Boolean).join(' ');
   return {
     settings: {
       host: typeof path === 'string' ? dirname(path) : host[0],
@@ -174,6 +195,11 @@ function sourceOf(options: Options): ConnectionSource | Unsupported {
       user,
       password,
       ssl: sslFor(ssl),
+      sslnegotiation: options.sslnegotiation || undefined,
+      enableChannelBinding: Boolean(options.channel_binding) && options.channel_binding !== 'disable',
+      keepAlive: Boolean(options.keep_alive),
+      keepAliveInitialDelayMillis: 1000 * (options.keep_alive || 0),
+      application_name: connection.application_name,
       ...(startup === '' ? {} : { options: startup }),
     },
     isTlsOptional: ssl === 'prefer' || ssl === 'allow',

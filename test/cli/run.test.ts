@@ -11,7 +11,7 @@ describe('pawl run', () => {
     const { code, stdout } = await bench.start(['run', 'a b', '--', 'sh', '-c', script], {
       PAWL_TOKEN: '999',
     }).ended;
-    expect(stdout).toBe('a b 1\n');
+    expect(stdout).toMatch(/^a b \d{13,}\n$/);
     expect(code).toBe(7);
   });
 
@@ -34,7 +34,8 @@ describe('pawl run', () => {
     const { stdout } = await bench.shell(
       `export PAWL; $PAWL run outer -- sh -c '${inner.replaceAll("'", `'\\''`)}'`,
     ).ended;
-    expect(stdout).toBe('inner 2\nouter 1\n');
+    const [, innerToken, outerToken] = /^inner (\d+)\nouter (\d+)\n$/.exec(stdout);
+    expect(BigInt(innerToken)).toBeGreaterThan(BigInt(outerToken));
   });
 
   it('waits for a lock that another holds, also inside another, and says once who holds it', async () => {
@@ -49,7 +50,7 @@ describe('pawl run', () => {
     expect({ code, stdout }).toEqual({ code: 0, stdout: '' });
     expect(stderr).toMatch(
       new RegExp(
-        `^pawl: Waiting for lock "x", held by ${hostname()}:${holder.child.pid} command=sh .* \\(token 1, since 20\\S+Z, expires within 10000 ms unless renewed\\)\\.\n$`,
+        `^pawl: Waiting for lock "x", held by ${hostname()}:${holder.child.pid} command=sh .* \\(token \\d+, since 20\\S+Z, expires within 10000 ms unless renewed\\)\\.\n$`,
       ),
     );
   });
@@ -60,7 +61,9 @@ describe('pawl run', () => {
     // This variable says that npm started another program. That program then started `pawl`.
     const start = `export npm_lifecycle_script='node app.js'; nohup $PAWL run x -- sh -c '${script}'`;
     await bench.shell(`${start} > ${bench.path('out')} 2>&1 &`).ended;
-    await expect.poll(() => existsSync(done) && readFileSync(done, 'utf8'), { timeout: 20_000 }).toBe('1\n');
+    await expect
+      .poll(() => existsSync(done) && readFileSync(done, 'utf8'), { timeout: 20_000 })
+      .toMatch(/^\d+\n$/);
   });
 
   it('J1: with --tick, one of several machines runs the job, and the others exit with 0', async () => {
@@ -174,10 +177,10 @@ describe('pawl run', () => {
 
   it('C3: ends the whole group when the lock was taken away, with SIGKILL where SIGTERM does not help', async () => {
     const script =
-      'trap "" TERM; (trap "" TERM; while :; do sleep 0.05; done) & echo "group $$ ready"; wait; sleep 30';
+      'trap "" TERM; (trap "" TERM; while :; do sleep 0.05; done) & echo "group $$ token $PAWL_TOKEN ready"; wait; sleep 30';
     const running = bench.start(['run', 'x', '--ttl', '5s', '--', 'sh', '-c', script]);
     await running.prints('ready');
-    await bench.run('break', 'x', '--token', '1', '--reason', 'test');
+    await bench.run('break', 'x', '--token', /token (\d+)/.exec(running.stdout)[1], '--reason', 'test');
     const { code, stdout, stderr } = await running.ended;
     expect(code).toBe(121);
     expect(stderr).toMatch(/^pawl: .*broken \(test\).*\n$/);

@@ -203,10 +203,15 @@ it('ls, inspect and break tell the same in JSON as in words', async () => {
   const holder = bench.start(['run', 'deploy/a b', '--ttl', '5s', '--', 'sh', '-c', 'echo ready; sleep 30']);
   await holder.prints('ready');
   const listed = JSON.parse((await bench.run('ls', '--json', 'deploy/')).stdout);
+  const { token } = listed[0].holders[0];
   expect(listed).toMatchObject([
-    { name: 'deploy/a b', waiting: 0, holders: [{ token: '1', mode: 'exclusive' }] },
+    {
+      name: 'deploy/a b',
+      waiting: 0,
+      holders: [{ token: expect.stringMatching(/^\d+$/), mode: 'exclusive' }],
+    },
   ]);
-  expect((await bench.run('ls')).stdout).toMatch(/^deploy\/a b +1 +\d+s /m);
+  expect((await bench.run('ls')).stdout).toMatch(new RegExp(`^deploy/a b +${token} +\\d+s `, 'm'));
   expect(JSON.parse((await bench.run('inspect', '--json', 'deploy/a b')).stdout)).toMatchObject(listed[0]);
 
   const wrong = await bench.run('break', 'deploy/a b', '--token', '7', '--reason', 'test', '--json');
@@ -216,17 +221,17 @@ it('ls, inspect and break tell the same in JSON as in words', async () => {
     'break',
     'deploy/a b',
     '--token',
-    '1',
+    token,
     '--reason',
     'stuck',
     '--by',
     'me',
     '--json',
   );
-  expect(JSON.parse(broken.stdout)).toMatchObject({ token: '1', reason: 'stuck', by: 'me' });
+  expect(JSON.parse(broken.stdout)).toMatchObject({ token, reason: 'stuck', by: 'me' });
   expect((await holder.ended).code).toBe(121);
   expect((await bench.run('inspect', 'deploy/a b')).stdout).toMatch(
-    /free\n.*last broken: token 1 by me at \S+Z: stuck/,
+    new RegExp(`free\\n.*last broken: token ${token} by me at \\S+Z: stuck`),
   );
 });
 
@@ -240,9 +245,9 @@ it('a job that nobody runs is listed as free, with its last tick', async () => {
 });
 
 it('S1: token-floor makes later tokens higher, and never lower', async () => {
-  expect((await bench.run('run', 'x', '--', 'sh', '-c', 'echo $PAWL_TOKEN')).stdout).toBe('1\n');
+  const before = (await bench.run('run', 'x', '--', 'sh', '-c', 'echo $PAWL_TOKEN')).stdout.trim();
   const raised = await bench.run('token-floor', '--at-least', '9007199254740993', '--json');
-  expect(JSON.parse(raised.stdout)).toEqual({ before: '1', above: '9007199254740993' });
+  expect(JSON.parse(raised.stdout)).toEqual({ before, above: '9007199254740993' });
   expect((await bench.run('run', 'x', '--', 'sh', '-c', 'echo $PAWL_TOKEN')).stdout).toBe(
     '9007199254740994\n',
   );

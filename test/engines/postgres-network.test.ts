@@ -1,6 +1,8 @@
 import { Client } from 'pg';
+import postgresJs from 'postgres';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { SystemClock } from '../../src/clock.ts';
+import { postgresEngine } from '../../src/engines/postgres/index.ts';
 import { connect } from '../../src/index.ts';
 import { Gateway } from './gateway.ts';
 import { PostgresDatabase } from './postgres-database.ts';
@@ -75,6 +77,20 @@ describe.skipIf(!havePostgres())('the way to Postgres', () => {
     const engine = await postgres.newStore().open(undefined, postgres.connect({ statement_timeout: 1 }));
     await engine.runInPostgres('SELECT pg_sleep(0.05)');
     expect(await engine.list('', 1)).toEqual([]);
+  });
+
+  it('own connections log in as those of postgres.js do, without the settings of its queries', async () => {
+    const connection = {
+      application_name: 'shop',
+      'app.tenant': 'a b',
+      default_transaction_isolation: 'serializable',
+    };
+    const engine = await postgresEngine({ pool: postgresJs(database.url, { connection }), schema: 'copied' });
+    onTestFinished(() => engine.close());
+    const settings = Object.keys(connection).map((name) => `current_setting('${name}')`);
+    expect(await engine.runInPostgres(`SELECT ARRAY[${settings}] AS found`)).toEqual([
+      { found: ['shop', 'a b', 'read committed'] },
+    ]);
   });
 
   it.each([

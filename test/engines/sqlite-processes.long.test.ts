@@ -26,7 +26,7 @@ describe('processes on one SQLite file', () => {
     expect(await Promise.all(children.map(({ ended }) => ended))).toEqual([0, 0, 0]);
     const engine = await open(path);
     const { entries } = await engine.read({ keys: ['counter'], ranges: [] });
-    expect(entries.get('counter')).toMatchObject({ value: '180', version: 180n });
+    expect(entries.get('counter')).toMatchObject({ value: '180' });
   });
 
   it('get the messages of each other, once', async () => {
@@ -42,10 +42,8 @@ describe('processes on one SQLite file', () => {
       await until(() => heard.length > before);
     }
     await delay(50);
-    expect(heard).toEqual([
-      ['first', 1n],
-      ['second', 2n],
-    ]);
+    expect(heard.map(([message]) => message)).toEqual(['first', 'second']);
+    expect(heard[1][1]).toBeGreaterThan(heard[0][1]);
     expect(misdirected).toEqual([]);
   });
 
