@@ -59,7 +59,8 @@ export const kysely: Adapter<SqlHandle> = {
     const inside = (tx: KyselyDatabase, connection: () => Promise<Connection>): SqlStatements => ({
       ...statements(tx.withoutPlugins(), dialect),
       userRows: statements(tx, dialect).rows,
-      surviveLoss: async (idleMs) => surviveLoss(await connection(), idleMs),
+      // The one connection of PGlite cannot be lost.
+      surviveLoss: async (idleMs) => (isSingle ? undefined : surviveLoss(await connection(), idleMs)),
     });
     return {
       dialect,

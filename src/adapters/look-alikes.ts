@@ -25,8 +25,8 @@ const LOOK_ALIKES: readonly (readonly [isIt: (client: object) => boolean, reason
     'This is a database of sqlite3, whose calls are asynchronous. Pass one of node:sqlite or better-sqlite3, or an ORM on top of it.',
   ],
   [
-    (client) => has(client, 'prepare', 'exec', 'batch'),
-    'This is a database of Cloudflare D1 or one like it, which cannot keep a transaction open. Use a fence in Postgres or MySQL.',
+    (client) => has(client, 'prepare', 'batch', 'dump'),
+    'This is a database of Cloudflare D1, which cannot keep a transaction open. Use a fence in Postgres or MySQL.',
   ],
   [
     (client) => has(client, 'prepare', 'exec', 'getRowsModified'),

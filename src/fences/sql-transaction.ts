@@ -97,7 +97,7 @@ export async function sqlTransaction<T>(
     if (error instanceof ConnectionBusy) throw alreadyOpen(resource);
     failure = commit.failureFor(error);
   }
-  guard.release();
+  guard.release(failure?.error);
   if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
   const result = await running;
   if (failure !== undefined) throw failure.error;

@@ -1,5 +1,4 @@
 import type { Row, SqlStatements } from '../adapters/sql.ts';
-import { warnOnce } from '../warnings.ts';
 import type { Claim } from './bearer.ts';
 import { FenceUsageError, WriteUnknownError } from './errors.ts';
 import { staleToken } from './stale-token.ts';
@@ -114,15 +113,6 @@ export function unconfirmed(resource: string): FenceUsageError {
 export function changedRows(resource: string, count: unknown): number {
   if (Number.isInteger(count) || typeof count === 'bigint') return Number(count);
   throw new WriteUnknownError(resource, new Error('the client gave no number of changed rows'));
-}
-
-/** @param place the table or schema of the fence */
-export function warnOfLostTokens(place: string): void {
-  warnOnce(
-    'PAWL_FENCE_TOKENS_GONE',
-    `The fence in ${place} has lost its tokens, because its table was emptied, dropped, or copied without rows. It works again, ` +
-      'but cannot refuse a holder from before that. Outside of tests, leave its tables out of clean-ups and schema tools.',
-  );
 }
 
 /** A text in hexadecimal digits. Libraries replace `?`, `$1` or `:id` even in quotes, and leave digits alone. */

@@ -36,6 +36,7 @@ export class Guard implements StatementGuard {
   /** `ending`: the work is over, and the library has not yet committed or rolled back. */
   #phase: 'checking' | 'working' | 'ending' | 'over' = 'checking';
   #ending: Ending | undefined;
+  #givenUp: unknown;
   /** The statement that the fence itself is sending. */
   #own: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -70,17 +71,26 @@ export class Guard implements StatementGuard {
 
   /** The same transaction, for statements of the fence. Some libraries pass them through the guard too. */
   unguarded(inside: SqlTransaction): SqlTransaction {
-    const change = (text: string) => {
+    const own = <T>(text: string, send: () => Promise<T>) => {
       this.#own = text;
-      return inside.change(text).finally(() => {
+      return send().finally(() => {
         this.#own = undefined;
       });
     };
-    return { ...inside, rows: (text, values) => inside.rows(text, values), change };
+    return {
+      ...inside,
+      rows: (text, values) => own(text, () => inside.rows(text, values)),
+      change: (text) => own(text, () => inside.change(text)),
+    };
   }
 
-  /** Called when the library has ended the transaction. Leaves its objects as they were. */
-  release(): void {
+  /**
+   * Called when the library has ended the transaction. Leaves its objects as they were.
+   *
+   * @param failure its error, which a work that is still running gets for each further statement
+   */
+  release(failure?: unknown): void {
+    if (this.#phase === 'working') this.#givenUp = failure;
     this.#phase = 'over';
     this.#ending = undefined;
     for (const unwatch of this.#unwatch.splice(0)) unwatch();
@@ -89,7 +99,7 @@ export class Guard implements StatementGuard {
   check(text: string): void {
     if (this.#phase === 'checking' || text === this.#own || this.#isEnd(text)) return;
     const isHook = this.#ending?.hasHooks === true && this.#rules.caller() === 'library';
-    if (this.#phase !== 'working' && !isHook) throw usedAfterEnd(this.#resource);
+    if (this.#phase !== 'working' && !isHook) throw this.#givenUp ?? usedAfterEnd(this.#resource);
     if (this.#phase === 'over') return;
     if (this.#stopped !== undefined && !isRollbackToSavepoint(text, this.#dialect)) throw this.#stopped;
     if (endsTransaction(text, this.#dialect)) throw wouldEnd(this.#resource, this.#dialect);
@@ -203,7 +213,7 @@ export function rolledBack(resource: string, cause: unknown): FenceUsageError {
 export function endedEarly(resource: string, cause?: unknown): FenceUsageError {
   return new FenceUsageError(
     resource,
-    `The transaction on "${resource}" ended too early: a statement of the work committed it or rolled it back. Some writes may have stayed.`,
+    `The transaction on "${resource}" ended too early: a statement of the work committed it or rolled it back, or the client reconnected. Some writes may have stayed.`,
     { cause, outcome: 'indefinite' },
   );
 }

@@ -58,3 +58,20 @@ it('a quoted text never counts, and never hides what follows', () => {
     }),
   );
 });
+
+it.each([
+  ['a long value', (size) => `INSERT INTO a VALUES ('${'A'.repeat(size)};')`],
+  ['escapes', (size) => `INSERT INTO a VALUES (E'${'\\\\'.repeat(size / 2)}')`],
+  ['spaces', (size) => `SELECT ${' '.repeat(size)}1`],
+  ['one word', (size) => `SELECT 0x${'A'.repeat(size)}`],
+  ['many values', (size) => `INSERT INTO a VALUES ${"(1, 'abcdefghijklmnop'),".repeat(size / 25)}(1)`],
+  ['comments', (size) => `${`/* ${'x'.repeat(94)} */`.repeat(size / 100)}SELECT 1`],
+  ['dollars', (size) => `SELECT ${'$1234567, '.repeat(size / 10)}1`],
+  ['settings', (size) => `SET ${`@${'a'.repeat(44)} = 1,`.repeat(size / 50)} @b = 1`],
+])('reads a statement of 50 MB with %s to its end', (_, make) => {
+  const text = `${make(50_000_000)}; SELECT 1; COMMIT`;
+  for (const dialect of DIALECTS) {
+    expect(endsTransaction(text, dialect)).toBe(true);
+    expect(endsTransaction(`${make(1000)}; SELECT 1`, dialect)).toBe(false);
+  }
+});

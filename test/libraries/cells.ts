@@ -1,4 +1,5 @@
 import type { FenceClient, FenceConformanceOptions } from 'pawl/testing';
+import * as bun from './clients/bun.ts';
 import * as drivers from './clients/drivers.ts';
 import { drizzle, drizzleOnBetterSqlite, drizzleOnPostgresJs } from './clients/drizzle.ts';
 import { knex } from './clients/knex.ts';
@@ -6,6 +7,7 @@ import { kysely } from './clients/kysely.ts';
 import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { mongodb, mongoose } from './clients/mongodb.ts';
 import { ownAdapter } from './clients/own-adapter.ts';
+import { drizzleOnPglite, kyselyOnPglite, pglite } from './clients/pglite.ts';
 import { prisma } from './clients/prisma.ts';
 import { ioredis, nodeRedis } from './clients/redis.ts';
 import { sequelize } from './clients/sequelize.ts';
@@ -18,6 +20,8 @@ export interface Cell {
   readonly library: string;
   readonly database: string;
   readonly lacks: Lacks;
+  /** The library exists only in Bun, so `bun.test.ts` runs the cell. */
+  readonly isInBun?: boolean;
   connect(address): Promise<FenceClient>;
 }
 
@@ -34,6 +38,7 @@ export const LACKS_OF_DATABASE: Record<string, Lacks> = {
   MySQL: MYSQL,
   MariaDB: MYSQL,
   SQLite: { server: 'the database is a file' },
+  PGlite: { server: 'the database is in the process' },
   MongoDB: { savepoints: 'MongoDB has none' },
   Redis: REDIS,
   'Redis Sentinel': REDIS,
@@ -57,13 +62,19 @@ function row(library: string, databases: string[], connect, lacks: Lacks = {}): 
 /** The same client with the package `<name>-oldest`, which is the oldest version that Pawl supports. */
 const oldest = (connect, name: string) => (address) => connect(address, `${name}-oldest`);
 
+const inBun = (cells: Cell[]) => cells.map((cell) => ({ ...cell, isInBun: true }));
+
 export const CELLS: readonly Cell[] = [
   row('Prisma', SQL, prisma),
   row('Drizzle', ['Postgres', 'MySQL'], drizzle),
   row('Drizzle', ['SQLite'], drizzleOnBetterSqlite, SYNCHRONOUS),
   row('Drizzle on postgres.js', ['Postgres'], drizzleOnPostgresJs),
   row('Drizzle on libsql', ['SQLite'], drizzle, { support: 'use better-sqlite3' }),
+  row('Drizzle', ['PGlite'], drizzleOnPglite),
+  inBun(row('Drizzle on Bun', ['Postgres'], bun.drizzleOnBunSql)),
+  inBun(row('Drizzle on Bun', ['SQLite'], bun.drizzleOnBunSqlite, SYNCHRONOUS)),
   row('Kysely', SQL, kysely, NO_NESTING),
+  row('Kysely', ['PGlite'], kyselyOnPglite, NO_NESTING),
   row('Kysely, oldest', SQL, oldest(kysely, 'kysely'), NO_NESTING),
   row('Knex', SQL, knex),
   row('TypeORM', ['Postgres', 'MySQL'], typeorm),
@@ -81,10 +92,14 @@ export const CELLS: readonly Cell[] = [
   row('postgres.js, oldest', ['Postgres'], oldest(drivers.postgresJs, 'postgres'), {
     fenceCall: 'its transaction outlives its connection',
   }),
+  row('PGlite', ['PGlite'], pglite, NO_NESTING),
+  inBun(row('Bun.SQL', ['Postgres'], bun.bunSql)),
+  inBun(row('Bun.SQL', ['SQLite'], bun.bunSqlOnSqlite, { support: 'use bun:sqlite' })),
   row('mysql2', ['MySQL', 'MariaDB'], drivers.mysql2, NO_NESTING),
   row('mysql2, oldest', ['MySQL'], oldest(drivers.mysql2, 'mysql2'), NO_NESTING),
   row('node:sqlite', ['SQLite'], drivers.nodeSqlite, SYNCHRONOUS),
   row('better-sqlite3', ['SQLite'], drivers.betterSqlite, SYNCHRONOUS),
+  inBun(row('bun:sqlite', ['SQLite'], bun.bunSqlite, SYNCHRONOUS)),
   row('mongodb', ['MongoDB'], mongodb),
   row('mongodb, oldest', ['MongoDB'], oldest(mongodb, 'mongodb')),
   row('Mongoose', ['MongoDB'], mongoose),

@@ -5,7 +5,7 @@ import type { Deployment } from './databases/database.ts';
 
 /** Runs the suite for each cell of one database. The cells run at the same time, because their tests mostly wait. */
 export function runCells(database: string, deployment: Deployment): void {
-  const cells = CELLS.filter((cell) => cell.database === database);
+  const cells = CELLS.filter((cell) => cell.database === database && !cell.isInBun);
   describe.skipIf(!deployment.have())(database, () => {
     beforeAll(async () => {
       await deployment.start();

@@ -2,7 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { systemClock } from '../../clock.ts';
 import { ownWrite } from '../own-write.ts';
-import { firstToken } from '../sql.ts';
+import { firstText, firstToken } from '../sql.ts';
 import type { Steps } from '../sql-transaction.ts';
 import { endedEarly } from '../statement-guard.ts';
 import { NO_SUCH_SAVEPOINT } from './client.ts';
@@ -75,8 +75,9 @@ export function stepsAround(
       isRunning = false;
       // Either statement shows whether the connection has ended before the commit.
       if (isMarked) await release(resource, inside);
-      else if (!inside.isWatched || systemClock.sinceBootMs() - startMs > SURELY_ALIVE_MS)
-        await inside.change('DO 0');
+      else if (!inside.isWatched || systemClock.sinceBootMs() - startMs > SURELY_ALIVE_MS) {
+        if (!(await isSameConnection(resource, inside))) throw endedEarly(resource);
+      }
       if (inside.sendPast !== undefined) return;
       // The library gives back the connection right after its own commit, which leaves no time for the reset.
       await commit.answerTo(inside.change('COMMIT'));
@@ -90,6 +91,12 @@ export function stepsAround(
     },
     afterEnd: (send) => send(RESET),
   };
+}
+
+/** Whether the statements still run on the connection on which the transaction began. */
+export async function isSameConnection(resource: string, inside: SqlStatements): Promise<boolean> {
+  const rows = await inside.rows("SELECT CONCAT('is ', @pawl_transaction IS NOT NULL) AS state");
+  return firstText(resource, rows) === 'is 1';
 }
 
 async function release(resource: string, inside: SqlStatements): Promise<void> {

@@ -7,6 +7,7 @@ import { forgetFenceCalls, noteFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { isInTransaction, ownWrite } from '../own-write.ts';
+import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
   DEFAULT_TABLE,
@@ -16,12 +17,11 @@ import {
   outsideTransaction,
   textsOf,
   unconfirmed,
-  warnOfLostTokens,
 } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { DEADLOCK, despiteDeadlocks, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
-import { type Known, stepsAround } from './steps.ts';
+import { isSameConnection, type Known, stepsAround } from './steps.ts';
 import { createTable, FLOOR, floorRow, LONGEST_NAME, orLacksRights } from './table.ts';
 
 const NO_SUCH_TABLE = 1146;
@@ -118,18 +118,20 @@ export class MysqlTokens {
     else if (databaseError(error).errno !== DEADLOCK) throw error;
   }
 
-  /** @param isFirst whether nothing of the user has run in the transaction, so that `LAST_INSERT_ID()` may change */
+  /** @param isFirst whether this begins a transaction of Pawl. Nothing of the user has run in it, so `LAST_INSERT_ID()` may change */
   async #check(client: SqlStatements, check: Check, isFirst = false, mayRefill = true): Promise<void> {
     const { table } = this;
     const { resource, bearer } = check;
     const name = nameOf(resource);
     const claim = claimOf(resource, bearer, this.#options);
     const { token, floor } = claim;
+    // A client that has reconnected has lost the variable with its transaction.
+    const isSame = isFirst ? 'AND @pawl_transaction IS NOT NULL' : '';
     const stored = async (key: string, lock: string) =>
       firstToken(
         resource,
         await client.rows(
-          `SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${key} ${lock}`,
+          `SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${key} ${isSame} ${lock}`,
         ),
       );
     if (this.#fatal === undefined) await this.checkFormat(client);
@@ -139,7 +141,7 @@ export class MysqlTokens {
     const isNear = `AND (forgotten.token >= ${floor} OR EXISTS (SELECT 1 FROM ${table} known WHERE known.resource = ${name}))`;
     // Each check locks the row with the lowest allowed token, so `forget` cannot run at the same time.
     const upsert = `INSERT INTO ${table} (resource, token) SELECT ${name}, ${shown(`${token} + 0 * forgotten.token`)} FROM ${table} forgotten
-        WHERE forgotten.resource = ${FLOOR} AND forgotten.token <= ${token} ${floor === 0n ? '' : isNear} LOCK IN SHARE MODE
+        WHERE forgotten.resource = ${FLOOR} AND forgotten.token <= ${token} ${floor === 0n ? '' : isNear} ${isSame} LOCK IN SHARE MODE
         ON DUPLICATE KEY UPDATE token = ${shown(`IF(${table}.token BETWEEN ${floor} AND ${token}, ${token}, ${table}.token)`)}`;
     const send = async (text: string, run = client.change as (text: string) => Promise<unknown>) =>
       run.call(client, text).catch((error) => Promise.reject(this.#failure(resource, error)));
@@ -148,10 +150,12 @@ export class MysqlTokens {
     const honoured = await stored(name, 'FOR UPDATE');
     if (honoured === token) return;
     const forgotten = await stored(FLOOR, 'LOCK IN SHARE MODE');
+    if (forgotten === undefined && isFirst && !(await isSameConnection(resource, client)))
+      throw unconfirmed(resource);
     if (forgotten === undefined && mayRefill) {
       await send(floorRow(table));
       await this.#check(client, check, isFirst, false);
-      if (!this.#lacksFloor) warnOfLostTokens(table);
+      if (!this.#lacksFloor) warnOfLostTokens(`The table ${table}`);
       return;
     }
     if (forgotten === undefined) throw unconfirmed(resource);
@@ -166,7 +170,7 @@ export class MysqlTokens {
 
   #failure(resource: string, error: unknown): unknown {
     const { errno } = databaseError(error);
-    if (errno === NO_SUCH_TABLE && this.#fatal !== undefined) warnOfLostTokens(this.table);
+    if (errno === NO_SUCH_TABLE && this.#fatal !== undefined) warnOfLostTokens(`The table ${this.table}`);
     if (errno === NO_SUCH_TABLE || errno === TABLE_TOO_NEW) return notMigrated(resource, this.table, error);
     return errno === LOCKED ? kept(resource, error) : orLacksRights(this.table, error);
   }

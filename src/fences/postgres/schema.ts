@@ -3,7 +3,8 @@ import type { RunOutside, SqlStatements } from '../../adapters/sql.ts';
 import { systemClock, within } from '../../clock.ts';
 import { FenceBusyError, FenceUsageError, FenceVersionError } from '../errors.ts';
 import { checkFormat, FORMAT, formatComment } from '../format.ts';
-import { firstText, unreadable, warnOfLostTokens } from '../sql.ts';
+import { warnOfLostTokens } from '../proof.ts';
+import { firstText, unreadable } from '../sql.ts';
 import { block, textValue } from './client.ts';
 import { guardFunctions } from './guard-functions.ts';
 import { procedures } from './procedures.ts';
@@ -189,7 +190,7 @@ export async function prepareSchema(
     const { found, hasLost } = await look(client, schema);
     if (found !== undefined && found.revision >= REVISION && found.hasFormat && found.hasFloor) return found;
     if (!(await setUpOutside(client, schema, outside))) await client.change(opaque(setUp(schema)));
-    if (hasLost) warnOfLostTokens(schema);
+    if (hasLost) warnOfLostTokens(`The table ${schema}.token`);
     return await installed(client, schema);
   } catch (error) {
     const { code } = databaseError(error);

@@ -7,7 +7,8 @@ import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { noteFenceCall } from '../fence-calls.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
-import { firstText, outsideTransaction, rowsAfter, unconfirmed, warnOfLostTokens } from '../sql.ts';
+import { warnOfLostTokens } from '../proof.ts';
+import { firstText, outsideTransaction, rowsAfter, unconfirmed } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
 import { endedEarly, rolledBack } from '../statement-guard.ts';
@@ -196,7 +197,7 @@ export class PostgresTokens {
   }
 
   #noteLoss(): void {
-    if (this.#installed?.isLasting) warnOfLostTokens(this.schema);
+    if (this.#installed?.isLasting) warnOfLostTokens(`The table ${this.schema}.token`);
     this.#installed = undefined;
   }
 

@@ -11,6 +11,7 @@ import {
   claimOf,
   refusal,
 } from '../bearer.ts';
+import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
   DEFAULT_TABLE,
@@ -18,7 +19,6 @@ import {
   outsideTransaction,
   unconfirmed,
   unreadable,
-  warnOfLostTokens,
 } from '../sql.ts';
 import { CarriedTokens } from './carried.ts';
 import {
@@ -122,7 +122,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     } catch (error) {
       if (!isDropped(table, error)) throw error;
       createFenceTable(db, table);
-      warnOfLostTokens(table);
+      warnOfLostTokens(`The table ${table}`);
       return act();
     }
   };
@@ -136,7 +136,8 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     const stored = tokenIn(despiteDrop(() => current.all(resource)));
     // Most writes have the same token as the write before. Then the token is already stored.
     if (stored === token) return token;
-    if (stored === undefined && hasStored && anyRow.all().length === 0) warnOfLostTokens(table);
+    if (stored === undefined && hasStored && anyRow.all().length === 0)
+      warnOfLostTokens(`The table ${table}`);
     // `get` would not report an error of the commit. `all` does.
     if (tokenIn(honour.all(resource, token, resource, floor, token, floor)) === token) return token;
     // The stored token only rises, so the reason for the refusal still holds.

@@ -3,6 +3,7 @@ import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import { checkFormat } from '../format.ts';
+import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
   DEFAULT_TABLE,
@@ -10,7 +11,6 @@ import {
   firstToken,
   outsideTransaction,
   unconfirmed,
-  warnOfLostTokens,
 } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
@@ -85,14 +85,14 @@ export class SqliteTokens {
     } catch (error) {
       if (!isDropped(table, error)) throw orBusy(resource, error);
       await this.#prepare(client);
-      warnOfLostTokens(table);
+      warnOfLostTokens(`The table ${table}`);
     }
     if (!this.#hasStored) return;
     const state = firstText(
       table,
       await client.rows(`SELECT 'rows ' || EXISTS (SELECT 1 FROM ${table}) AS state`),
     );
-    if (state === 'rows 0') warnOfLostTokens(table);
+    if (state === 'rows 0') warnOfLostTokens(`The table ${table}`);
   }
 
   async #prepare(client: SqlStatements): Promise<void> {

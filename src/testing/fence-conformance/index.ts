@@ -1,3 +1,4 @@
+import { clientChecks } from './client-checks.ts';
 import { fenceCallChecks } from './fence-call-checks.ts';
 import { lackChecks } from './lack-checks.ts';
 import { networkChecks } from './network-checks.ts';
@@ -15,7 +16,14 @@ export type {
   FenceSubject,
 } from './subject.ts';
 
-const CHECKS = [...tokenChecks, ...transactionChecks, ...raceChecks, ...networkChecks, ...fenceCallChecks];
+const CHECKS = [
+  ...tokenChecks,
+  ...transactionChecks,
+  ...raceChecks,
+  ...networkChecks,
+  ...fenceCallChecks,
+  ...clientChecks,
+];
 
 /**
  * Adds the tests that a library must pass on a database, through `lease.transaction` and `lease.fence`. Call this function with
@@ -29,6 +37,7 @@ const CHECKS = [...tokenChecks, ...transactionChecks, ...raceChecks, ...networkC
  * - Calls at the same time and nested calls are correct, or refused.
  * - A holder that is stopped inside its transaction does not block the next one for long.
  * - A broken connection gives an error that says truthfully whether something may have been written.
+ * - A client that answers nothing or `null`, has no autocommit, or reconnects in the middle is refused, or stays right.
  * - The documented rights are enough.
  *
  * No test is skipped. For each entry of `lacks`, a test of the lack takes the place of the tests that need the feature.

@@ -11,14 +11,14 @@ const TABLES = {
   sqlite: sqliteTable('invoice', { id: sqliteInteger(), total: sqliteInteger() }),
 };
 
-async function over(entry: string, dialect: string, { db: client, close }) {
+export async function over(entry: string, dialect: string, { db: client, close }) {
   const db = (await import(`drizzle-orm/${entry}`)).drizzle({ client });
   const invoice = TABLES[dialect];
   const select = (tx) => tx.select().from(invoice).where(eq(invoice.id, 1));
   const update = (tx, total) => tx.update(invoice).set({ total }).where(eq(invoice.id, 1));
   const run = (tx, text) => tx[dialect === 'sqlite' ? 'run' : 'execute'](sql.raw(text));
   const common = { ...statements(db, run), close };
-  if (entry === 'better-sqlite3') {
+  if (entry === 'better-sqlite3' || entry === 'bun-sqlite') {
     return {
       ...common,
       read: (tx) => select(tx).get().total,

@@ -1,4 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite';
+import type { PGlite, Transaction as PGliteTransaction } from '@electric-sql/pglite';
 import type { EntityManager as MysqlManager } from '@mikro-orm/mysql';
 import type { EntityManager as PostgresManager } from '@mikro-orm/postgresql';
 import type BetterSqlite from 'better-sqlite3';
@@ -54,6 +55,7 @@ await lease.transaction(a<MongoClient>(), async (tx) => is<ClientSession>()(tx))
 await lease.transaction(a<mongoose.Connection>(), async (tx) => is<mongoose.ClientSession>()(tx));
 await lease.transaction(a<Pool>(), async (tx) => is<PoolClient>()(tx));
 await lease.transaction(a<Sql>(), async (tx) => is<TransactionSql>()(tx));
+await lease.transaction(a<PGlite>(), async (tx) => is<PGliteTransaction>()(tx));
 await lease.transaction(a<MysqlPool>(), async (tx) => is<PoolConnection>()(tx));
 await lease.transaction(a<DatabaseSync>(), (tx) => is<DatabaseSync>()(tx));
 await lease.transaction(a<BetterSqlite.Database>(), (tx) => is<BetterSqlite.Database>()(tx));

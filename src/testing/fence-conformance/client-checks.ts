@@ -1,0 +1,106 @@
+import { ok } from 'node:assert/strict';
+import { inspect } from 'node:util';
+import { handleOf } from '../../adapters/list.ts';
+import type { SqlHandle } from '../../adapters/sql.ts';
+import { isPawlError } from '../../errors.ts';
+import { mysqlFence } from '../../fences/mysql/fence.ts';
+import { ownWrite } from '../../fences/own-write.ts';
+import { postgresFence } from '../../fences/postgres/fence.ts';
+import type { Token } from '../../token.ts';
+import { FaultyClient } from './faulty-client.ts';
+import { cutDuringWork } from './network-checks.ts';
+import { type FenceCheck, inTime, outcomeOf, RESOURCE, refused, type Trial, transact } from './trial.ts';
+
+/** The `raise` of a fence that takes the user's client with each call. `undefined` for the other databases. */
+function raiseOf(dialect: string): ((db: object, token: Token) => Promise<void>) | undefined {
+  const fence = dialect === 'postgres' ? postgresFence() : dialect === 'mysql' ? mysqlFence() : undefined;
+  return fence && ((db, token) => fence.raise(db as never, RESOURCE, token));
+}
+
+/** The fence has used the client before, so it looks at no table, and only its check can notice the fault. */
+async function refusesAnswers(trial: Trial, answers: readonly unknown[]): Promise<void> {
+  const client = await trial.client();
+  const faulty = new FaultyClient(client.db);
+  const write = async (token: Token, value: number) =>
+    transact(await trial.lease(token), faulty.db, (tx) => client.write(tx, value));
+  const raise = raiseOf(faulty.dialect);
+  await write(8n, 1);
+  await raise?.(faulty.db, 8n);
+  for (const answer of answers) {
+    faulty.mute = { answer };
+    for (const token of [7n, 8n, 9n]) {
+      for (const call of [() => write(token, 666), ...(raise ? [() => raise(faulty.db, token)] : [])]) {
+        const outcome = await inTime(outcomeOf(call));
+        ok(
+          outcome.failed && isPawlError(outcome.error),
+          `With ${inspect(answer)} and token ${token}: ${inspect(outcome)}`,
+        );
+      }
+    }
+  }
+  await trial.expectValue(1, 'A write without a check landed');
+  faulty.mute = undefined;
+  await write(9n, 2);
+  await trial.expectValue(2, 'The client works again');
+}
+
+/** Checks that the fence believes only the database, whatever a client does in between. */
+export const clientChecks: readonly FenceCheck[] = [
+  {
+    name: 'S7: a client that sends nothing and answers nothing is refused, with every token',
+    run: (trial) => refusesAnswers(trial, [undefined, [], {}]),
+  },
+  {
+    name: 'S7: a client that answers null is refused, with every token',
+    run: (trial) => refusesAnswers(trial, [null, [null], [{ token: null }]]),
+  },
+  {
+    name: 'S8: on a connection without autocommit, a token is stored when the call returns',
+    async run(trial) {
+      const [client, lease] = [await trial.client(), await trial.lease(8n)];
+      const handle = handleOf(client.db) as SqlHandle;
+      // Only MySQL has this setting. The client is new, so its pool has one connection.
+      if (handle.dialect === 'mysql')
+        await ownWrite(RESOURCE, handle, (sql) => sql.change('SET autocommit = 0'));
+      await transact(lease, client.db, (tx) => client.write(tx, 1));
+      await trial.expectValue(1, 'The transaction was not committed');
+      await refused('PAWL_STALE_TOKEN', () => trial.subject.raise(RESOURCE, 7n));
+      const raise = raiseOf(handle.dialect);
+      if (raise === undefined) return;
+      await raise(client.db, 10n);
+      await refused('PAWL_STALE_TOKEN', () => trial.subject.raise(RESOURCE, 9n));
+    },
+  },
+  {
+    name: 'C5: if a client reconnects in the middle, the call fails, and says truthfully whether something was written',
+    needs: ['server'],
+    async run(trial) {
+      const client = await trial.client();
+      const faulty = new FaultyClient(client.db);
+      // The other databases have no transaction that belongs to a connection, and their drivers reconnect by themselves.
+      if (raiseOf(faulty.dialect) === undefined) return void (await cutDuringWork(trial));
+      await transact(await trial.lease(7n), faulty.db, (tx) => client.write(tx, 0));
+      for (let step = 1; ; step += 1) {
+        const [before, lease] = [await trial.subject.value(), await trial.lease(BigInt(7 + step))];
+        let hasReconnected = true;
+        faulty.reconnectsAfter = step;
+        const outcome = await inTime(
+          outcomeOf(() =>
+            transact(lease, faulty.db, (tx) => {
+              hasReconnected = faulty.reconnectsAfter <= 0;
+              faulty.reconnectsAfter = Number.POSITIVE_INFINITY;
+              return client.write(tx, step);
+            }),
+          ),
+        );
+        if (!hasReconnected) return ok(step > 1 && !outcome.failed, inspect(outcome));
+        ok(outcome.failed && isPawlError(outcome.error), `After statement ${step}: ${inspect(outcome)}`);
+        if (outcome.error.outcome === 'definite')
+          await trial.expectValue(
+            before,
+            `After statement ${step}, the call said "${outcome.error.message}"`,
+          );
+      }
+    },
+  },
+];

@@ -1,0 +1,81 @@
+import { around, overlay } from '../../adapters/adapter.ts';
+import { type Handle, handleOf } from '../../adapters/list.ts';
+import type { MongoDatabase, MongoHandle } from '../../adapters/mongodb.ts';
+import type { SqlHandle, SqlStatements, SqlTransaction, SyncSqliteHandle } from '../../adapters/sql.ts';
+
+/** Stands between a fence and the real client, as a mock, a plugin or a proxy would. It works well until it gets a fault. */
+export class FaultyClient {
+  /** What a user would pass to `lease.transaction`. */
+  readonly db: object;
+  readonly dialect: string;
+  /** If set, the fence's requests are not sent, and get this answer. */
+  mute: { readonly answer: unknown } | undefined;
+  /** SQL: after so many further statements of the fence, the client goes on as if on a new connection. */
+  reconnectsAfter = Number.POSITIVE_INFINITY;
+
+  constructor(real: object) {
+    const handle = handleOf(real) as Handle;
+    this.dialect = handle.dialect;
+    this.db = { pawlHandle: overlay(Object.create(handle), { owner: this, ...this.#faultsOf(handle) }) };
+  }
+
+  #faultsOf(handle: Handle): object {
+    if (handle.dialect === 'redis') return { send: this.#muting(handle.send.bind(handle)) };
+    if (handle.dialect === 'mongodb') return this.#mongodb(handle);
+    return handle.dialect === 'sqlite-sync' ? this.#synchronous(handle) : this.#sql(handle);
+  }
+
+  #muting<A extends unknown[]>(send: (...args: A) => Promise<unknown>): (...args: A) => Promise<unknown> {
+    return async (...args) => (this.mute === undefined ? send(...args) : this.mute.answer);
+  }
+
+  #sql(handle: SqlHandle): object {
+    const transaction: SqlHandle['transaction'] = (body, guard) =>
+      handle.transaction((tx, inside) => body(tx, this.#statements(inside) as SqlTransaction), guard);
+    return { ...this.#statements(handle), transaction };
+  }
+
+  /** A plain client: it sends one statement at a time, and does not notice the end of a transaction. */
+  #statements(real: SqlStatements): object {
+    const plain = (method: 'rows' | 'change') =>
+      this.#muting(async (text: string, values?: readonly unknown[]) => {
+        const answer = await real[method](text, values);
+        if (--this.reconnectsAfter === 0) await this.#reconnect(real);
+        return answer;
+      });
+    const shortCuts = { script: undefined, lastRows: undefined, insertId: undefined, commitAfter: undefined };
+    return { ...real, ...shortCuts, isWatched: false, rows: plain('rows'), change: plain('change') };
+  }
+
+  /** A new connection has no transaction and no variables. */
+  async #reconnect(connection: SqlStatements): Promise<void> {
+    await connection.change('ROLLBACK');
+    if (this.dialect === 'mysql') await connection.change('SET @pawl_transaction = NULL');
+  }
+
+  #synchronous({ database }: SyncSqliteHandle): object {
+    const prepare = (text: string) =>
+      around(database.prepare(text), (_method, _args, run) =>
+        this.mute === undefined || /^(BEGIN|COMMIT|PRAGMA)/.test(text) ? run() : this.mute.answer,
+      );
+    return { database: { prepare, exec: (text: string) => database.exec(text) } };
+  }
+
+  #mongodb(handle: MongoHandle): object {
+    const answer = (method: PropertyKey) =>
+      method === 'find' ? { toArray: async () => this.mute?.answer } : Promise.resolve(this.mute?.answer);
+    const muted = <T extends object>(collection: T) =>
+      around(collection, (method, _args, call) => (this.mute === undefined ? call() : answer(method)));
+    const database = (db: MongoDatabase) =>
+      around(db, (method, _args, call) => (method === 'collection' ? muted(call() as object) : call()));
+    const connect: MongoHandle['connect'] = async () => {
+      const found = await handle.connect();
+      if (found === undefined) return undefined;
+      const client = around(found.client, (method, _args, call) =>
+        method === 'db' ? database(call() as MongoDatabase) : call(),
+      );
+      return { ...found, client, db: found.db && database(found.db) };
+    };
+    return { connect };
+  }
+}

@@ -1,0 +1,121 @@
+import mysql, { type Pool } from 'mysql2/promise';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { mysqlRunner, sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
+import { mysqlFence } from '../../src/fences/mysql/index.ts';
+import { haveMariadb, MariadbServer } from './mariadb-server.ts';
+import { sqlServerTests } from './sql-servers.ts';
+
+const stale = { code: 'PAWL_STALE_TOKEN' };
+
+describe.skipIf(!haveMariadb())('what the fence in MariaDB does by itself', () => {
+  const server = new MariadbServer();
+  let pool: Pool;
+  beforeAll(async () => {
+    await server.start();
+    pool = mysql.createPool(server.address);
+    await pool.query(
+      'CREATE TABLE entry (id int PRIMARY KEY, n int, version int) SELECT 1 AS id, 0 AS n, 1 AS version',
+    );
+  }, 90_000);
+  afterAll(async () => {
+    await pool.end();
+    await server.stop();
+  });
+  const total = async () => (await pool.query('SELECT n FROM entry'))[0][0].n;
+  const clientWith = async (kind: string, setting: string) => {
+    const db = await (kind === 'pool'
+      ? mysql.createPool({ uri: server.address, connectionLimit: 1 })
+      : mysql.createConnection(server.address));
+    onTestFinished(() => db.end());
+    await db.query(`SET ${setting}`);
+    return db;
+  };
+
+  sqlServerTests({
+    pool: () => pool,
+    fenceAt: (table) => mysqlFence({ table }),
+    placeOf: (table) => ({ table }),
+    async own(work) {
+      const tx = await pool.getConnection();
+      await tx.query('BEGIN');
+      await work(tx)
+        .then(
+          () => tx.commit(),
+          (error) => tx.rollback().then(() => Promise.reject(error)),
+        )
+        .finally(() => tx.release());
+    },
+    losses: {
+      TRUNCATE: (table) => [`TRUNCATE ${table}`],
+      'DROP of everything': (table) => [`DROP TABLE ${table}`],
+    },
+    hang: 'SELECT SLEEP(600)',
+    total,
+  });
+
+  describe.each(['pool', 'connection'])('on a %s', (kind) => {
+    it.each([
+      'autocommit = 0',
+      'completion_type = 1',
+      'completion_type = 2',
+      "sql_mode = 'EMPTY_STRING_IS_NULL'",
+    ])('S8: with %s, own writes are committed, and leave no transaction', async (setting) => {
+      const db = await clientWith(kind, setting);
+      const fence = mysqlFence({ table: `${kind}_${setting}`.replace(/\W/g, '') });
+      const expectIdle = async () => expect((await db.query('DO 0'))[0].serverStatus & 1).toBe(0);
+      await fence.raise(db, 'a', 8n).then(expectIdle);
+      await expect(fence.raise(pool, 'a', 7n)).rejects.toMatchObject(stale);
+      await fence.transaction(db, 'a', 9n, () => {}).then(expectIdle);
+      expect(await fence.forget(db, 20n)).toBe(1);
+      await expectIdle();
+      await expect(fence.raise(pool, 'a', 19n)).rejects.toMatchObject(stale);
+      const before = await total();
+      for (const runner of [db, mysqlRunner(db)]) {
+        let isFirst = true;
+        const row = sqlRow(runner, { table: 'entry', key: { id: 1 } });
+        const { attempts } = await updateIfUnchanged(row, async ({ n }) => {
+          if (isFirst) await pool.query('UPDATE entry SET version = version + 1');
+          isFirst = false;
+          return { n: n + 1 };
+        });
+        expect(attempts).toBe(2);
+        await expectIdle();
+      }
+      expect(await total()).toBe(before + 2);
+    });
+  });
+
+  it("inside the program's transaction, own writes commit nothing", async () => {
+    const [db, fence] = [await clientWith('connection', 'autocommit = 1'), mysqlFence({ table: 'inside' })];
+    await fence.migrate(db);
+    const before = await total();
+    await db.query('BEGIN');
+    await fence.raise(db, 'a', 8n);
+    for (const runner of [db, mysqlRunner(db)])
+      await updateIfUnchanged(sqlRow(runner, { table: 'entry', key: { id: 1 } }), () => ({ n: -1 }));
+    await db.query('ROLLBACK');
+    // On its own connection, the work must not wait for its turn.
+    await fence.transaction(db, 'a', 7n, () => fence.raise(db, 'b', 7n));
+    expect(await total()).toBe(before);
+  });
+
+  it('S7: a procedure that commits and begins again is noticed', async () => {
+    await pool.query('CREATE PROCEDURE again() BEGIN COMMIT; START TRANSACTION; END');
+    const call = mysqlFence().transaction(pool, 'a', 1n, (tx) => tx.query('CALL again()'));
+    await expect(call).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE', outcome: 'indefinite' });
+  });
+
+  it('a transaction with one update and a new token takes six round trips', async () => {
+    const [db, fence] = [await clientWith('pool', 'autocommit = 1'), mysqlFence({ table: 'counted' })];
+    const asked = async () => Number((await db.query("SHOW SESSION STATUS LIKE 'Questions'"))[0][0].Value);
+    let token = 0n;
+    const count = async () => {
+      const before = await asked();
+      token += 1n;
+      await fence.transaction(db, 'a', token, (tx) => tx.query('UPDATE entry SET n = n'));
+      return (await asked()) - before - 1;
+    };
+    // The first call creates the table, and one that stalls asks once more.
+    await expect.poll(count).toBe(6);
+  });
+});

@@ -1,0 +1,62 @@
+import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { adapt } from '../../src/adapters/index.ts';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { sqlRow } from '../../src/fences/conditional/index.ts';
+import { sqliteFence } from '../../src/fences/sqlite/index.ts';
+import { connect } from '../../src/index.ts';
+import { lossWarnings } from './sql-servers.ts';
+
+function asynchronous(db: DatabaseSync) {
+  const statements = {
+    rows: async (text) => db.prepare(text).all(),
+    change: async (text) => Number(db.prepare(text).run().changes),
+  };
+  const transaction = async (body) => {
+    db.exec('BEGIN');
+    return body(db, statements).finally(() => db.exec('COMMIT'));
+  };
+  return adapt({ dialect: 'sqlite', ...statements, transaction });
+}
+
+it.each([
+  ['DELETE FROM', 'sync'],
+  ['DELETE FROM', 'async'],
+  ['DROP TABLE', 'sync'],
+  ['DROP TABLE', 'async'],
+])('S7: after %s, a running %s client works, with one warning', async (loss, kind) => {
+  using db = new DatabaseSync(':memory:');
+  await using pawl = await connect(memoryEngine());
+  const table = `${loss}_${kind}`.replace(' ', '_');
+  const [client, warnings] = [kind === 'sync' ? db : asynchronous(db), lossWarnings(table)];
+  const write = (name) =>
+    pawl.withLock(name, (lease) => lease.transaction(client, () => lease.token, { table }));
+  for (const name of ['a', 'b']) await write(name);
+  await sleep(0);
+  expect(warnings).toEqual([]);
+  db.exec(`${loss} ${table}`);
+  const token = await write('a');
+  expect(() => sqliteFence(db, { table }).raise('a', token - 1n)).toThrow(/refused token/);
+  await sleep(0);
+  expect(warnings).toHaveLength(1);
+});
+
+it('S8: raise, forget and conditional writes wait for the disk, and leave the setting as it was', async () => {
+  using db = new DatabaseSync(':memory:');
+  const fence = sqliteFence(db);
+  const see = (name, event) =>
+    `CREATE TRIGGER ${name} AFTER ${event} BEGIN INSERT INTO seen SELECT * FROM pragma_synchronous; END`;
+  db.exec(`PRAGMA synchronous = OFF; CREATE TABLE seen (level); CREATE TABLE note AS SELECT 1 AS id, 1 AS version;
+    ${see('token', 'INSERT ON pawl_fence')}; ${see('row', 'UPDATE ON note')}`);
+  fence.raise('a', 5n);
+  fence.forget(3n);
+  await sqlRow(db, { table: 'note', key: { id: 1 } }).writeIf({}, 1);
+  expect(
+    db
+      .prepare('SELECT level FROM seen')
+      .all()
+      .map(({ level }) => level),
+  ).toEqual([2, 2, 2]);
+  expect(db.prepare('PRAGMA synchronous').get().synchronous).toBe(0);
+});

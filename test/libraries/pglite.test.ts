@@ -1,0 +1,4 @@
+import { pglite } from './databases/pglite.ts';
+import { runCells } from './run-cells.ts';
+
+runCells('PGlite', pglite);
