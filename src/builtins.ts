@@ -49,3 +49,8 @@ export function disableStorage(storage: { disable(): void }): void {
 export function requireFrom(file: string): NodeJS.Require {
   return process.getBuiltinModule('node:module').createRequire(file);
 }
+
+/** Whether this is workerd, the runtime of Cloudflare Workers. */
+export function isWorkerd(): boolean {
+  return 'WebSocketPair' in globalThis;
+}

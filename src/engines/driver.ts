@@ -1,3 +1,4 @@
+import { isWorkerd } from '../builtins.ts';
 import { StoreUnusableError } from '../errors.ts';
 
 /*
@@ -59,8 +60,13 @@ export function checkMongodb(client: object): void {
   if ('getLogger' in client) throw tooOld('mongodb', '6');
 }
 
-/** @throws StoreUnusableError if `@grpc/grpc-js` is not installed */
+/** @throws StoreUnusableError if `@grpc/grpc-js` is not installed, or cannot run here */
 export async function loadGrpc(): Promise<typeof import('@grpc/grpc-js')> {
+  if (isWorkerd())
+    throw new StoreUnusableError(
+      'etcd',
+      'gRPC needs node:http2, which a Worker lacks. Put pawl serve in front of etcd',
+    );
   try {
     return await import('@grpc/grpc-js');
   } catch (error) {

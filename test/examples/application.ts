@@ -3,16 +3,18 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
-import { afterAll, beforeAll, expect, inject, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, inject, onTestFinished } from 'vitest';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { freePort } from '../engines/server-tools.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const BUILT = ['node_modules', 'dist', '.next', '.wrangler', 'generated'];
 const INSTALL_LIMIT_MS = 600_000;
+const WAIT_LIMIT_MS = 60_000;
 
 type Environment = Readonly<Record<string, string>>;
 
@@ -65,11 +67,23 @@ export class Application {
     return replica;
   }
 
-  /** Starts a replica, and waits until it listens on the free port that it gets in `PORT`. */
+  /** Starts a replica, and waits until it listens on the free port that it gets in `PORT`. It is killed when the test ends. */
   async start(env: Environment = {}, command = 'npm start'): Promise<Replica> {
+    const replica = await this.serve(env, command);
+    onTestFinished(() => replica.kill());
+    return replica;
+  }
+
+  /** As {@link start}, but the caller kills the replica. */
+  async serve(env: Environment = {}, command = 'npm start'): Promise<Replica> {
     const port = await freePort();
-    const replica = this.spawn({ ...env, PORT: `${port}` }, command);
-    await replica.until(() => listens(port), `a listener on port ${port}`);
+    const replica = new Replica(command, this.folder, { ...env, PORT: `${port}` });
+    await replica
+      .until(() => listens(port), `a listener on port ${port}`)
+      .catch(async (error) => {
+        await replica.kill();
+        throw error;
+      });
     return replica;
   }
 
@@ -122,9 +136,11 @@ export class Replica {
   }
 
   async until(isReady: () => boolean | Promise<boolean>, what: string): Promise<void> {
-    const isOver = async () => this.#hasEnded || (await isReady());
-    await expect.poll(isOver, { interval: 20, timeout: 60_000 }).toBe(true).catch(ignore);
-    if (!(await isReady())) throw new Error(`Waited in vain for ${what}. The output:\n${this.output}`);
+    for (const untilMs = Date.now() + WAIT_LIMIT_MS; !(await isReady()); await sleep(20)) {
+      const isOver = this.#hasEnded || Date.now() > untilMs;
+      if (isOver && !(await isReady()))
+        throw new Error(`Waited in vain for ${what}. The output:\n${this.output}`);
+    }
   }
 
   pause(): void {
@@ -156,5 +172,3 @@ function listens(port: number): Promise<boolean> {
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
   }).finally(() => socket.destroy());
 }
-
-function ignore(): void {}

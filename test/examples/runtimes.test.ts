@@ -11,7 +11,7 @@ import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { haveZooKeeper, ZooKeeperStores } from '../engines/zookeeper-server.ts';
 import { haveMariadb, MariadbServer } from '../fences/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
-import { Application } from './application.ts';
+import { Application, type Replica } from './application.ts';
 
 const app = new Application('test/examples/runtimes');
 
@@ -23,7 +23,17 @@ const FILES = '--allow-read=. --allow-write=.';
 const ALL_WELL = { reentered: true, renewed: true, handedOver: true, lateWrite: 'StaleTokenError' };
 
 async function use(runtime: string, args: string): Promise<unknown> {
-  return JSON.parse((await app.run(`${runtime} use.js ${args}`)).stdout);
+  return JSON.parse((await app.run(`${runtime} main.js ${args}`)).stdout);
+}
+
+let worker: Replica;
+beforeAll(async () => {
+  worker = await app.serve();
+});
+afterAll(() => worker?.kill());
+
+async function useInWorker(address: string): Promise<unknown> {
+  return (await worker.post('/', { address })).body;
 }
 
 /** Starts a server for the tests of a suite. @returns a function that gives its address */
@@ -64,6 +74,7 @@ const STORES = [
     store: 'etcd',
     have: haveEtcd,
     start: () => started(new EtcdServer(), ({ endpoints }) => endpoints[0].replace('http', 'etcd')),
+    inWorker: expect.stringMatching(/^PAWL_STORE_UNUSABLE .*which a Worker lacks/),
   },
   {
     store: 'ZooKeeper',
@@ -84,19 +95,26 @@ const STORES = [
   },
 ].filter(({ have }) => have());
 
-describe.each(STORES)('S2, S7: locks in $store, and a fence', ({ start, rights = '' }) => {
-  const address = start();
-  it.concurrent.each([
-    ['on Bun', BUN],
-    ['on Deno, with only the rights of the driver', `${DENO} ${NETWORK} ${rights}`],
-    ['under node --permission', NODE],
-  ])('work %s', async (_, runtime) => {
-    expect(await use(runtime, `'${address()}'`)).toEqual(ALL_WELL);
-  });
-});
+describe.each(STORES)(
+  'S2, S7: locks in $store, and a fence',
+  ({ start, rights = '', inWorker = ALL_WELL }) => {
+    const address = start();
+    it.concurrent.each([
+      ['on Bun', BUN],
+      ['on Deno, with only the rights of the driver', `${DENO} ${NETWORK} ${rights}`],
+      ['under node --permission', NODE],
+    ])('work %s', async (_, runtime) => {
+      expect(await use(runtime, `'${address()}'`)).toEqual(ALL_WELL);
+    });
 
-describe.concurrent('the SQLite store', () => {
-  it.each([
+    it.concurrent('work in workerd, unless the driver cannot run there', async () => {
+      expect(await useInWorker(address())).toEqual(inWorker);
+    });
+  },
+);
+
+describe('the SQLite store', () => {
+  it.concurrent.each([
     ['on Bun', BUN, 'bun'],
     ['on Deno, with rights to its folder and the uptime', `${DENO} ${FILES} --allow-sys=osUptime`, 'deno'],
     ['under node --permission', `${NODE} --allow-fs-write=.`, 'node'],
@@ -107,6 +125,9 @@ describe.concurrent('the SQLite store', () => {
   it('refuses to open without a clock that processes share', async () => {
     await expect(use(`${DENO} ${FILES}`, './no-clock.db')).rejects.toThrow(
       /needs? a clock that all processes share.*--allow-sys=osUptime/,
+    );
+    expect(await useInWorker('./no-clock.db')).toMatch(
+      /^PAWL_STORE_UNUSABLE .*a clock that all processes share/,
     );
   });
 });

@@ -1,3 +1,4 @@
+import { isWorkerd } from '../../builtins.ts';
 import { type Clock, systemClock, within } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors.ts';
@@ -7,7 +8,7 @@ import { Pawl } from '../pawl.ts';
 import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
 import { SocketDialer, type TlsSettings } from './socket-dialer.ts';
-import { isWorkerd, WorkerDialer } from './worker-dialer.ts';
+import { WorkerDialer } from './worker-dialer.ts';
 
 /** How long a new client waits for its first connection to a server, in ms. */
 const CONNECT_LIMIT_MS = 5000;

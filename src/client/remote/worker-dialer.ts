@@ -7,11 +7,6 @@ import type { Dialer } from './remote-service.ts';
 /** The WebSocket that `fetch` of workerd returns. */
 type WorkerSocket = WebSocket & { accept(): void };
 
-/** Whether this is workerd, the runtime of Cloudflare Workers. */
-export function isWorkerd(): boolean {
-  return 'WebSocketPair' in globalThis;
-}
-
 /** Connects from workerd, where the package `ws` does not run. Its `fetch` opens WebSockets, and can send headers. */
 export class WorkerDialer implements Dialer {
   readonly #headers: Record<string, string>;

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Connection as Driver } from 'mysql2';
+import { isWorkerd } from '../../builtins.ts';
 import type { Clock } from '../../clock.ts';
 import { InvalidArgumentError } from '../../errors.ts';
 import { loadMysql2 } from '../driver.ts';
@@ -76,7 +77,9 @@ export class Connection {
     let connection: Connection;
     try {
       const own = { multipleStatements: true, connectTimeout: 0, trace: false };
-      connection = new Connection(createConnection({ ...settings, ...own }), clock, signal);
+      // The driver compiles its row parsers with `new Function`, which workerd forbids.
+      const parser = isWorkerd() ? { disableEval: true } : {};
+      connection = new Connection(createConnection({ ...settings, ...own, ...parser }), clock, signal);
     } catch (error) {
       throw new InvalidArgumentError(
         'address',
