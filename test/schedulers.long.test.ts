@@ -158,6 +158,7 @@ it.each([
       `import assert from 'node:assert/strict';
 import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
+import { Interval } from '@nestjs/schedule';
 import { type Lease, Pawl } from 'pawl';
 import { OncePer, PawlModule } from 'pawl/nest';
 
@@ -168,6 +169,9 @@ class Jobs {
   async works(lease?: Lease) {
     return (await this.pawl.inspect('works')).holders[0].token === lease?.token;
   }
+  @Interval(3_600_000)
+  @OncePer('drifts', { everyMs: 3_600_000 })
+  async drifts() {}
   @OncePer('fails', { everyMs: 3_600_000, recordError: false })
   async fails() {
     throw new Error('mine');
@@ -196,6 +200,9 @@ async function main() {
   const apps = [await start('./one.db'), await start('./one.db'), await start('./other.db')];
   const jobs = apps.map((app) => app.get(Jobs));
   assert.deepEqual([await jobs[0].works(), await jobs[1].works(), await jobs[2].works()], [true, undefined, true]);
+  const warned = new Promise<Error>((resolve) => process.on('warning', (warning) => /drifts/.test(warning.message) && resolve(warning)));
+  await jobs[0].drifts();
+  assert.match((await warned).message, /has @Interval/);
   await assert.rejects(jobs[0].fails(), /mine/);
   const { lastRun } = (await jobs[1].pawl.inspect('fails')).job!;
   assert.deepEqual([lastRun?.outcome, lastRun?.error], ['failed', undefined]);

@@ -97,6 +97,7 @@ export class Pawl implements AsyncDisposable {
   readonly #metering: Metering | undefined;
   readonly #refusedWrites: RefusedWrites;
   readonly #closeStore: (() => Promise<void>) | undefined;
+  readonly #closed = new AbortController();
   #closing: Promise<void> | undefined;
 
   /** @param closeStore closes the store. Called at the end of `close()`. */
@@ -418,7 +419,7 @@ export class Pawl implements AsyncDisposable {
    */
   watch(name: string, settings: WatchSettings = {}): AsyncGenerator<LockState, void, void> {
     checkName(name);
-    return watch(() => this.#inspect(name), this.#clock, settings);
+    return watch(() => this.#inspect(name), this.#clock, settings, this.#closed.signal);
   }
 
   /**
@@ -478,6 +479,7 @@ export class Pawl implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
+    this.#closed.abort();
     this.#scopes.close();
     this.#metering?.close();
     await this.#keeper.close();

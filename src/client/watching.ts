@@ -1,7 +1,7 @@
 import { loggable } from '../as-json.ts';
 import { type Clock, pause } from '../clock.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { isPawlError } from '../errors.ts';
+import { ClosedError, isPawlError } from '../errors.ts';
 import { checkDuration } from '../protocol/arguments.ts';
 import type { LockState } from '../protocol/service.ts';
 import { checkSignal } from './options.ts';
@@ -17,19 +17,23 @@ export interface WatchSettings {
 /**
  * Reads the state of a lock again and again. Yields the first state, then each change.
  *
- * @throws the error of the first read. After later temporary errors, the state is read again.
+ * @param closed aborts when the client is closed
+ * @throws ClosedError; the error of the first read. After later temporary errors, the state is read again.
  */
 export async function* watch(
   look: () => Promise<LockState>,
   clock: Clock,
   settings: WatchSettings,
+  closed?: AbortSignal,
 ): AsyncGenerator<LockState, void, void> {
   checkOptions(settings, { signal: 1, everyMs: 1 });
   const { signal, everyMs = 200 } = settings;
   checkDuration('everyMs', everyMs, 1);
   checkSignal(signal);
+  const wakes = AbortSignal.any([signal ?? [], closed ?? []].flat());
   let last: string | undefined;
   while (signal?.aborted !== true) {
+    if (closed?.aborted === true) throw new ClosedError('This Pawl client');
     const state = await look().catch((error: unknown) => {
       if (last !== undefined && isPawlError(error) && error.retryable) return undefined;
       throw error;
@@ -39,6 +43,6 @@ export async function* watch(
       last = seen;
       yield state;
     }
-    await pause(clock, everyMs, signal);
+    await pause(clock, everyMs, wakes);
   }
 }

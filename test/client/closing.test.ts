@@ -170,6 +170,7 @@ describe('work that never ends', () => {
     const forever = () => new Promise(() => {});
     let waiting: Promise<unknown> | undefined;
     void pawl.elect('leader', forever);
+    const watching = Array.fromAsync(pawl.watch('x', { everyMs: 60_000 })).catch((error) => error.code);
     void pawl.withLock('x', () => {
       void pawl.withLock('x', { reentrant: true }, forever);
       waiting = pawl.withLock('x', { reentrant: true }, forever).catch((error) => error.code);
@@ -177,7 +178,7 @@ describe('work that never ends', () => {
     });
     await world.advance(10);
     await world.settle(pawl.close());
-    expect(await waiting).toBe('PAWL_NOT_HELD');
+    expect([await waiting, await watching]).toEqual(['PAWL_NOT_HELD', 'PAWL_CLOSED']);
     expect(clock.pendingTimers).toBe(0);
   });
 });
