@@ -17,6 +17,16 @@ const PARTS: Readonly<Record<string, (database: GuardedDatabase) => Promise<unkn
 /** Runs `pawl migrate`: creates the tables of a store, a fence and `once`, or updates them to this version. @returns the exit code. */
 export async function migrate({ options }: Parsed<'migrate'>): Promise<number> {
   const { db, json } = options;
+  if (options.sql) {
+    const sql = (await import('./migration-sql.ts')).migrationSql(db);
+    process.stdout.write(json ? toJson({ sql }) : sql);
+    return EXIT.ok;
+  }
+  if (options.sql) {
+    const sql = (await import('./migration-sql.ts')).migrationSql(db);
+    process.stdout.write(json ? toJson({ sql }) : sql);
+    return EXIT.ok;
+  }
   const name = await withStore(db, async (_pawl, engine) => {
     // Some stores create their tables only when they are first used. So read an entry.
     await engine.read({ keys: ['lock/'], ranges: [] });

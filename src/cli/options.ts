@@ -30,9 +30,13 @@ export const COMMANDS = {
       'Needed only if the account of your application may not create tables. Run it with one that may. ' +
       'If your data is in another database than the locks, run it for both.',
     positionals: [],
-    examples: ['pawl migrate --db locks.db'],
+    examples: ['pawl migrate --db locks.db', 'pawl migrate --sql --db postgres://'],
     exits: ['unavailable'],
-    options: { json, db },
+    options: {
+      sql: { type: 'flag', meaning: 'print the SQL for this kind of store, and connect to nothing' },
+      json,
+      db,
+    },
   },
   'token-floor': {
     meaning: 'raise all future tokens, if the store is behind a fence',

@@ -47,7 +47,7 @@ export async function openStore(text: string, access: Access = {}): Promise<Open
   const address = readAddress('address', text);
   if (address.scheme === undefined) {
     const { sqliteEngine } = await import('./sqlite/index.ts');
-    return alone(await sqliteEngine({ path: address.path }));
+    return alone(await sqliteEngine({ path: address.path, ...access }));
   }
   const store = STORES.find(({ schemes }) => schemes.includes(address.scheme));
   if (store === undefined) throw wrongAddress('address', ADDRESS_FORMS, address.url);

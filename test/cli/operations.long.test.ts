@@ -1,0 +1,162 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/fences/once/index.ts';
+import { connect } from '../../src/index.ts';
+import { Bench } from './cli.ts';
+import { STORES } from './operated-stores.ts';
+
+const bench = new Bench();
+const ONCE = { Postgres: postgresOnceStore, MySQL: mysqlOnceStore, MongoDB: mongodbOnceStore };
+const UNINSTALL = {
+  Postgres: 'DROP SCHEMA IF EXISTS pawl, pawl_fence, pawl_once CASCADE; DROP TABLE IF EXISTS pawl_once',
+  MySQL: 'DROP TABLE IF EXISTS pawl_entry, pawl_session, pawl_message, pawl_meta, pawl_fence, pawl_once',
+};
+const AHEAD = 8_000_000_000_000_000n;
+
+async function succeeds(...args: string[]) {
+  const result = await bench.run(...args);
+  expect(result, result.stderr).toMatchObject({ code: 0 });
+  return result.stdout;
+}
+
+describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt }) => {
+  const server = makeServer?.();
+  beforeAll(() => server?.start(), 120_000);
+  afterAll(() => server?.stop());
+  const newPlace = async () => placeAt(server, bench.folder);
+
+  it('the commands that only look create nothing', async () => {
+    const { address, contents } = await newPlace();
+    for (const command of [['ls'], ['jobs'], ['inspect', 'x'], ['top', '--once']])
+      expect(await succeeds(...command, '--db', address)).toContain(address.split('/').at(-1));
+    expect((await contents?.()) ?? []).toEqual([]);
+  });
+
+  it('the commands that only look need no right to write, and show no expired holder', async () => {
+    const { address, reader = async () => address } = await newPlace();
+    await using pawl = await connect(address);
+    const { token } = await pawl.acquire('held', { ttlMs: 60_000 });
+    await pawl.oncePer('nightly', 1, () => {});
+    await (await pawl.acquire('left', { ttlMs: Math.max(3000, pawl.guarantees.minTtlMs) })).export();
+    const db = await reader();
+    expect(await succeeds('ls', '--db', db)).toMatch(new RegExp(`\nheld +${token} `));
+    expect(await succeeds('jobs', '--db', db)).toMatch(/nightly +idle +succeeded/);
+    expect(await succeeds('top', '--once', '--db', db)).toContain(String(token));
+    await expect.poll(() => succeeds('inspect', 'left', '--db', db), { interval: 500 }).toContain('free');
+  });
+
+  it('S1, J1: pawl move carries tokens and ticks there and back', async () => {
+    const [{ address }, first, last] = [await newPlace(), bench.path('first.db'), bench.path('last.db')];
+    const use = async (store: string, tick: number) => {
+      await using pawl = await connect(store);
+      const ran = [];
+      for (const job of ['a', 'b/ü']) ran.push((await pawl.oncePer(job, tick, () => {})).ran);
+      return { ran, token: await pawl.withLock('x', ({ token }) => token) };
+    };
+    await succeeds('token-floor', '--at-least', String(AHEAD), '--db', first);
+    const before = await use(first, 5);
+    await succeeds('move', '--from', first, '--to', address);
+    expect(await succeeds('jobs', '--db', address)).toMatch(/b\/ü +idle +succeeded/);
+    expect((await use(address, 5)).ran).toEqual([false, false]);
+    const there = await use(address, 6);
+    expect([there.ran, there.token > before.token]).toEqual([[true, true], true]);
+    await succeeds('move', '--from', address, '--to', last);
+    const after = await use(last, 6);
+    expect([after.ran, after.token > there.token]).toEqual([[false, false], true]);
+  });
+
+  it.runIf(kind in ONCE || kind === 'Redis')(
+    'one token-floor cures all resources of a fence that is ahead',
+    async () => {
+      const { address, db } = await newPlace();
+      const write = (pawl, name) => pawl.transaction(name, db, () => []);
+      expect(await bench.run('token-floor', '--from', address)).toMatchObject({ code: 69 });
+      await succeeds('token-floor', '--at-least', String(AHEAD), '--db', bench.path('production.db'));
+      await using production = await connect(bench.path('production.db'));
+      await write(production, 'a');
+      await succeeds(
+        'token-floor',
+        '--at-least',
+        String(AHEAD + 10n ** 12n),
+        '--db',
+        bench.path('production.db'),
+      );
+      await write(production, 'b');
+
+      await using staging = await connect(address);
+      await expect(write(staging, 'a')).rejects.toThrow(
+        /behind the fence.*pawl token-floor --db STORE --from/,
+      );
+      expect(await succeeds('inspect', 'a', '--db', address)).toMatch(
+        /behind a fence.*refused.*\n.*token-floor/,
+      );
+      await succeeds('token-floor', '--db', address, '--from', address);
+      for (const name of ['a', 'b']) await write(staging, name);
+      expect(await succeeds('inspect', 'a', '--db', address)).not.toContain('behind');
+    },
+  );
+
+  describe.runIf(kind in ONCE)('as the database of a program', () => {
+    const pay = (db) => once(ONCE[kind](db), 'payment', () => Math.random(), { onCrash: 'refuse' });
+
+    async function expectToWork(place) {
+      const { address, db } = (await place.user?.()) ?? place;
+      await using pawl = await connect(address);
+      await pawl.transaction('x', db, () => {});
+      expect(await pay(db)).toBe(await pay(db));
+      expect(await bench.run('migrate', '--db', address)).toMatchObject({ code: 0, stderr: '' });
+    }
+
+    it('pawl migrate prepares locks, fence and once for an account that may create nothing', async () => {
+      const place = await newPlace();
+      expect(await succeeds('migrate', '--db', place.address)).toContain('locks, fence, once');
+      await expectToWork(place);
+    });
+
+    it.runIf(kind in UNINSTALL)(
+      'pawl migrate --sql prints a script that does the same, and can run twice',
+      async () => {
+        const place = await newPlace();
+        const script = await succeeds('migrate', '--sql', '--db', place.address);
+        expect(await place.contents()).toEqual([]);
+        await place.run(script);
+        await place.run(script);
+        await expectToWork(place);
+      },
+    );
+
+    it.runIf(kind in UNINSTALL)('the statements that uninstall Pawl leave nothing', async () => {
+      const place = await newPlace();
+      await succeeds('migrate', '--db', place.address);
+      await expectToWork(place);
+      await place.run(UNINSTALL[kind]);
+      expect(await place.contents()).toEqual([]);
+    });
+
+    it.runIf(kind === 'Postgres')(
+      'U1: pawl migrate only warns if its account may create nothing but the store',
+      async () => {
+        const place = await newPlace();
+        const { address } = await place.user();
+        await place.run(`CREATE SCHEMA pawl AUTHORIZATION ${new URL(address).username}`);
+        const { code, stdout, stderr } = await bench.run('migrate', '--db', address, '--json');
+        expect([code, JSON.parse(stdout)]).toEqual([
+          0,
+          { engine: 'postgres', ready: true, fence: false, once: false },
+        ]);
+        expect(stderr).toMatch(/may not create the tables for "fence".*\n.*"once"/);
+      },
+    );
+
+    it('pawl fence clean deletes the old records of once', async () => {
+      const { address, db } = await newPlace();
+      const clean = async (age: string) => {
+        const args = ['fence', 'clean', '--db', address, '--once-older-than', age, '--json'];
+        return JSON.parse((await bench.runWith({ PAWL_DB: undefined }, ...args)).stdout);
+      };
+      const first = await pay(db);
+      expect([await clean('1h'), await pay(db)]).toEqual([{ onceRemoved: 0 }, first]);
+      await expect.poll(() => clean('1ms')).toEqual({ onceRemoved: 1 });
+      expect(await pay(db)).not.toBe(first);
+    });
+  });
+});
