@@ -11,7 +11,7 @@ import type { Tables } from './sql.ts';
  * administrator can restore them. So on MySQL, `root` replaces the generated column by triggers, and for all others `check` warns.
  */
 
-/** `fine`: this account has nothing to do. `generated` also stands for a table that is yet to be created. */
+/** `fine`: this account has nothing to do. `withoutTriggers` also stands for a table that is yet to be created. */
 export type RenewedColumn = 'fine' | 'generated' | 'withoutTriggers';
 
 const EVENTS = ['INSERT', 'UPDATE'] as const;
@@ -19,11 +19,8 @@ const IS_MYSQL = `VERSION() NOT LIKE '%MariaDB%'`;
 
 const triggerOf = (session: string, event: string) => `${session}_on_${event.toLowerCase()}`;
 
-const column = (
-  session: string,
-  extra: 'LIKE' | 'NOT LIKE',
-) => `EXISTS (SELECT 1 FROM information_schema.columns
-  WHERE table_schema = DATABASE() AND table_name = '${session}' AND column_name = 'renewed_ms' AND extra ${extra} '%GENERATED%')`;
+const generated = (session: string) => `EXISTS (SELECT 1 FROM information_schema.columns
+  WHERE table_schema = DATABASE() AND table_name = '${session}' AND column_name = 'renewed_ms' AND extra LIKE '%GENERATED%')`;
 
 const triggers = (session: string) => `information_schema.triggers
   WHERE event_object_schema = DATABASE() AND event_object_table = '${session}'
@@ -35,15 +32,15 @@ const working = (session: string) => `${triggers(session)}
 
 /** A query for {@link renewedColumnOf}. With a binary log, only `SUPER` may create triggers. */
 export function renewedColumnQuery({ session }: Tables): string {
-  return `SELECT ${column(session, 'NOT LIKE')}, (SELECT COUNT(*) FROM ${working(session)})
+  return `SELECT ${generated(session)}, (SELECT COUNT(*) FROM ${working(session)})
     FROM DUAL WHERE ${IS_MYSQL} AND CURRENT_USER() LIKE 'root@%'
     AND EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE grantee LIKE '''root''@%' AND privilege_type = 'SUPER')`;
 }
 
 export function renewedColumnOf(rows: Rows = []): RenewedColumn {
-  const [isPlain, triggers] = rows[0] ?? [];
-  if (isPlain === undefined) return 'fine';
-  if (isPlain !== '1') return 'generated';
+  const [isGenerated, triggers] = rows[0] ?? [];
+  if (isGenerated === undefined) return 'fine';
+  if (isGenerated === '1') return 'generated';
   return Number(triggers) === EVENTS.length ? 'fine' : 'withoutTriggers';
 }
 
@@ -70,7 +67,7 @@ export async function renewedColumnFindings(
   run: (statements: readonly string[]) => Promise<Rows[]>,
 ): Promise<Finding[]> {
   const [rows = []] = await run([
-    `SELECT ${IS_MYSQL} AND ${column(session, 'LIKE')}, EXISTS (SELECT 1 FROM ${session} WHERE NOT renewed_ms <=> due_ms - ttl_ms)`,
+    `SELECT ${IS_MYSQL} AND ${generated(session)}, EXISTS (SELECT 1 FROM ${session} WHERE NOT renewed_ms <=> due_ms - ttl_ms)`,
   ]);
   const [isGenerated, isWrong] = rows[0] ?? [];
   if (isGenerated === '1') {

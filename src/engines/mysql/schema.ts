@@ -168,6 +168,8 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
   const [format = '', revision] = meta?.[0] ?? [];
   if (format !== '') checkFormat(`The table ${tables.meta}`, format, FORMAT);
   const missing = names.filter((name) => !found.some(([each]) => each === name));
+  // A table was missing for the first attempt, and exists now.
+  if (mark === undefined && missing.length === 0) return inspect(connections, tables, mustWrite);
   return {
     missing,
     revision: format === '' || missing.length > 0 ? undefined : Number(revision),

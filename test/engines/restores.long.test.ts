@@ -1,0 +1,87 @@
+import { execFile } from 'node:child_process';
+import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MongoClient } from 'mongodb';
+import { expect, it } from 'vitest';
+import { sqliteFence } from '../../src/fences/sqlite/index.ts';
+import { connect } from '../../src/index.ts';
+import { haveStore, startStore } from '../releases/test-stores.ts';
+import { havePackage, works } from './server-tools.ts';
+
+const run = (program: string, args: string[], input = '') =>
+  new Promise<string>((resolve, reject) => {
+    execFile(program, args, (error, output) => (error ? reject(error) : resolve(output))).stdin.end(input);
+  });
+
+/** For each store: `copy` makes a backup, and returns a function that restores it into the running server. */
+const STORES = {
+  mysql: {
+    have: () => havePackage('mariadb-client', () => works('mariadb-dump', ['--no-defaults', '--version'])),
+    async copy(address: string) {
+      const login = ['--no-defaults', '-h127.0.0.1', `-P${new URL(address).port}`, '-uroot'];
+      const dump = await run('mariadb-dump', [...login, '--single-transaction', 'test']);
+      return () => run('mariadb', [...login, 'test'], dump);
+    },
+  },
+  mongodb: {
+    have: () => true,
+    async copy(address: string) {
+      await using client = new MongoClient(address, { promoteLongs: false });
+      const documents = await client.db().collection('pawl_locks').find().toArray();
+      const indexes = await client.db().collection('pawl_locks').indexes();
+      // As `mongorestore --drop`, which skips a document that exists.
+      return async () => {
+        await using restoring = new MongoClient(address);
+        const db = restoring.db();
+        await db.dropCollection('pawl_locks');
+        await db.command({ insert: 'pawl_locks', documents, ordered: false });
+        await db.command({ createIndexes: 'pawl_locks', indexes });
+      };
+    },
+  },
+};
+
+for (const [kind, { have, copy }] of Object.entries(STORES)) {
+  it.skipIf(!haveStore(kind) || !have())(
+    `S1, S7: three replicas lose no update while ${kind} is restored from an older copy 20 times`,
+    { timeout: 240_000 },
+    async () => {
+      await using store = await startStore(kind);
+      using db = new DatabaseSync(store.dataFile);
+      const fence = sqliteFence(db);
+      const tokens = [];
+      let [total, acknowledged, isOver] = [0, 0, false];
+      // Nothing runs between the fence's check and the next statement, so they are one step.
+      const addOne = async ({ token }) => {
+        tokens.push(token);
+        fence.raise('total', token);
+        const read = total;
+        await sleep(20);
+        fence.raise('total', token);
+        total = read + 1;
+        acknowledged += 1;
+      };
+      const clients = await Promise.all([1, 2, 3].map(() => connect(store.address)));
+      const replicas = clients.map(async (pawl) => {
+        while (!isOver)
+          await pawl.withLock('total', { ttlMs: 1000, waitMs: 500 }, addOne).catch(() => sleep(10));
+        await pawl.close();
+      });
+      const progress = async () => {
+        const before = acknowledged;
+        await expect.poll(() => acknowledged).toBeGreaterThan(before + 2);
+      };
+      try {
+        await progress();
+        const restore = await copy(store.address);
+        for (let round = 0; round < 20; round += 1) await progress().then(restore);
+        await progress();
+      } finally {
+        isOver = true;
+        await Promise.all(replicas);
+      }
+      expect(total).toBe(acknowledged);
+      expect(new Set(tokens).size).toBe(tokens.length);
+    },
+  );
+}
