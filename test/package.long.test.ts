@@ -210,7 +210,7 @@ describe('the README, followed in an empty project', () => {
       ]);
       expect(readdirSync(join(newcomer.project, 'node_modules/.bin'))).toEqual(['pawl']);
       if (major === 20) {
-        await expect(newcomer.run('npx pawl ls --db locks.db')).rejects.toThrow(
+        await expect(newcomer.run('npx pawl migrate --db locks.db')).rejects.toThrow(
           'npm install better-sqlite3@12',
         );
         await newcomer.installBetterSqlite(join(folder, 'better_sqlite3.node'));

@@ -22,11 +22,6 @@ export async function migrate({ options }: Parsed<'migrate'>): Promise<number> {
     process.stdout.write(json ? toJson({ sql }) : sql);
     return EXIT.ok;
   }
-  if (options.sql) {
-    const sql = (await import('./migration-sql.ts')).migrationSql(db);
-    process.stdout.write(json ? toJson({ sql }) : sql);
-    return EXIT.ok;
-  }
   const name = await withStore(db, async (_pawl, engine) => {
     // Some stores create their tables only when they are first used. So read an entry.
     await engine.read({ keys: ['lock/'], ranges: [] });

@@ -56,7 +56,12 @@ export async function openDatabase(
 ): Promise<DatabaseSync> {
   const where = nameOf(path);
   if (!readOnly) checkAccess(path, where);
-  else if (!stat(path, where)?.isFile()) throw new NoStoreError(where);
+  else if (!stat(path, where)?.isFile()) {
+    // A path at which no store can ever be is a mistake.
+    if (stat(path, where) !== undefined || !stat(dirname(path), where)?.isDirectory())
+      checkAccess(path, where);
+    throw new NoStoreError(where);
+  }
   let db: DatabaseSync | undefined;
   try {
     const opened = openSqlite(readOnly ? nameForReading(path, where) : path);
