@@ -183,6 +183,18 @@ export function wrongErrorCheck({ path, text }: SourceFile): string[] {
   return isChecked && /instanceof Error\b/.test(text) ? [`${path}: use isError of builtins.ts`] : [];
 }
 
+/** A minifier renames classes. So each error that users can get declares its name. An internal subclass may take its base's. */
+export function wrongErrorName({ path, text }: SourceFile): string[] {
+  if (!path.startsWith(SRC)) return [];
+  const classes = text.matchAll(/class (\w+) extends (?:\w+\.)?(\w+Error) \{\n(?: *\/\/.*\n)*(.*)/g);
+  return [...classes]
+    .filter(
+      ([, name, base, next]) =>
+        ![name, base].some((each) => next === `  static override readonly name: string = '${each}';`),
+    )
+    .map(([, name]) => `${path}: ${name} must begin with its static name`);
+}
+
 /** Finds file names that do not say what the file contains. */
 export function wrongShape({ path }: SourceFile): string[] {
   if (!/\.(ts|js)$/.test(path)) return [];

@@ -34,7 +34,7 @@ interface Manager {
 
 export const typeorm: Adapter<SqlHandle> = {
   name: 'TypeORM',
-  ended: /^QueryRunner(Provider)?AlreadyReleasedError/,
+  ended: /query runner (was )?already released/i,
   unwrap: (error) => error.driverError,
   open(client, openDriver) {
     const manager = has(client) && 'manager' in client ? client.manager : client;

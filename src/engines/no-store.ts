@@ -2,6 +2,8 @@ import { StoreUnusableError } from '../errors.ts';
 
 /** An engine with the option `readOnly` found nothing of Pawl at its address, and may not create it. */
 export class NoStoreError extends StoreUnusableError {
+  static override readonly name: string = 'StoreUnusableError';
+
   /** @param what the place that lacks the store, such as `The schema "pawl"`. */
   constructor(what: string) {
     super(what, 'it has no store of Pawl. Check the address, or run "pawl migrate"');

@@ -45,6 +45,8 @@ export interface Snapshot {
 
 /** The collection is new, or was emptied or dropped. The call has changed nothing. */
 class EmptyError extends EngineUnavailableError {
+  static override readonly name: string = 'EngineUnavailableError';
+
   constructor(name: string) {
     super(`MongoDB failed: the collection ${name} was emptied again and again. Try again.`, 'definite');
   }

@@ -24,6 +24,8 @@ const UNUSABLE = new Set([SQLITE_PERM, SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_
 
 /** The database is not the one that was opened, and the call has had no effect. Opening it again may help. */
 export class FileChangedError extends StoreUnusableError {
+  static override readonly name: string = 'StoreUnusableError';
+
   constructor(where: string, options?: ErrorOptions) {
     super(where, 'its file was removed, replaced or emptied while it was open. Try again', options);
   }
