@@ -373,6 +373,7 @@ export class Pawl implements AsyncDisposable {
   async spread(group: string, settings: SpreadSettings, work: ShardWork): Promise<void> {
     const context: SpreadContext = {
       clock: this.#clock,
+      isClosed: () => this.#closing !== undefined,
       check: (options) => checkSettings(options, this.guarantees),
       acquire: (name, checked) => this.#request([askedLock(name, null, checked)], checked),
       run: (request, each) => runToEnd(this.#scopes, request, { permits: null, demand: 'alone' }, each),

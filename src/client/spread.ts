@@ -11,7 +11,7 @@ import {
   shareOf,
 } from '../core/groups.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, isPawlError } from '../errors.ts';
+import { ClosedError, InvalidArgumentError, isPawlError } from '../errors.ts';
 import { checkDuration, checkName } from '../protocol/arguments.ts';
 import type { LockState } from '../protocol/service.ts';
 import { warnOnce } from '../warnings.ts';
@@ -58,6 +58,7 @@ export interface SpreadSettings extends Pick<AcquireSettings, 'ttlMs' | 'owner' 
 /** What `spread` needs of its client. */
 export interface SpreadContext extends Pick<RunContext, 'run'> {
   readonly clock: Clock;
+  isClosed(): boolean;
   check(settings: AcquireSettings): CheckedSettings;
   acquire(name: string, settings: CheckedSettings): Promise<LockRequest>;
   inspect(name: string): Promise<LockState>;
@@ -106,15 +107,15 @@ export class GroupReplica {
 
   /** Takes part until the signal aborts or the client is closed. */
   async run(): Promise<void> {
-    const { clock } = this.#context;
-    const over = this.#over.signal;
+    const { clock, isClosed } = this.#context;
+    if (isClosed()) throw new ClosedError('This Pawl client');
     try {
       // After an abort, nobody waits for a store or a list that does not answer.
       const loops = () => Promise.race([this.#followList(), this.#followGroup()]);
       if (this.#settings.signal?.aborted !== true)
         await within(clock, NEVER_MS, loops(), this.#settings.signal);
     } finally {
-      if (!over.aborted) this.#over.abort();
+      this.#over.abort();
       // The others look for the shards while this replica finishes its work.
       await Promise.all([leave(this.#membership?.lease), this.#runs.end()]);
     }
@@ -143,18 +144,18 @@ export class GroupReplica {
 
   async #followGroup(): Promise<void> {
     const over = this.#over.signal;
-    for (let hasJoined = false; !over.aborted; ) {
+    for (let hasWorked = false; !over.aborted && !this.#context.isClosed(); ) {
       let pauseMs = LOOK_EVERY_MS;
       try {
         if (this.#list !== undefined) {
           await this.#join(this.#list);
-          hasJoined = true;
           await this.#balance();
+          hasWorked = true;
         }
       } catch (error) {
-        if (over.aborted || !isPawlError(error)) throw error;
-        if (error.code === 'PAWL_CLOSED' && hasJoined) return;
-        if (!error.retryable && !hasJoined) throw error;
+        if (over.aborted || this.#context.isClosed()) return;
+        // A member that can take no shard, for example for lack of a right, would keep its share from the others.
+        if (!isPawlError(error) || (!error.retryable && !hasWorked)) throw error;
         this.#report(error, undefined);
         pauseMs = PATIENT_MS;
       }

@@ -176,17 +176,21 @@ describe('spread', () => {
   });
 
   it('sends no more messages in a settled group of 1,024 shards than in one of 32', async () => {
-    const count = async (shards) => {
+    const messages = async (shards) => {
       const { world, owners, settled } = group({ shards: named(shards) });
       let calls = 0;
       const replicas = await settled(5);
       await world.advance(3000);
-      for (const { faults } of replicas) faults.onCall = () => void calls++;
+      // Each node looks for ended sessions at random times, whatever its client does.
+      const count = (method) => {
+        if (method !== 'watchEndings') calls += 1;
+      };
+      for (const { faults } of replicas) faults.onCall = count;
       await world.advance(6000);
       expect(owners.size).toBe(shards);
       return calls;
     };
-    expect(await count(1024)).toBeLessThanOrEqual(await count(32));
+    expect(await messages(1024)).toBeLessThanOrEqual(await messages(32));
   });
 
   it('ends when its client is closed, and asks its works to finish', async () => {
@@ -196,6 +200,18 @@ describe('spread', () => {
     await world.settle(Promise.all([pawl.close(), ended]), 2000);
     expect([owners.size, errors]).toEqual([0, []]);
     expect((await world.failure(pawl.spread('g', { shards: ['a'] }, () => {}))).code).toBe('PAWL_CLOSED');
+  });
+
+  it('ends when its client is closed before it has a list', async () => {
+    const { world, join, moves } = group({ shards: () => new Promise(() => {}) });
+    const { pawl, ended } = join();
+    await moves();
+    expect(
+      await world.settle(
+        pawl.close().then(() => ended),
+        2000,
+      ),
+    ).toBeUndefined();
   });
 
   it('refuses wrong arguments, and more than 10,000 shards', async () => {

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { hashToken } from '../../src/server/index.ts';
 import { ask, client, running } from './setup.ts';
 
 describe('the groups of spread in the overview', () => {
@@ -27,5 +28,27 @@ describe('the groups of spread in the overview', () => {
     isBad = true;
     await one.requestFinish('g/shard/a');
     await expect.poll(groups).toMatchObject([{ unowned: 1 }]);
+  });
+
+  it('are shown only to those who may read them, and a replica without that right does not stay', async () => {
+    const user = (name, rights) => ({
+      name,
+      sha256: hashToken(name),
+      permissions: [{ prefix: `${name}/`, rights }],
+    });
+    const { server } = await running({
+      auth: [user('a', ['acquire', 'read']), user('b', ['read']), user('c', ['acquire'])],
+    });
+    const spread = async (token) =>
+      (await client(server.url, { token })).spread(token, { shards: ['x'] }, (lease) =>
+        once(lease.finishRequested, 'abort'),
+      );
+    const groups = async (token) =>
+      (await ask(server.url, 'GET', '/v1/overview', undefined, { authorization: `Bearer ${token}` })).body
+        .groups;
+    void spread('a');
+    await expect.poll(() => groups('a')).toMatchObject([{ name: 'a', unowned: 0 }]);
+    expect(await groups('b')).toEqual([]);
+    await expect(spread('c')).rejects.toMatchObject({ code: 'PAWL_FORBIDDEN' });
   });
 });
