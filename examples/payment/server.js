@@ -1,0 +1,55 @@
+import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { once, postgresOnceStore } from 'pawl/fences/once';
+import pg from 'pg';
+
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+pool.on('error', (error) => console.error(error.message));
+const store = postgresOnceStore(pool);
+
+async function charge(order, key) {
+  const answer = await fetch(process.env.PROVIDER_URL, {
+    method: 'POST',
+    headers: { 'idempotency-key': key },
+    body: JSON.stringify({ cents: order.cents }),
+    signal: AbortSignal.timeout(10_000),
+  });
+  if (!answer.ok) throw new Error(`The provider answered ${answer.status}.`);
+  const { id } = await answer.json();
+
+  console.log(`the provider has answered for order ${order.id}`);
+  // Gives you the time to pause or kill this process at the worst moment.
+  await sleep(Number(process.env.WORK_MS ?? 0));
+  return id;
+}
+
+async function pay(orderId) {
+  const [order] = (await pool.query('SELECT id, cents FROM orders WHERE id = $1', [orderId])).rows;
+  if (order === undefined) throw Object.assign(new Error(`No order ${orderId}.`), { code: 'NO_ORDER' });
+  const chargeId = await once(store, `payment of order ${order.id}`, ({ key }) => charge(order, key), {
+    // Safe only because the provider knows the key again.
+    onCrash: 'repeat',
+    runMs: Number(process.env.RUN_MS ?? 60_000),
+  });
+  // No fence: all calls write the same value. If this process dies first, the next call writes it.
+  await pool.query('UPDATE orders SET charge = $2 WHERE id = $1', [order.id, chargeId]);
+  return chargeId;
+}
+
+const STATUS = { NO_ORDER: 404, PAWL_ONCE_RUNNING: 409 };
+
+const server = createServer(async (request, response) => {
+  const send = (status, body) =>
+    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+  const orderId = /^\/orders\/(\d{1,9})\/pay$/.exec(request.url)?.[1];
+  if (request.method !== 'POST' || orderId === undefined) return send(404, {});
+  try {
+    send(200, { charge: await pay(orderId) });
+  } catch (error) {
+    console.error(error.message);
+    send(STATUS[error.code] ?? 503, { code: error.code });
+  }
+}).listen(process.env.PORT ?? 3000, '127.0.0.1');
+
+// A payment that is under way records its result first.
+process.once('SIGTERM', () => server.close(() => pool.end()));
