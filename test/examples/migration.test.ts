@@ -1,0 +1,31 @@
+import { describe, expect, it } from 'vitest';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { Application } from './application.ts';
+import { ENDLESS, SLOW } from './faults.ts';
+
+describe.skipIf(!havePostgres())('examples/migration', () => {
+  const app = new Application('examples/migration');
+
+  it('runs each step once, although one holder is killed and another is paused', async () => {
+    const { url, rows } = await app.database();
+    const env = { DATABASE_URL: url, PORT: '0' };
+
+    const doomed = app.spawn({ ...env, ...ENDLESS });
+    await doomed.says('applied add-currency');
+    const paused = app.spawn({ ...env, ...SLOW });
+    await doomed.kill();
+    await paused.says('applied add-stock');
+    paused.pause();
+    const steady = await Promise.all([app.start(env), app.start(env)]);
+    paused.resume();
+    await paused.says('PAWL_STALE_TOKEN');
+
+    for (const replica of steady) {
+      const products = await (await fetch(`${replica.url}/products`)).json();
+      expect(products).toEqual([{ name: 'tea', price: 450, currency: 'EUR', stock: 0 }]);
+    }
+    const applied = [doomed, paused, ...steady].flatMap(({ output }) => output.match(/^applied .+/gm) ?? []);
+    expect(applied).toEqual(['applied add-currency', 'applied add-stock', 'applied prices-in-cents']);
+    expect(await rows('SELECT name FROM migration')).toHaveLength(3);
+  });
+});
