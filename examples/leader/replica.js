@@ -1,0 +1,44 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AcquireAbortedError, connect } from 'pawl';
+import pg from 'pg';
+
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+pool.on('error', (error) => console.error(error.message));
+const pawl = await connect(pool);
+pawl.on('campaignFailed', ({ error }) => console.error(`standing by after an error: ${error.message}`));
+const stop = new AbortController();
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => stop.abort());
+
+async function book(lease, sale) {
+  console.log(`booking sale ${sale.id}`);
+  // Stands for slow work, and gives you the time to pause this process at the worst moment.
+  await sleep(Number(process.env.WORK_MS ?? 0));
+  await lease.transaction(pool, (tx) =>
+    tx.query('UPDATE revenue SET cents = cents + $1, last_sale = $2', [sale.cents, sale.id]),
+  );
+}
+
+async function lead(lease) {
+  // Read through the fence too: from now on, no earlier leader can move the cursor.
+  const { rows } = await lease.transaction(pool, (tx) => tx.query('SELECT last_sale FROM revenue'));
+  let cursor = rows[0].last_sale;
+  console.log(`leading after sale ${cursor}`);
+  while (!lease.signal.aborted) {
+    const [sale] = (await pool.query('SELECT * FROM sale WHERE id > $1 ORDER BY id LIMIT 1', [cursor])).rows;
+    if (sale === undefined) {
+      await sleep(500);
+    } else {
+      await book(lease, sale);
+      cursor = sale.id;
+    }
+  }
+}
+
+try {
+  await pawl.elect('bookkeeper', { signal: stop.signal, ttlMs: 5000 }, lead);
+} catch (error) {
+  if (!(error instanceof AcquireAbortedError)) throw error;
+} finally {
+  await pawl.close();
+  await pool.end();
+}

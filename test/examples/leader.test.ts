@@ -1,0 +1,32 @@
+import { describe, expect, it } from 'vitest';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { Application } from './application.ts';
+import { ENDLESS, SLOW } from './faults.ts';
+
+describe.skipIf(!havePostgres())('examples/leader', () => {
+  const app = new Application('examples/leader');
+
+  it('books each sale once, although leaders are killed, paused and stopped', async () => {
+    const { url, rows } = await app.database();
+    const spawn = (env = {}) => app.spawn({ DATABASE_URL: url, ...env });
+    const revenue = () => rows('SELECT cents::int, last_sale::int FROM revenue');
+
+    const doomed = spawn(ENDLESS);
+    await doomed.says('booking sale 1');
+    const paused = spawn(SLOW);
+    await doomed.kill();
+    await paused.says('booking sale 1');
+    paused.pause();
+    const steady = spawn();
+    await expect.poll(revenue, { timeout: 60_000 }).toEqual([{ cents: 600, last_sale: 3 }]);
+    paused.resume();
+    await paused.says('standing by');
+    expect(await revenue()).toEqual([{ cents: 600, last_sale: 3 }]);
+
+    await steady.kill('SIGTERM');
+    await rows('INSERT INTO sale (cents) VALUES (400)');
+    await paused.says('booking sale 4');
+    await paused.kill('SIGTERM');
+    expect(await revenue()).toEqual([{ cents: 1000, last_sale: 4 }]);
+  });
+});
