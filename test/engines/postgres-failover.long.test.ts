@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
+import { tokenAt } from '../../src/clock-token.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
@@ -61,6 +62,20 @@ describe.skipIf(!havePostgres())('Postgres after a failover', () => {
     await standby.start();
     await standby.promote();
     expect(await versionAfterWrite(await openEngine(standby))).toBeGreaterThan(lost);
+  }, 60_000);
+
+  it('S1: versions stay at the clock after a clean restart, and jump ahead of it after a crash', async () => {
+    const server = new PostgresServer();
+    onTestFinished(() => server.stop());
+    await server.start();
+    await versionAfterWrite(await openEngine(server));
+    await server.shutDown();
+    await server.start();
+    expect(await versionAfterWrite(await openEngine(server))).toBeLessThan(tokenAt(Date.now() + 10));
+    await server.kill();
+    await server.start();
+    const least = tokenAt(Date.now() + 10_000);
+    expect(await versionAfterWrite(await openEngine(server))).toBeGreaterThan(least);
   }, 60_000);
 
   it('all connections leave a standby as soon as the address points at the primary', async () => {

@@ -66,6 +66,11 @@ export class PostgresServer extends PlainPostgres {
     await this.start();
   }
 
+  /** Stops the server in an orderly way, so that its next start needs no recovery. */
+  async shutDown(): Promise<void> {
+    await this.#runTool('pg_ctl', ['stop', '-D', this.data, '-m', 'fast', '-w']);
+  }
+
   /** Makes this standby the primary. Data that the standby has not received is lost. */
   async promote(): Promise<void> {
     await this.#runTool('pg_ctl', ['promote', '-D', this.data, '-w']);

@@ -1,8 +1,11 @@
 import { execFile } from 'node:child_process';
-import { DatabaseSync } from 'node:sqlite';
+import { copyFileSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { backup, DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
 import { MongoClient } from 'mongodb';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveStore, startStore } from '../releases/test-stores.ts';
@@ -15,6 +18,49 @@ const run = (program: string, args: string[], input = '') =>
 
 /** For each store: `copy` makes a backup, and returns a function that restores it into the running server. */
 const STORES = {
+  postgres: {
+    have: () => true,
+    async copy(address: string, folder: string) {
+      const [archive, clean] = [join(folder, 'archive'), ['--clean', '--if-exists']];
+      await run('pg_dump', ['-Fc', '-f', archive, address]);
+      const script = await run('pg_dump', [...clean, address]);
+      let round = 0;
+      return () =>
+        round++ % 2 === 0
+          ? run('pg_restore', [...clean, '--exit-on-error', '-d', address, archive])
+          : run('psql', ['-X', '-v', 'ON_ERROR_STOP=1', address], script);
+    },
+  },
+  sqlite: {
+    have: () => true,
+    async copy(path: string, folder: string) {
+      const [copy, next] = [join(folder, 'copy.db'), join(folder, 'next.db')];
+      const backUp = async (from: string, to: string) => {
+        using db = new DatabaseSync(from);
+        // It fails while a replica writes.
+        await expect.poll(() => backup(db, to), { interval: 7 }).toBeGreaterThan(0);
+      };
+      await backUp(path, copy);
+      let round = 0;
+      return async () => {
+        if (round++ % 2 === 0) return backUp(copy, path);
+        copyFileSync(copy, next);
+        renameSync(next, path);
+        for (const suffix of ['-wal', '-shm']) rmSync(path + suffix);
+      };
+    },
+  },
+  redis: {
+    have: () => true,
+    async copy(address: string) {
+      const admin = new Redis(address);
+      onTestFinished(() => admin.disconnect());
+      const keys = await admin.keys('*');
+      const dumps = await keys.reduce((all, key) => all.dumpBuffer(key), admin.multi()).exec();
+      const restores = keys.flatMap((key, i) => (dumps[i][1] ? [['restore', key, 0, dumps[i][1]]] : []));
+      return () => admin.multi([['flushall'], ...restores]).exec();
+    },
+  },
   mysql: {
     have: () => havePackage('mariadb-client', () => works('mariadb-dump', ['--no-defaults', '--version'])),
     async copy(address: string) {
@@ -73,7 +119,7 @@ for (const [kind, { have, copy }] of Object.entries(STORES)) {
       };
       try {
         await progress();
-        const restore = await copy(store.address);
+        const restore = await copy(store.address, dirname(store.dataFile));
         for (let round = 0; round < 20; round += 1) await progress().then(restore);
         await progress();
       } finally {
@@ -85,3 +131,26 @@ for (const [kind, { have, copy }] of Object.entries(STORES)) {
     },
   );
 }
+
+it('S1, S7: a new store works at once with a fence that has seen any other store', {
+  timeout: 240_000,
+}, async () => {
+  const kinds = Object.keys(STORES).filter(haveStore);
+  using db = new DatabaseSync(':memory:');
+  const fence = sqliteFence(db);
+  await using stores = new AsyncDisposableStack();
+  // In the two orders, each kind comes once after each other one.
+  const order = [...kinds, ...kinds.toReversed()];
+  const addresses = [];
+  for (const kind of order) addresses.push(stores.use(await startStore(kind)).address);
+  const tokens = [];
+  for (const address of addresses) {
+    await using pawl = await connect(address);
+    for (let i = 0; i < 3; i += 1) {
+      await using lease = await pawl.acquire('total');
+      fence.raise('total', lease.token);
+      tokens.push(lease.token);
+    }
+  }
+  expect(new Set(tokens).size).toBe(3 * order.length);
+});

@@ -262,15 +262,26 @@ END $$;
 -- Without \`least_version\`: if another server wrote last, this one may have missed its last commits. This one can be a promoted standby, a restored
 -- backup, or a server that crashed. The start time shows that it is another server. Then versions jump ahead once, to more than any server can
 -- have used until now. A fixed number is not enough: another server may have made the same jump, and that jump may be lost too.
+-- A server that started without a recovery has lost no commits, or is a copy. Then the clock is enough, unless versions are ahead of it.
 CREATE OR REPLACE FUNCTION ${name('raise')}(least_version bigint) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   before bigint;
+  by_clock bigint;
 BEGIN
   LOCK TABLE ${schema}.entry IN SHARE ROW EXCLUSIVE MODE;
   before := (SELECT last_value - (NOT is_called)::int FROM ${schema}.version);
   IF least_version IS NULL THEN
     UPDATE ${schema}.meta SET written_by = pg_postmaster_start_time() WHERE written_by <> pg_postmaster_start_time();
-    least_version := CASE WHEN FOUND THEN greatest(before, ${CLOCK_VERSION}) + ${LEAST_JUMP} ELSE before END;
+    IF FOUND THEN
+      by_clock := ${CLOCK_VERSION};
+      least_version := greatest(before, by_clock) + ${LEAST_JUMP};
+      BEGIN
+        IF before <= by_clock AND pg_last_wal_replay_lsn() IS NULL THEN
+          least_version := by_clock;
+        END IF;
+      EXCEPTION WHEN OTHERS THEN NULL; -- Not every server that speaks Postgres' protocol tells this.
+      END;
+    END IF;
   END IF;
   IF least_version > before THEN
     PERFORM setval('${schema}.version', least_version);
