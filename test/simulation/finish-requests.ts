@@ -25,7 +25,8 @@ export class FinishRequests {
   readonly #calls: Call[] = [];
   /** When a request for each token was confirmed. */
   readonly #confirmed = new Map<bigint, number>();
-  #latest: bigint | undefined;
+  /** The tokens of the latest grants of "asked", the newest first. */
+  #latest: bigint[] = [];
 
   constructor(options: WorkloadOptions, faults: ReadonlySet<FaultKind>) {
     this.#options = options;
@@ -45,7 +46,7 @@ export class FinishRequests {
 
   async #ask({ pawl }: SimulatedProcess): Promise<void> {
     const { chance, time } = this.#options;
-    const token = chance.happens(0.7) ? this.#latest : undefined;
+    const token = chance.happens(0.8) ? this.#latest[chance.happens(0.6) ? 0 : 1] : undefined;
     const call = { lock: 'asked', token, untilMs: Infinity };
     this.#calls.push(call);
     try {
@@ -72,7 +73,7 @@ export class FinishRequests {
     const lease = await process.pawl.acquire(lock, settings).finally(() => {
       own.untilMs = Math.min(own.untilMs, time.nowMs);
     });
-    if (lock === 'asked') this.#latest = lease.token;
+    if (lock === 'asked') this.#latest = [lease.token, ...this.#latest.slice(0, 1)];
     // Without faults, nobody may lose a lease.
     const obeys = !hasFaults || chance.happens(0.7);
     try {
