@@ -1,5 +1,6 @@
 import { warnOnce } from '../warnings.ts';
 import { type Adapter, type Unsupported, unsupported } from './adapter.ts';
+import { bunRedis } from './bun-redis.ts';
 import { bunSql } from './bun-sql.ts';
 import { type AdaptedClient, custom } from './custom.ts';
 import { type Drizzle, type DrizzleTransaction, drizzle, type SyncDrizzle } from './drizzle.ts';
@@ -46,6 +47,7 @@ export const ADAPTERS: readonly Adapter<Handle>[] = [
   mongodb,
   ioredis,
   nodeRedis,
+  bunRedis,
   custom,
   redisCall,
 ];

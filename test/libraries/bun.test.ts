@@ -3,15 +3,34 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { fenceConformance } from 'pawl/testing';
-import { describe, it } from 'vitest';
+import { afterAll, describe, it } from 'vitest';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { CELLS } from './cells.ts';
 
 const pathOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 // The package `bun` needs an install script. npm has already chosen the builds for this machine.
 const [build] = readdirSync(pathOf('node_modules/@oven')).toSorted();
 const BUN = pathOf(`node_modules/@oven/${build}/bin/bun`);
+
+const redis = new RedisServer();
+afterAll(() => redis.stop());
+const inBun = (program: string, argument: string) =>
+  promisify(execFile)(BUN, ['--no-install', '--conditions=pawl-source', pathOf(program), argument], {
+    env: { ...process.env, DO_NOT_TRACK: '1' },
+  });
+let started: Promise<{ port: number }> | undefined;
+const startRedis = () => {
+  started ??= redis.start().then(() => ({ port: redis.port }));
+  return started;
+};
+
+it.skipIf(!haveRedis())('Bun.redis passes the suite of engines', async () => {
+  const server = new RedisServer();
+  await server.start();
+  await inBun('bun-redis-engine.ts', `redis://127.0.0.1:${server.port}`).finally(() => server.stop());
+});
 
 for (const { library, database, lacks } of CELLS.filter(({ isInBun }) => isInBun)) {
   let created: Promise<PostgresDatabase> | undefined;
@@ -21,16 +40,14 @@ for (const { library, database, lacks } of CELLS.filter(({ isInBun }) => isInBun
   };
   const run = async (test: string) => {
     if (database === 'Postgres') created ??= create();
-    const given = JSON.stringify({ library, database, test, place: await created });
-    const env = { ...process.env, DO_NOT_TRACK: '1' };
-    await promisify(execFile)(BUN, ['--no-install', '--conditions=pawl-source', pathOf('in-bun.ts'), given], {
-      env,
-    });
+    const place = await (database === 'Redis' ? startRedis() : created);
+    await inBun('in-bun.ts', JSON.stringify({ library, database, test, place }));
   };
   fenceConformance({
     name: `${library} on ${database}`,
     lacks,
-    describe: describe.skipIf(database === 'Postgres' && !havePostgres()).concurrent,
+    describe: describe.skipIf({ Postgres: havePostgres, Redis: haveRedis }[database]?.() === false)
+      .concurrent,
     it: (name) => it(name, { concurrent: false }, () => run(name)),
     start: () => Promise.reject(new Error('Bun runs the tests.')),
   });

@@ -109,5 +109,6 @@ export const CELLS: readonly Cell[] = [
   row('ioredis, oldest', ANY_REDIS, oldest(ioredis, 'ioredis')),
   row('node-redis', ANY_REDIS, nodeRedis),
   row('node-redis, oldest', ['Redis'], oldest(nodeRedis, 'redis')),
+  inBun(row('Bun.redis', ['Redis'], bun.bunRedis)),
   row('your own adapter', ['Postgres'], ownAdapter, NO_NESTING),
 ].flat();

@@ -1,3 +1,4 @@
+import type { BunRedis } from '../../adapters/bun-redis.ts';
 import type { Duplicating } from '../../adapters/ioredis.ts';
 import type { NodeRedis, NodeRedisSubscriber } from '../../adapters/node-redis.ts';
 import { type RedisArgument, type RedisHandle, runScript } from '../../adapters/redis.ts';
@@ -19,8 +20,8 @@ export interface NodeRedisClient {
   duplicate(): NodeRedisSubscriber;
 }
 
-/** A client of ioredis, or a connected client, cluster, Sentinel client or pool of node-redis. */
-export type RedisEngineClient = RedisConnection | NodeRedisClient | NodeRedis;
+/** A client of ioredis; a connected client, cluster, Sentinel client or pool of node-redis; or `Bun.redis`. */
+export type RedisEngineClient = RedisConnection | NodeRedisClient | NodeRedis | BunRedis;
 
 /** Runs commands and Lua scripts on the server that has the keys of one store. */
 export class ScriptRunner {

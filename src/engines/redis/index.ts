@@ -50,7 +50,7 @@ const SUBSCRIBE_LIMIT_MS = 2500;
 export interface RedisEngineOptions {
   /**
    * Your connection to Redis: `new Redis(…)` or `new Cluster(…)` of ioredis, or a connected client, cluster, Sentinel client or
-   * pool of node-redis. The engine does not close this connection. It opens a second one while it needs messages, and a third one
+   * pool of node-redis, or `Bun.redis`. The engine does not close this connection. It opens a second one while it needs messages, and a third one
    * if yours stops answering or a failover leaves it on a replica.
    */
   readonly client: RedisEngineClient;
@@ -73,7 +73,7 @@ export function redisEngine(options: RedisEngineOptions): Engine {
   const { prefix = 'pawl', clock = systemClock, readOnly = false } = options;
   const client = handleOf(options.client);
   if (client?.dialect !== 'redis' || client.openSubscriber === undefined) {
-    throw new InvalidArgumentError('client', 'a connection of ioredis or of node-redis', options.client);
+    throw new InvalidArgumentError('client', 'a connection of ioredis, node-redis or Bun', options.client);
   }
   if (!/^[\w.:-]{1,64}$/.test(prefix)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or ":"', prefix);

@@ -1,3 +1,4 @@
+import type { BunRedis } from '../../adapters/bun-redis.ts';
 import type { NodeRedis } from '../../adapters/node-redis.ts';
 
 /** A `Redis` or `Cluster` of `ioredis`. The type is declared here, so that Pawl does not need the package `ioredis`. */
@@ -10,5 +11,5 @@ export interface NodeRedisClient {
   sendCommand(args: (string | Uint8Array)[]): Promise<unknown>;
 }
 
-/** A client of `ioredis`, or a connected client, cluster, Sentinel client or pool of `redis`. */
-export type RedisClient = IoRedisClient | NodeRedisClient | NodeRedis;
+/** A client of `ioredis`; a connected client, cluster, Sentinel client or pool of `redis`; or `Bun.redis`. */
+export type RedisClient = IoRedisClient | NodeRedisClient | NodeRedis | BunRedis;

@@ -98,7 +98,7 @@ export function openRedisFence(client: RedisClient, options: RedisFenceOptions):
   const redis = handleOf(client);
   if (redis?.dialect !== 'redis') {
     const why = redis?.dialect === 'unsupported' ? ` ${redis.reason}` : '';
-    throw new FenceUsageError('redis', `A Redis fence needs a client of ioredis or of node-redis.${why}`);
+    throw new FenceUsageError('redis', `A Redis fence needs a client of ioredis, node-redis or Bun.${why}`);
   }
   if (typeof prefix !== 'string' || prefix === '' || /[{}|]/.test(prefix)) {
     throw new FenceUsageError('redis', 'The prefix of a fence must be a text without "{", "}" and "|".');

@@ -1,4 +1,6 @@
+import { HOST } from '../databases/database.ts';
 import { over } from './drizzle.ts';
+import { methods } from './redis.ts';
 import { BUSY_TIMEOUT_MS, byHand, READ, statements } from './sql.ts';
 
 /* These clients exist only in Bun. */
@@ -39,4 +41,10 @@ export async function bunSqlite({ url }) {
 
 export async function drizzleOnBunSqlite(address) {
   return over('bun-sqlite', 'sqlite', await bunSqlite(address));
+}
+
+export async function bunRedis({ port, account }) {
+  const login = account.username === undefined ? '' : `${account.username}:${account.password}@`;
+  const db = new Bun.RedisClient(`redis://${login}${HOST}:${port}`);
+  return methods(db, () => db.close());
 }

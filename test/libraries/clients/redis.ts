@@ -5,7 +5,7 @@ export const KEY = '{invoice}';
 
 const ignore = () => {};
 
-function methods(db, close) {
+export function methods(db, close) {
   return {
     db,
     read: async (tx) => Number(await tx.get(KEY)),
