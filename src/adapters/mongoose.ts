@@ -6,8 +6,12 @@ interface Connection {
   getClient(): Driver | undefined;
   readonly db?: MongoDatabase;
   /** The storage exists if the user has set the option `transactionAsyncLocalStorage`. */
-  readonly base?: { readonly transactionAsyncLocalStorage?: Storage };
+  readonly base?: Versioned & { readonly transactionAsyncLocalStorage?: Storage };
   transaction(this: Connection, work: (session: MongoSession) => unknown, options?: object): Promise<unknown>;
+}
+
+interface Versioned {
+  readonly version?: string;
 }
 
 interface Storage {
@@ -30,6 +34,7 @@ interface Fenced {
 /** Takes `mongoose` itself, or one of its connections. */
 export const mongoose: Adapter<MongoHandle> = {
   name: 'mongoose',
+  version: { of: (client) => ((client as Connection).base ?? (client as Versioned)).version, newestMajor: 9 },
   open(object) {
     const found = has(object, 'createConnection', 'model')
       ? (object as { connection: unknown }).connection

@@ -331,6 +331,17 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     await expect(client.withSession((session) => fence.fenced(session, 'a', 1n))).rejects.toThrow(usage);
   });
 
+  it('a transaction below lease.fence is refused, and one after it is not', async () => {
+    const session = client.startSession();
+    onTestFinished(() => session.endSession());
+    session.startTransaction();
+    await fence.fenced(session, 'a', 1n);
+    await expect(fence.transaction(client, 'a', 1n, add(1))).rejects.toThrow(usage);
+    await session.commitTransaction();
+    await fence.transaction(client, 'a', 1n, add(10));
+    expect(await total()).toBe(10);
+  });
+
   it('a work that swallows an error of the server commits nothing', async () => {
     const work = async (session) => {
       await add(1)(session);

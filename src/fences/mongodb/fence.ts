@@ -9,6 +9,8 @@ import {
   type MongoHandle,
   type MongoSession,
 } from '../../adapters/mongodb.ts';
+import { transactionOf } from '../../adapters/mongodb-abort.ts';
+import { remember } from '../../caches.ts';
 import type { Token } from '../../token.ts';
 import {
   type Bearer,
@@ -21,12 +23,18 @@ import {
   claimOf,
 } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
+import { fencedAbove, noteFenceCall } from '../fence-calls.ts';
+import { nested } from '../surrounding.ts';
 import { enter, type ResourceClaim, Store, type Stores } from './store.ts';
 import { runTransaction } from './transaction.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
 
 /** Databases that no transaction may write. */
 const WITHOUT_TRANSACTIONS = ['admin', 'config', 'local'];
+
+const MOST_FENCE_CALLS = 1000;
+/** For the last calls of `lease.fence`, by their ids: whether the transaction is still open. */
+const isStillOpen = new Map<string, () => boolean>();
 
 /** Options of `mongodbFence`. */
 export interface MongodbFenceOptions extends BearerRules {
@@ -168,6 +176,12 @@ export class TransactionFence {
         'A fenced transaction needs the client, but got a session. To fence the transaction of a session, use lease.fence(session).',
       );
     }
+    const above = await fencedAbove(
+      'mongodb',
+      [first, ...others],
+      async ({ id }) => isStillOpen.get(id)?.() === true,
+    );
+    if (above !== undefined) throw nested(above);
     const stores = await this.using(mongo, first.resource, async (found) => {
       await found[0].checkTransactions(first.resource);
       await found[0].create();
@@ -186,6 +200,10 @@ export class TransactionFence {
         `The fence of "${resource}" needs a session whose transaction has begun. Call it first inside withTransaction.`,
       );
     }
+    const [{ number }, weak] = [transactionOf(session), new WeakRef(session)];
+    const isOpen = (own = weak.deref()) =>
+      own?.inTransaction() === true && transactionOf(own).number === number;
+    remember(isStillOpen, noteFenceCall('mongodb', checks), isOpen, MOST_FENCE_CALLS);
     await this.using(mongo, resource, async (stores) => {
       await stores[0].checkTransactions(resource);
       await enter(stores, claims, session);
