@@ -1,35 +1,12 @@
-import { connect, createServer } from 'node:net';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { Gateway } from './gateway.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
-
-/** A gateway that can forget its connections without telling either end. */
-async function gateway(target: number) {
-  const pairs = [];
-  const server = createServer((near) => {
-    const far = connect(target, '127.0.0.1');
-    for (const socket of [near, far]) socket.on('error', () => {});
-    near.pipe(far).pipe(near);
-    pairs.push([near, far]);
-  });
-  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
-  onTestFinished(() => {
-    for (const socket of pairs.flat()) socket.destroy();
-    server.close();
-  });
-  const drop = (from = 0) => {
-    for (const [near, far] of pairs.slice(from)) {
-      near.unpipe(far);
-      far.unpipe(near);
-    }
-  };
-  return { port: server.address().port, drop };
-}
 
 /** The real clock, whose date can skip ahead as after a freeze. */
 function freezable() {
@@ -60,6 +37,22 @@ const DRIVERS = {
   },
 };
 
+it.skipIf(!haveRedis())('L5: an own connection that has given up is replaced too', async () => {
+  const redis = new RedisFixture();
+  await redis.server.start();
+  const [way, { clock, freeze }] = [await new Gateway(redis.server.port).start(), freezable()];
+  const client = new Redis({ host: '127.0.0.1', port: way.port, retryStrategy: null }).on('error', () => {});
+  const engine = redisEngine({ client, clock });
+  onTestFinished(() => engine.close().then(() => Promise.all([way.stop(), redis.stop()])));
+  await engine.list('', 1);
+  way.dropInSilence();
+  freeze();
+  await engine.list('', 1);
+  await redis.connect().call('CLIENT', 'KILL', 'TYPE', 'normal');
+  freeze();
+  expect(await engine.list('', 1)).toEqual([]);
+});
+
 describe.skipIf(!haveRedis()).each(Object.keys(DRIVERS))(
   'connections of %s that die in silence',
   (driver) => {
@@ -74,10 +67,11 @@ describe.skipIf(!haveRedis()).each(Object.keys(DRIVERS))(
 
     async function start() {
       const [way, { clock, freeze }, prefix] = [
-        await gateway(redis.server.port),
+        await new Gateway(redis.server.port).start(),
         freezable(),
         redis.newPrefix(),
       ];
+      onTestFinished(() => way.stop());
       const open = async (port, options = {}) => {
         const client = await DRIVERS[driver](port);
         await client.select(3);
@@ -101,7 +95,7 @@ describe.skipIf(!haveRedis()).each(Object.keys(DRIVERS))(
       const { engine, way, freeze, hears } = await start();
       await engine.openSession('s', 60_000);
       for (let round = 0; round < 2; round += 1) {
-        way.drop();
+        way.dropInSilence();
         freeze();
         const [alive, entries] = await Promise.all([engine.keepAlive(['s']), engine.list('x', 1)]);
         expect([alive, entries.length]).toEqual([new Set(['s']), 1]);
@@ -111,7 +105,7 @@ describe.skipIf(!haveRedis()).each(Object.keys(DRIVERS))(
 
     it('L3: a new subscription replaces a dead connection for messages', async () => {
       const { way, freeze, listen, hears } = await start();
-      way.drop(1);
+      way.dropInSilence();
       freeze();
       listen('late');
       await hears('late');

@@ -89,7 +89,12 @@ export class Primary {
     const knowsDatabase = this.#database !== undefined || this.#client.knowsDatabase;
     if (!knowsDatabase || this.#client.openConnection === undefined) return;
     const redis = this.#current;
-    const isAlive = await this.#lastAnswer.isAlive(() => ping(redis, key));
+    const isAlive = await this.#lastAnswer.isAlive(() =>
+      ping(redis, key).catch((error) => {
+        // The user's driver knows that it must reconnect. Pawl's own connection may have given up, and nobody else restarts it.
+        if (redis !== this.#client && !isRefusal(error)) throw error;
+      }),
+    );
     if (!isAlive && redis === this.#current) this.#move();
   }
 
@@ -110,7 +115,7 @@ export class Primary {
   }
 }
 
-/** An error counts as an answer: it comes from Redis, or from a driver that knows that it must reconnect. */
+/** An account with the documented rights may not send `PING`. */
 function ping(redis: RedisHandle, key: string): Promise<unknown> {
-  return redis.send(['TIME'], { key }).catch(() => {});
+  return redis.send(['TIME'], { key });
 }
