@@ -51,6 +51,10 @@ export const FENCE_COMMANDS = {
       },
       audit: { type: 'flag', meaning: 'record writes without a current token' },
       enforce: { type: 'flag', meaning: 'refuse writes without a current token' },
+      sql: {
+        type: 'flag',
+        meaning: 'for install: change nothing, but print the statements for your migration tool',
+      },
       fence: {
         type: 'text',
         value: 'NAME',

@@ -1,5 +1,6 @@
 import { within } from '../clock.ts';
 import { LeaseLostError } from '../errors.ts';
+import { withGuardRefusal } from '../fences/guard-refusal.ts';
 import { Lease } from './lease.ts';
 import type { LockRequest } from './request.ts';
 import { OVERTIME_MS } from './retries.ts';
@@ -45,7 +46,12 @@ export async function runToEnd<T>(
 ): Promise<Ending<T>> {
   request.takeForWork();
   const { permits, demand } = settings;
-  const result = await scopes.run(new Lease(request, demand === 'fenced'), permits, work);
+  const ran = await scopes.run(new Lease(request, demand === 'fenced'), permits, work);
+  // After `lease.fence`, this is the first place where Pawl sees the errors of the user's statements.
+  const result =
+    'error' in ran
+      ? { error: withGuardRefusal(ran.error, [{ resource: request.first.name, bearer: null }]) }
+      : ran;
   if (
     !request.isStreaming ||
     'error' in result ||

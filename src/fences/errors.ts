@@ -51,13 +51,18 @@ export class StaleTokenError extends FenceError {
   }
 }
 
-/** The fence got no token, so it refused the write. */
+/** The fence got no token, or the guard of a table found no current one, so it refused the write. */
 export class MissingTokenError extends FenceError {
   static override readonly name: string = 'MissingTokenError';
   readonly code = 'PAWL_MISSING_TOKEN';
 
-  constructor(resource: string) {
-    super(resource, `"${resource}" is fenced, but got no token. Pass the lease or its token.`);
+  /** @param options `refusal` is what a guard has said, if the table itself has refused the write */
+  constructor(resource: string, options: ErrorOptions & { readonly refusal?: string } = {}) {
+    super(
+      resource,
+      options.refusal ?? `"${resource}" is fenced, but got no token. Pass the lease or its token.`,
+      options,
+    );
   }
 }
 

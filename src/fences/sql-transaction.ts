@@ -4,6 +4,7 @@ import type { Checks } from './bearer.ts';
 import { Commit, type CommitSteps } from './commit.ts';
 import { FenceError, FenceUsageError, TransactionEndedError } from './errors.ts';
 import { type FenceCall, fencedAbove } from './fence-calls.ts';
+import { withGuardRefusal } from './guard-refusal.ts';
 import { Guard, type GuardRules } from './statement-guard.ts';
 import { aroundWork, callerOf, nested, surroundings, within } from './surrounding.ts';
 
@@ -72,7 +73,9 @@ export async function sqlTransaction<T>(
     } catch (error) {
       // An interrupted statement fails with an error of its own.
       const isGivenUp = signal?.aborted && !(error instanceof FenceError);
-      const failure = isGivenUp ? signal.reason : await failureInside(resource, error, inside);
+      const failure = isGivenUp
+        ? signal.reason
+        : await failureInside(resource, withGuardRefusal(error, checks), inside);
       await steps.abandon?.(inside).catch(() => {});
       throw failure;
     } finally {
@@ -100,7 +103,7 @@ export async function sqlTransaction<T>(
   guard.release(failure?.error);
   if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
   const result = await running;
-  if (failure !== undefined) throw failure.error;
+  if (failure !== undefined) throw withGuardRefusal(failure.error, checks);
   return result;
 }
 

@@ -3,6 +3,7 @@ import { Pool } from 'pg';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
@@ -15,20 +16,36 @@ interface Ledger {
   readonly address: string;
   readonly table: string;
   exec(sql: string): Promise<unknown>;
+  /** Runs a statement with a token of the fence `printed`. */
+  fenced(resource: string, sql: string): unknown;
   close(): Promise<void>;
 }
 
 async function inSqlite(): Promise<Ledger> {
   const address = bench.path('ledger.db');
   const db = new DatabaseSync(address);
-  return { address, table: 'invoices', exec: async (sql) => db.exec(sql), close: async () => db.close() };
+  return {
+    address,
+    table: 'invoices',
+    exec: async (sql) => db.exec(sql),
+    fenced: (resource, sql) =>
+      sqliteFence(db, { table: 'printed' }).transaction(resource, 1n, () => db.exec(sql)),
+    close: async () => db.close(),
+  };
 }
 
 async function inPostgres(): Promise<Ledger> {
   const address = database.url;
   const pool = new Pool({ connectionString: address, max: 1, application_name: 'nightly-job' });
   pool.on('error', () => {});
-  return { address, table: 'public.invoices', exec: (sql) => pool.query(sql), close: () => pool.end() };
+  return {
+    address,
+    table: 'public.invoices',
+    exec: (sql) => pool.query(sql),
+    fenced: (resource, sql) =>
+      postgresFence({ schema: 'printed' }).transaction(pool, resource, 1n, (tx) => tx.query(sql)),
+    close: () => pool.end(),
+  };
 }
 
 describe.each([
@@ -38,6 +55,37 @@ describe.each([
   beforeAll(async () => {
     if (name === 'postgres' && have) await database.create();
   }, 60_000);
+
+  it.skipIf(!have)(
+    'install --sql changes nothing, and its statements install the guard, also twice',
+    async () => {
+      const ledger = await make();
+      const fence = (...args: string[]) =>
+        bench.run('fence', ...args, '--db', ledger.address, '--fence', 'printed');
+      await ledger.exec('CREATE TABLE orders (id INTEGER PRIMARY KEY)');
+      const printed = await fence(
+        'install',
+        '--table',
+        'orders',
+        '--enforce',
+        '--resource',
+        "it's:{id}",
+        '--sql',
+      );
+      expect(printed, printed.stderr).toMatchObject({ code: 0 });
+      await ledger.exec('INSERT INTO orders VALUES (1)');
+      await expect(
+        ledger.exec(`SELECT * FROM printed${name === 'sqlite' ? '' : '.token'}`),
+      ).rejects.toThrow();
+      for (let i = 0; i < 2; i += 1) await ledger.exec(printed.stdout);
+      await expect(ledger.exec('DELETE FROM orders')).rejects.toThrow('no token');
+      await ledger.fenced("it's:1", 'DELETE FROM orders');
+      expect((await fence('report')).stdout).toContain("orders  enforce  needs the token of it's:{id}");
+      expect(await fence('report', '--sql')).toMatchObject({ code: 64 });
+      await ledger.exec('DROP TABLE orders');
+      await ledger.close();
+    },
+  );
 
   it.skipIf(!have)('a table is moved over: audited, reported, enforced, removed', async () => {
     const ledger = await make();

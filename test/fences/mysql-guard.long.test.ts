@@ -1,6 +1,9 @@
+import { execFileSync } from 'node:child_process';
 import { createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../src/fences/mysql/index.ts';
+import { Bench } from '../cli/cli.ts';
+import { havePackage, works } from '../engines/server-tools.ts';
 import { PREVIOUS } from '../releases/release.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { haveMysql, MysqlServer } from './mysql-server.ts';
@@ -14,6 +17,8 @@ const [noToken, stale, ofAnother] = [
 const usage = (text: string) =>
   expect.objectContaining({ code: 'PAWL_FENCE_USAGE', message: expect.stringContaining(text) });
 const fence = mysqlFence();
+const haveDump = () => havePackage('mariadb-client', () => works('mariadb-dump', ['--version']));
+const bench = new Bench();
 const pay = (on, id = 1) => on.query('UPDATE invoices SET paid = paid + 1 WHERE id = ?', [id]);
 
 /** A server with a table `invoices`. `pool` has one connection, so each call inherits what the last one has left on it. */
@@ -199,6 +204,77 @@ describe.for([
     expect(await db.paid()).toBe(0);
   });
 
+  it('pawl fence installs, reports and removes a guard, and prints statements for a client and for a driver', async () => {
+    const run = (...args: string[]) => bench.run('fence', ...args, '--db', server.address);
+    const install = (...args: string[]) =>
+      run('install', '--table', 'invoices', '--resource', 'é;{id}', ...args);
+    expect((await install('--audit')).stdout).toContain('Upgrade all writers');
+    const [script, list] = [
+      await install('--enforce', '--sql'),
+      await install('--enforce', '--sql', '--json'),
+    ];
+    await pay(db.pool);
+    expect((await run('report')).stdout).toContain('invoices  UPDATE  1 time  no token');
+    const byDriver = async () => {
+      for (const statement of JSON.parse(list.stdout).statements) await db.other.query(statement);
+    };
+    const client = ['--no-defaults', '-h127.0.0.1', `-P${server.port}`, '-uroot', 'test'];
+    const byClient = () => execFileSync('mariadb', client, { input: script.stdout });
+    for (const apply of haveMariadb() ? [byDriver, byClient] : [byDriver]) {
+      await apply();
+      await expect(pay(db.pool)).rejects.toThrow(noToken);
+      await fence.transaction(db.pool, 'é;1', 1n, pay);
+      expect((await guardReport(db.pool)).guards).toEqual([
+        { table: 'invoices', mode: 'enforce', resource: 'é;{id}' },
+      ]);
+      expect(await run('remove', '--table', 'invoices')).toMatchObject({ code: 0 });
+      await pay(db.pool);
+    }
+  }, 120_000);
+
+  it('needs no more rights of writers, and only the documented ones of the account that installs it', async () => {
+    const as = async (user: string, rights: string) => {
+      await db.other.query(`CREATE USER ${user}@'127.0.0.1'`);
+      await db.other.query(`GRANT ${rights} ON test.* TO ${user}@'127.0.0.1'`);
+      const pool = createPool(server.address.replace('root', user));
+      onTestFinished(() => pool.end());
+      return pool;
+    };
+    const writer = await as('writer', 'SELECT, INSERT, UPDATE');
+    const owner = await as('owner', 'TRIGGER, CREATE, DROP, SELECT, INSERT, UPDATE, DELETE');
+    const options = { table: 'invoices', mode: 'enforce' };
+    await removeGuard(db.other, { table: 'invoices' });
+    await expect(installGuard(writer, options)).rejects.toThrow(usage('It needs TRIGGER'));
+    await db.other.query('SET GLOBAL log_bin_trust_function_creators = 1');
+    await installGuard(owner, options);
+    await fence.transaction(writer, 'ledger', 7n, pay);
+    await expect(pay(writer)).rejects.toThrow(noToken);
+    await removeGuard(owner, { table: 'invoices' });
+    expect(await db.paid()).toBe(1);
+  });
+
+  it('works on after TRUNCATE, and after a new installation if the table of the fence was dropped', async () => {
+    await db.guard();
+    await db.other.query('TRUNCATE pawl_fence');
+    await fence.transaction(db.pool, 'ledger', 7n, pay);
+    await db.other.query('DROP TABLE pawl_fence');
+    await expect(fence.transaction(db.pool, 'ledger', 7n, pay)).rejects.toThrow(
+      'run pawl fence install again',
+    );
+    await db.guard();
+    await fence.transaction(db.pool, 'ledger', 7n, pay);
+    expect(await db.paid()).toBe(2);
+  });
+
+  it.runIf(haveDump())('survives a dump and its restore', async () => {
+    await db.guard({ resource: 'é:{id}' });
+    const client = ['--no-defaults', '-h127.0.0.1', `-P${server.port}`, '-uroot', 'test'];
+    execFileSync('mariadb', client, { input: execFileSync('mariadb-dump', client) });
+    await fence.transaction(db.pool, 'é:1', 7n, pay);
+    await expect(pay(db.pool)).rejects.toThrow(noToken);
+    expect((await guardReport(db.pool)).guards).toMatchObject([{ resource: 'é:{id}' }]);
+  });
+
   it.runIf(name === 'MariaDB')('replicas get rows, so that they run no trigger', async () => {
     await db.guard();
     await db.other.query('RESET MASTER');
@@ -207,5 +283,33 @@ describe.for([
     expect(events.filter((each) => each.Event_type === 'Query' && /INSERT|UPDATE/.test(each.Info))).toEqual(
       [],
     );
+  });
+});
+
+describe.skipIf(!haveMysql())('guards in a MySQL without performance_schema', () => {
+  const server = new MysqlServer(['--performance-schema=OFF']);
+  const db = withInvoices(server);
+
+  it('S7: accept only lease.transaction, whose token ends with it, and the installation says so', async () => {
+    const { stderr } = await bench.run(
+      'fence',
+      'install',
+      '--table',
+      'invoices',
+      '--enforce',
+      '--db',
+      server.address,
+    );
+    expect(stderr).toContain('performance_schema');
+    await fence.transaction(db.pool, 'ledger', 7n, pay);
+    await expect(pay(db.pool)).rejects.toThrow(noToken);
+    await expect(
+      fence.transaction(db.pool, 'ledger', 7n, () => Promise.reject(new Error('undo'))),
+    ).rejects.toThrow('undo');
+    await expect(pay(db.pool)).rejects.toThrow(noToken);
+    await expect(db.inOwn((tx) => fence.fenced(tx, 'ledger', 7n).then(() => pay(tx)))).rejects.toThrow(
+      noToken,
+    );
+    expect(await db.paid()).toBe(1);
   });
 });

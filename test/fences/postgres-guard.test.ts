@@ -1,11 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, removeGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 /** The error codes of Postgres: PW002 for a write without a token, PW001 for a write with a stale token. */
 const missing = expect.objectContaining({ code: 'PW002' });
+const missingInWork = expect.objectContaining({ code: 'PAWL_MISSING_TOKEN', cause: missing });
 const stale = expect.objectContaining({ code: 'PW001' });
 
 describe.skipIf(!havePostgres())('the guard in Postgres', () => {
@@ -50,7 +52,8 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
         invoices.fence.transaction(invoices.pool, 'other', 9n, (client) => pay(client, 1)),
       ).rejects.toThrow(
         expect.objectContaining({
-          code: 'PW002',
+          code: 'PAWL_MISSING_TOKEN',
+          cause: missing,
           message: expect.stringContaining('only the token of another resource'),
         }),
       );
@@ -117,17 +120,30 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       });
     });
 
+    it('U3: a guard of the previous release gets the new message at the next installation, and still passes that release', async () => {
+      const [old, schema] = [await PREVIOUS.load('pawl/fences/postgres'), 'of_a_release'];
+      await old.installGuard(invoices.pool, { table: 'invoices', mode: 'enforce', schema });
+      await expect(pay(invoices.pool, 1)).rejects.toThrow('fenced(tx, lease');
+      await invoices.guard({ schema });
+      await expect(pay(invoices.pool, 1)).rejects.toThrow('lease.transaction');
+      await old.postgresFence({ schema }).transaction(invoices.pool, 'a', 1n, (tx) => pay(tx, 1));
+      expect(await invoices.paid(1)).toBe(1);
+    });
+
     it('S7: with a column in its resource each row needs its own token', async () => {
       await invoices.guard({ resource: 'invoice:{id}' });
       await invoices.fence.transaction(invoices.pool, 'invoice:1', 1n, (client) => pay(client, 1));
       const other = invoices.fence.transaction(invoices.pool, 'invoice:1', 1n, (client) => pay(client, 2));
       await expect(other).rejects.toThrow(
-        expect.objectContaining({ code: 'PW002', message: expect.stringContaining('"invoice:2"') }),
+        expect.objectContaining({
+          code: 'PAWL_MISSING_TOKEN',
+          message: expect.stringContaining('"invoice:2"'),
+        }),
       );
       const all = invoices.fence.transaction(invoices.pool, 'invoice:1', 1n, (client) =>
         client.query('UPDATE invoices SET paid = 7'),
       );
-      await expect(all).rejects.toThrow(missing);
+      await expect(all).rejects.toThrow(missingInWork);
       // An update may not move a row from one resource to another.
       for (const text of [
         'UPDATE invoices SET id = 11 WHERE id = 1',
@@ -135,7 +151,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       ]) {
         await expect(
           invoices.fence.transaction(invoices.pool, 'invoice:1', 1n, (client) => client.query(text)),
-        ).rejects.toThrow(missing);
+        ).rejects.toThrow(missingInWork);
       }
       await invoices.inTransaction(async (client) => {
         await invoices.fence.fenced(client, 'invoice:2', 1n);
@@ -186,7 +202,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       const insert = (client: { query(text: string): Promise<unknown> }) =>
         client.query('INSERT INTO invoices (id) VALUES (20)');
       await expect(invoices.fence.transaction(invoices.pool, 'invoice:20', 1n, insert)).rejects.toThrow(
-        missing,
+        missingInWork,
       );
       await invoices.fence.transaction(invoices.pool, 'invoice:120', 1n, insert);
     });

@@ -18,10 +18,16 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
   install: (options) => {
     const [table, mode] = [tableOf('install', options), modeOf(options)];
     const { resource } = options;
+    const guard = { table, mode, ...(resource === undefined ? {} : { resource }) };
+    const data = { table, mode, resource: resource ?? null };
     return async (database) => {
-      await database.install({ table, mode, ...(resource === undefined ? {} : { resource }) });
+      if (options.sql) {
+        const statements = await database.statements(guard);
+        return { data: { ...data, statements }, text: script(statements, database) };
+      }
+      await database.install(guard);
       return {
-        data: { table, mode, resource: resource ?? null },
+        data,
         text: `The guard on ${printable(table)} ${EFFECT[mode]}\n${database.caution === undefined ? '' : `${database.caution}\n`}`,
       };
     };
@@ -74,8 +80,19 @@ export async function fence({ options, positionals }: Parsed<'fence'>): Promise<
   const action = make(options);
   const { data, text } = await withDatabase(options.db, options.fence, action);
   if (options.json) process.stdout.write(toJson(data));
+  // `print` would break long lines, also inside of strings.
+  else if (options.sql) process.stdout.write(text);
   else print(text);
   return EXIT.ok;
+}
+
+function script(statements: readonly string[], { caution, needsDelimiter }: GuardedDatabase): string {
+  const delimited = (text: string) =>
+    needsDelimiter && text.includes(';') ? `DELIMITER //\n${text}//\nDELIMITER ;` : `${text};`;
+  const notes = needsDelimiter
+    ? [caution, 'If your tool does not know DELIMITER, take the list of statements from --sql --json.']
+    : ['Run these statements in one transaction.'];
+  return `${[notes.map((note) => `-- ${note}`).join('\n'), ...statements.map(delimited)].join('\n\n')}\n`;
 }
 
 function tableOf(action: string, { table }: Options): string {
@@ -92,12 +109,13 @@ function modeOf({ audit, enforce }: Options): GuardMode {
 
 /** Refuses options that the action does not use, since the user has probably made a mistake. @throws UsageError */
 function only(action: string, options: Options, allowed: readonly string[]): void {
-  const { table, resource, audit, enforce } = options;
+  const { table, resource, audit, enforce, sql } = options;
   for (const [name, value] of Object.entries({
     table,
     resource,
     audit,
     enforce,
+    sql,
     'once-older-than': options['once-older-than'],
   })) {
     if (value === undefined || value === false || allowed.includes(name)) continue;

@@ -13,6 +13,10 @@ export interface GuardedDatabase {
   /** What the user must know before a guard refuses writes. */
   readonly caution?: string;
   install(options: GuardOptions): Promise<void>;
+  /** The statements of {@link install}. This only reads the database. */
+  statements(options: GuardOptions): Promise<readonly string[]>;
+  /** Whether the database's own client needs another delimiter around statements that contain a `;`. */
+  readonly needsDelimiter?: boolean;
   remove(table: string): Promise<void>;
   report(): Promise<GuardReport>;
   /**
@@ -33,11 +37,13 @@ export interface GuardedDatabase {
 }
 
 /** The methods for a kind of database that has a fence, but no guards. */
-export function withoutGuards(kind: string): Pick<GuardedDatabase, 'install' | 'remove' | 'report'> {
+export function withoutGuards(
+  kind: string,
+): Pick<GuardedDatabase, 'install' | 'statements' | 'remove' | 'report'> {
   const refuse = async () => {
     throw new UsageError(
       `Guards exist only for Postgres, MySQL, MariaDB and SQLite. In ${kind}, only pawl fence clean works.`,
     );
   };
-  return { install: refuse, remove: refuse, report: refuse };
+  return { install: refuse, statements: refuse, remove: refuse, report: refuse };
 }

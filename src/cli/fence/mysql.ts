@@ -1,5 +1,6 @@
 import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsOfAddress } from '../../engines/mysql/address.ts';
+import { guardStatements } from '../../fences/mysql/guard.ts';
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../fences/mysql/index.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
@@ -22,6 +23,8 @@ export async function withMysql<T>(
     return await work({
       caution: CAUTION,
       install: (options) => installGuard(pool, { ...options, fenceTable: table }),
+      statements: (options) => guardStatements(pool, { ...options, fenceTable: table }),
+      needsDelimiter: true,
       remove: (guarded) => removeGuard(pool, { table: guarded, fenceTable: table }),
       report: () => guardReport(pool, { fenceTable: table }),
       forget: (below) => fence.forget(pool, below),

@@ -62,6 +62,7 @@ async function withSqlite<T>(
   const { guardReport, installGuard, removeGuard, sqliteFence } = await import(
     '../../fences/sqlite/index.ts'
   );
+  const { guardStatements } = await import('../../fences/sqlite/guard.ts');
   const table = fenceTable ?? DEFAULT_TABLE;
   const own = { fenceTable: table };
   const db = openSqlite(path);
@@ -73,6 +74,7 @@ async function withSqlite<T>(
     db.exec('PRAGMA busy_timeout = 5000');
     return await work({
       install: async (options) => installGuard(db, { ...options, ...own }),
+      statements: async (options) => guardStatements(db, { ...options, ...own }),
       remove: async (table) => removeGuard(db, { table, ...own }),
       report: async () => guardReport(db, own),
       forget: async (below) => sqliteFence(db, { table }).forget(below),
@@ -95,6 +97,7 @@ async function withPostgres<T>(
   const { guardReport, installGuard, postgresFence, removeGuard } = await import(
     '../../fences/postgres/index.ts'
   );
+  const { guardStatements } = await import('../../fences/postgres/guard.ts');
   const own = schema === undefined ? {} : { schema };
   const fence = postgresFence(own);
   const table = `${schema ?? DEFAULT_SCHEMA}.token`;
@@ -105,6 +108,7 @@ async function withPostgres<T>(
     await client.connect();
     return await work({
       install: (options) => installGuard(client, { ...options, ...own }),
+      statements: (options) => guardStatements(client, { ...options, ...own }),
       remove: (table) => removeGuard(client, { table, ...own }),
       report: () => guardReport(client, own),
       forget: (below) => fence.forget(client, below),

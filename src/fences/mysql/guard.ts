@@ -30,6 +30,7 @@ import {
   type Trigger,
   unfencedTable,
 } from './guard-triggers.ts';
+import { tableStatements } from './table.ts';
 
 /** Options of `installGuard`. */
 export interface MysqlGuardOptions extends GuardOptions {
@@ -70,12 +71,12 @@ export async function installGuard(client: MysqlClient, options: MysqlGuardOptio
   });
 }
 
-/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+/** The statements of {@link installGuard}, with those that create the fence. This only reads the database. */
 export async function guardStatements(client: MysqlClient, options: MysqlGuardOptions): Promise<string[]> {
   const { fenceTable } = checked(options);
   const { wanted, outdated } = await plan(client, options);
   const creates = wanted.flatMap(({ name, create }) => [drop(name), create]);
-  return [createUnfencedTable(fenceTable), ...creates, ...outdated.map(drop)];
+  return [...tableStatements(fenceTable), createUnfencedTable(fenceTable), ...creates, ...outdated.map(drop)];
 }
 
 /**

@@ -153,3 +153,14 @@ BEGIN
 END $$;
 `;
 }
+
+/** A statement that replaces the functions of the releases, whose message recommends a deprecated call, if the account owns them. */
+export function renewGuardFunctions(schema: string): string {
+  return `DO $renew$ BEGIN
+PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
+IF EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc('${schema}.guard') AND strpos(prosrc, 'call fenced(tx, lease') > 0) THEN
+${guardFunctions(schema)}
+END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END $renew$`;
+}

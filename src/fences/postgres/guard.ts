@@ -18,7 +18,8 @@ import {
 import { identifier } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, textValue } from './client.ts';
-import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
+import { renewGuardFunctions } from './guard-functions.ts';
+import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
 
 /** Options of `installGuard`. */
 export interface PostgresGuardOptions extends GuardOptions {
@@ -53,18 +54,18 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
   const inTime = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
   // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
   // that lock. The next statement waits for this writer.
-  await client.query(`${inTime}; SELECT ${schema}.first_guard()`);
+  await client.query(`${inTime}; ${renewGuardFunctions(schema)}; SELECT ${schema}.first_guard()`);
   await client.query([inTime, ...triggers].join('; '));
 }
 
-/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+/** The statements of {@link installGuard}, with those that create the fence. This only reads the database. */
 export async function guardStatements(
   client: PostgresClient,
   options: PostgresGuardOptions,
 ): Promise<string[]> {
   const { schema = DEFAULT_SCHEMA } = options;
   const triggers = await triggerStatements(client, options);
-  return [`DO $$ BEGIN PERFORM ${schema}.first_guard(); END $$`, ...triggers];
+  return [setUp(schema), `DO $$ BEGIN PERFORM ${schema}.first_guard(); END $$`, ...triggers];
 }
 
 async function triggerStatements(client: PostgresClient, options: PostgresGuardOptions): Promise<string[]> {

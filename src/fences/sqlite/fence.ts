@@ -11,6 +11,7 @@ import {
   claimOf,
   refusal,
 } from '../bearer.ts';
+import { withGuardRefusal } from '../guard-refusal.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
@@ -169,7 +170,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     } catch (error) {
       // After some errors, SQLite has already rolled back.
       if (inTransaction(db)) db.exec('ROLLBACK');
-      throw error;
+      throw withGuardRefusal(error, [{ resource, bearer }]);
     }
   };
 

@@ -16,6 +16,7 @@ import { checkFenceOptions } from '../unknown-option.ts';
 import {
   atomically,
   createFenceTable,
+  fenceTable as fenceTableStatement,
   hasTable,
   inTransaction,
   literal,
@@ -52,10 +53,11 @@ export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): v
   });
 }
 
-/** The statements of {@link installGuard} for a database whose fence exists. This only reads the database. */
+/** The statements of {@link installGuard}, with the one that creates the fence. This only reads the database. */
 export function guardStatements(db: SqliteDatabase, options: SqliteGuardOptions): string[] {
   const { name, triggers } = planGuard(db, options);
-  const tables = createGuardTables(options.fenceTable ?? DEFAULT_TABLE).split(/;\s*/);
+  const { fenceTable: tokens = DEFAULT_TABLE } = options;
+  const tables = [fenceTableStatement(tokens), ...createGuardTables(tokens).split(/;\s*/)];
   // The statements may run on another copy of the database, which has the guard already.
   const ofOthers = triggersOf(db).flatMap((each) => (each.on === name ? [] : [each.name]));
   const own = triggerNames(name).filter((each) => !ofOthers.includes(each));

@@ -1,0 +1,42 @@
+import { databaseError } from '../adapters/errors.ts';
+import { parseToken } from '../token.ts';
+import type { Checks } from './bearer.ts';
+import { FenceError, MissingTokenError } from './errors.ts';
+import { staleToken } from './stale-token.ts';
+
+/** A guard's message, in every database and release. Only MySQL names the highest token. */
+const REFUSAL =
+  /is fenced and refused this (?:INSERT|UPDATE|DELETE|TRUNCATE): its transaction carries (?:no token|only the token of another|a stale token(?: below (\d+))?)/;
+/** Error number of MySQL for a SIGNAL. */
+const SIGNALLED = 1644;
+/** MySQL's own message has no room for this. */
+const IN_MYSQL =
+  " If the write was fenced, run pawl fence install again: it repairs a guard after the fence's table was dropped, and warns if lease.fence cannot work.";
+
+/**
+ * Pawl's error if a guard has refused a write of the work. Any other error stays as it is, also one of the program's own that has
+ * the refusal as its cause.
+ */
+export function withGuardRefusal(error: unknown, checks: Checks): unknown {
+  if (error instanceof FenceError || typeof error !== 'object' || error === null) return error;
+  const { code, errno, message } = databaseError(error);
+  // The message of another error may quote the user's data.
+  if (!/^(PW00[12]|SQLITE_CONSTRAINT|ERR_SQLITE_ERROR|1811$)/.test(code) && errno !== SIGNALLED) return error;
+  const [found, below] = REFUSAL.exec(message) ?? [];
+  if (found === undefined || !isOfLibrary(error, code)) return error;
+  const [{ resource, bearer }, ...others] = checks;
+  const [token, highest = 0n] = [typeof bearer === 'object' ? bearer?.token : bearer, parseToken(below)];
+  if (others.length === 0 && typeof token === 'bigint' && highest > token)
+    return Object.assign(staleToken(resource, bearer, token, highest), { cause: error });
+  const hint = errno === SIGNALLED && found.endsWith('no token') ? IN_MYSQL : '';
+  return new MissingTokenError(resource, { refusal: message + hint, cause: error });
+}
+
+/** Libraries keep the code of the driver's error, or add the statement, their name or their version. */
+function isOfLibrary(error: { readonly code?: unknown; readonly name?: unknown }, code: string): boolean {
+  return (
+    error.code === code ||
+    error.name === 'DrizzleError' ||
+    ['query', 'sql', 'clientVersion'].some((field) => field in error)
+  );
+}
