@@ -1,7 +1,7 @@
 import { type Adapter, has } from './adapter.ts';
 import { guardKnex, type KnexDatabase } from './knex.ts';
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
-import { compiled } from './kysely-drivers.ts';
+import { type Connection, compiled } from './kysely-drivers.ts';
 import {
   dialectNamed,
   otherDialect,
@@ -92,6 +92,13 @@ async function watch(
   const connection = await connectionOf(tx);
   const { executeQuery } = connection;
   guard.watch(connection, 'executeQuery', ({ sql }: { sql: string }) => sql, true);
+  // Kysely may count the transaction as open for a moment after the connection has gone back to the pool.
+  const executor = tx.getExecutor() as unknown as Connection;
+  const { executeQuery: execute } = executor;
+  executor.executeQuery = async (query, ...rest) => {
+    guard.check((query as { sql: string }).sql);
+    return execute.call(executor, query, ...rest);
+  };
   return { sendPast: (text) => executeQuery.call(connection, compiled(text)) };
 }
 

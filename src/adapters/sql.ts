@@ -57,7 +57,7 @@ export interface StatementGuard {
    * Passes all calls of a method through {@link send}, until the transaction has ended.
    *
    * @param textOf gives the statement for the method's first argument
-   * @param isShared the object serves others once the library has sent COMMIT or ROLLBACK. From then on, the library itself must
+   * @param isShared the object serves others once COMMIT or ROLLBACK is answered. From then on, the library itself must
    *   refuse the statements of the work.
    */
   watch<A>(object: object, method: string, textOf: (argument: A) => string, isShared?: boolean): void;

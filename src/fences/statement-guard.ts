@@ -135,8 +135,7 @@ export class Guard implements StatementGuard {
       const isEnd = this.#isEnd(text);
       if (!isEnd && !isUnseenEnd()) return this.send(text, send);
       const sent = isEnd ? this.send(text, send) : send();
-      if (isShared) this.release();
-      return sent;
+      return isShared ? Promise.resolve(sent).finally(() => this.release()) : sent;
     };
     Object.defineProperty(object, method, { value: watched, configurable: true, writable: true });
     this.#unwatch.push(() =>

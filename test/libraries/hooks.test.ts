@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createNamespace } from 'cls-hooked';
 import { Sequelize } from 'sequelize';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -79,6 +79,26 @@ describe.each([
     it('C5: what a hook writes before the rollback is rolled back', async () => {
       const hook = (query) => query(writing(51));
       expect(await run('beforeTransactionRollback', hook, fail)).toEqual({ error: brokerIsDown, total: 0 });
+    });
+
+    it('S7: while the rollback is under way, no statement of the work gets through tx', async () => {
+      const ended = new AbortController();
+      let branch: Promise<void>;
+      const goOn = async (tx) => {
+        while (!ended.signal.aborted) {
+          (tx.query ?? tx.execute).call(tx, writing(666)).catch(() => {});
+          await nextTurn();
+        }
+      };
+      const work = (_client, tx) => {
+        branch = goOn(tx);
+        return fail();
+      };
+      const outcome = await run('afterTransactionRollback', () => ended.abort(), work).finally(() =>
+        ended.abort(),
+      );
+      await branch;
+      expect(outcome).toEqual({ error: brokerIsDown, total: 0 });
     });
 
     it('S7: while a hook runs after the commit, no statement of the work gets through tx', async () => {

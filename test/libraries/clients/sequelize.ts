@@ -1,6 +1,10 @@
 import { DataTypes, Sequelize } from 'sequelize';
 import { statements } from './sql.ts';
 
+export function sequelizeOnMariadb({ url }) {
+  return sequelize({ dialect: 'mariadb', url: url.replace('mysql:', 'mariadb:') });
+}
+
 export async function sequelize({ dialect, url }) {
   const db =
     dialect === 'sqlite'
