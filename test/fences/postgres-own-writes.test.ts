@@ -68,6 +68,14 @@ describe.skipIf(!havePostgres())('what the fence in Postgres does by itself', ()
     expect((await lax.query('SHOW synchronous_commit')).rows).toEqual([{ synchronous_commit: 'off' }]);
   });
 
+  it('a transaction does not wait for that of its caller which has created the fence', async () => {
+    const [fence, tx] = [postgresFence({ schema: 'first_use' }), await pool.connect()];
+    onTestFinished(() => tx.release(true));
+    await tx.query('BEGIN');
+    await fence.fenced(tx, 'a', { token: 1n, remainingMs: 600_000 });
+    await expect(fence.transaction(pool, 'a', 1n, () => {})).rejects.toThrow(/would wait/);
+  });
+
   it('C5: a conditional write without a count of rows is unknown, and not a conflict', async () => {
     const db = pgRunner({ query: async (...args) => ({ rows: (await pool.query(...args)).rows }) });
     await expect(sqlRow(db, { table: 'entry', key: { id: 1 } }).writeIf({}, 1)).rejects.toMatchObject({

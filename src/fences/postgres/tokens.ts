@@ -5,7 +5,7 @@ import { parseToken } from '../../token.ts';
 import { type Check, type Checks, type Claim, checkResource, checkRules, claimOf } from '../bearer.ts';
 import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
-import { noteFenceCall } from '../fence-calls.ts';
+import { type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { firstText, outsideTransaction, rowsAfter, unconfirmed } from '../sql.ts';
@@ -82,17 +82,15 @@ export class PostgresTokens {
     let isChecked = false;
     let isNested = false;
     const steps: Steps = {
-      prepare: () => this.#prepare(handle),
-      wouldWait: async (inside, resource) => {
-        // The lock is given back at once. Keeping it could deadlock two transactions that go on to take it exclusively.
-        const queue = queueOf(this.schema, textValue(resource));
-        const text = `SELECT CASE WHEN pg_try_advisory_lock_shared(${queue}) THEN concat('free ', pg_advisory_unlock_shared(${queue})) ELSE 'locked' END AS state`;
-        return firstText(resource, await inside.rows(text)) === 'locked';
+      prepare: async () => {
+        if (this.#installed?.isLasting) return;
+        // The transaction of `lease.fence` may have created the tables, and the set-up would wait for it too.
+        const fenced = await fencedAbove('postgres', checks, (call) => isOpen(handle, call));
+        if (fenced !== undefined && (await this.#wouldWait(handle, fenced))) throw nested(fenced);
+        await this.#prepare(handle);
       },
-      isOpen: async (inside, { id, check }) => {
-        const text = `SELECT concat('ended ', pg_try_advisory_xact_lock_shared(${markOf(id)})) AS state`;
-        return firstText(check.resource, await inside.rows(text)) === 'ended f';
-      },
+      wouldWait: (inside, resource) => this.#wouldWait(inside, resource),
+      isOpen,
       limitWaiting: (inside) => {
         isNested = true;
         return inside.change(`SET LOCAL lock_timeout = ${NESTED_WAIT_MS}`);
@@ -175,6 +173,13 @@ export class PostgresTokens {
       const durable = block(`${inBlock(plan.steps)} PERFORM ${DURABLY};`);
       this.#confirm(plan, await this.#ask(client, plan, [durable], plan.proof()), false);
     });
+  }
+
+  async #wouldWait(client: SqlStatements, resource: string): Promise<boolean> {
+    // The lock is given back at once. Keeping it could deadlock two transactions that go on to take it exclusively.
+    const queue = queueOf(this.schema, textValue(resource));
+    const text = `SELECT CASE WHEN pg_try_advisory_lock_shared(${queue}) THEN concat('free ', pg_advisory_unlock_shared(${queue})) ELSE 'locked' END AS state`;
+    return firstText(resource, await client.rows(text)) === 'locked';
   }
 
   async #prepare(client: SqlStatements, outside?: readonly RunOutside[]): Promise<void> {
@@ -284,6 +289,11 @@ function inBlock(steps: readonly string[]): string {
 /** An advisory lock that only the transaction of one call of `lease.fence` takes. */
 function markOf(id: string): string {
   return `hashtextextended('${id}', 0)`;
+}
+
+async function isOpen(client: SqlStatements, { id, check }: FenceCall): Promise<boolean> {
+  const text = `SELECT concat('ended ', pg_try_advisory_xact_lock_shared(${markOf(id)})) AS state`;
+  return firstText(check.resource, await client.rows(text)) === 'ended f';
 }
 
 /** The start of the transaction makes sure that a late signal does not reach the connection's next user. */
