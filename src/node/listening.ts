@@ -99,6 +99,8 @@ export class Listening {
     if (this.#unsubscribe !== undefined || this.#isClosed) return false;
     const { engine, inbox, onMessage } = this.#options;
     this.#unsubscribe = unlessClosed(() => engine.subscribe(inbox, onMessage));
+    // The session may have ended while its request was under way.
+    this.sessionsChanged();
     // If this fails, the next renewal shows that a lock is gone.
     if (this.#unheard.size > 0) this.#catchUp([...this.#unheard.values()]).catch(() => {});
     this.#unheard.clear();

@@ -90,6 +90,16 @@ describe('a client uses the store only as much as it needs', () => {
     },
   );
 
+  it('is silent after a grant that arrived long after its session had ended', async () => {
+    const world = new World();
+    const { pawl, faults, state } = distant(world);
+    faults.onCall = (method) => ({ commit: { replyDelayMs: 8000 }, keepAlive: { kind: 'refused' } })[method];
+    const acquiring = pawl.acquire('x', { ttlMs: 1000, waitMs: 900 }).catch(() => {});
+    await world.advance(30_000);
+    await acquiring;
+    expect(state.subscriptions).toBe(0);
+  });
+
   it('L1: the lock of a dead client is free for a client that was silent', async () => {
     const world = new World();
     const [dead, { pawl }] = [distant(world), distant(world)];

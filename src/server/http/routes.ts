@@ -136,7 +136,7 @@ export function routesOf({ context, polls, fixedLeases, watches, health }: Route
     }),
     route('POST /v1/sessions/{session}/keepalive', 'Renew a session; 410 if it has ended', {
       description:
-        'Send the ids of all your requests that hold or wait. Other requests of the session are cancelled, if they were already missing in your last call to this server.',
+        'Send the ids of all your requests that hold or wait. Other requests of the session are cancelled, if they were already missing in your last call to this server. Without the ids, the call reads every request that the session has ever made.',
       fields: { session: k.session, requests: k.optional(k.list(k.name)) },
       answer: k.object({
         alive: k.flag,
