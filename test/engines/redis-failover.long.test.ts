@@ -112,6 +112,7 @@ describe.skipIf(!haveRedis())('Redis after a failover', () => {
           const pawl = open(engine);
           const lease = await pawl.acquire('x');
           expect(lease.token).toBeGreaterThan(last);
+          expect(lease.token).toBeLessThan(tokenAt(Date.now() + 1000));
           last = lease.token;
           await fence.raise('resource', lease.token);
           await pawl.close();

@@ -44,6 +44,19 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
     expect(await redis.get('total')).toBe('1');
   });
 
+  it('a work that outlasts maxHoldMs writes nothing', async () => {
+    const goOn = Promise.withResolvers();
+    let late;
+    const held = pawl.withLock('slow', { maxHoldMs: 50 }, (own) => {
+      late = own.transaction(redis, () => goOn.promise);
+      return late;
+    });
+    await expect(held).rejects.toThrow();
+    goOn.resolve([['SET', 'total', 1]]);
+    await expect(late).rejects.toThrow();
+    expect(await redis.get('total')).toBeNull();
+  });
+
   it('a nested call is refused, through the client and through tx', async () => {
     await expect(lease.transaction(redis, () => lease.transaction(redis, add))).rejects.toThrow(usage);
     await expect(lease.transaction(redis, (tx) => lease.transaction(tx, add))).rejects.toThrow(usage);

@@ -60,11 +60,11 @@ end
  * Versions keep up with the clock: `take_over` returns the lowest that a new one may be. It must run before a script renews a
  * session or uses a new version.
  *
- * After a failover or a restart, Redis may have lost its latest writes, with versions that clients have already seen, and may have
- * another clock. Redis gets a new replication id each time, so `take_over` notices this, and goes some seconds ahead of the clock.
- * If the version was even further ahead, as after a floor, the clock does not help. It then rises by as much as a server can have
- * used since the last stored write. A fixed amount would not be enough: if the next server also fails at once, its own raise can be
- * lost too.
+ * After a failover or a restart, Redis may have lost its latest writes, with versions that clients have already seen. Redis gets a
+ * new replication id each time, so `take_over` notices this. If the version was ahead of the clock, as after a floor, the clock does
+ * not help. It then rises by as much as a server can have used since the last stored write. A fixed amount would not be enough: if
+ * the next server also fails at once, its own raise can be lost too. A promoted replica has another clock, so there the version goes
+ * some seconds ahead of it.
  *
  * Some servers hide their replication id. There the version always stays some seconds ahead of the clock.
  *
@@ -95,12 +95,13 @@ local function take_over()
   if state[3] and string.find(said, 'master_replid:' .. state[3], 1, true) then return lowest end
   local server = string.match(said, 'master_replid:(%w+)') or 'unknown'
   local ahead = lowest + ${LEAST_JUMP}
-  if server == 'unknown' or state[3] then lowest = ahead end
+  local is_promoted = state[3] and not string.find(said, 'master_replid2:0+%s')
+  if server == 'unknown' or is_promoted then lowest = ahead end
   if state[3] == server then return lowest end
   local stored = tonumber(call('GET', VERSION) or 0)
   local lost = state[2] and ${TOKENS_PER_MS} * (now - renewed) or 0
   if stored + lost > ahead then call('INCRBY', VERSION, string.format('%.0f', ${LEAST_JUMP} + lost))
-  elseif stored < lowest then call('SET', VERSION, string.format('%.0f', lowest)) end
+  else call('SET', VERSION, string.format('%.0f', math.max(lowest, stored + lost))) end
   call('HSET', STATE, 'server', server, 'renewed', now)
   return lowest
 end

@@ -200,9 +200,8 @@ export class TransactionFence {
         `The fence of "${resource}" needs a session whose transaction has begun. Call it first inside withTransaction.`,
       );
     }
-    const [{ number }, weak] = [transactionOf(session), new WeakRef(session)];
-    const isOpen = (own = weak.deref()) =>
-      own?.inTransaction() === true && transactionOf(own).number === number;
+    const { number } = transactionOf(session);
+    const isOpen = () => session.inTransaction() && transactionOf(session).number === number;
     remember(isStillOpen, noteFenceCall('mongodb', checks), isOpen, MOST_FENCE_CALLS);
     await this.using(mongo, resource, async (stores) => {
       await stores[0].checkTransactions(resource);
