@@ -95,6 +95,20 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     },
   );
 
+  it.runIf(kind === 'Redis')('token-floor finds the fence below the keyPrefix of an address', async () => {
+    const { address, db } = await newPlace();
+    await db.mset(
+      'app[1]:pawl-fence:{x}',
+      AHEAD,
+      'pawl-fence:{x}',
+      2n * AHEAD,
+      'app[1]:pawl-fenced',
+      3n * AHEAD,
+    );
+    const result = await succeeds('token-floor', '--from', `${address}?keyPrefix=app[1]:`, '--json');
+    expect(JSON.parse(result).above).toBe(String(AHEAD));
+  });
+
   describe.runIf(kind in ONCE)('as the database of a program', () => {
     const pay = (db) => once(ONCE[kind](db), 'payment', () => Math.random(), { onCrash: 'refuse' });
 
@@ -144,6 +158,17 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
           { engine: 'postgres', ready: true, fence: false, once: false },
         ]);
         expect(stderr).toMatch(/may not create the tables for "fence".*\n.*"once"/);
+      },
+    );
+
+    it.runIf(kind !== 'MongoDB')(
+      'pawl fence report creates nothing, and needs no right to write',
+      async () => {
+        const { address, contents, reader = async () => address } = await newPlace();
+        await succeeds('fence', 'report', '--db', address);
+        expect(await contents()).toEqual([]);
+        await succeeds('migrate', '--db', address);
+        await succeeds('fence', 'report', '--db', await reader());
       },
     );
 

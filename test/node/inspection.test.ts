@@ -71,7 +71,7 @@ describe('the position in a queue', () => {
 });
 
 it('a close look at a lock that nobody uses shows that it is free', async () => {
-  expect(await lookClosely(memoryEngine(), 'x')).toMatchObject({
+  expect((await lookClosely(memoryEngine(), ['x']))[0]).toMatchObject({
     lock: { name: 'x', holders: [], waiting: 0 },
     waiters: [],
     lost: [],

@@ -124,8 +124,10 @@ export async function guardReport(
   checkSchema(schema);
   // Without the schema, there are no guards. Do not create the schema only for a report.
   if (!(await isPrepared(postgresHandle(schema, client), schema))) return { guards: [], unfenced: [] };
-  await prepareSchema(postgresHandle(schema, client), schema);
-  await foldRecords(client, schema);
+  if (await mayTidy(client, schema)) {
+    await prepareSchema(postgresHandle(schema, client), schema);
+    await foldRecords(client, schema);
+  }
   const guards = rowsOf<{ name: string; arguments: string }>(
     await client.query(
       `SELECT DISTINCT format('%I.%I', n.nspname, c.relname) AS name, encode(t.tgargs, 'hex') AS arguments
@@ -147,6 +149,15 @@ export async function guardReport(
       return unfencedWrites(each, { application, role: each.role, query: each.query, row: undefined });
     }),
   };
+}
+
+/** A report must also work for an account that may only read, and on a standby. */
+async function mayTidy(client: PostgresClient, schema: string): Promise<boolean> {
+  const may = (right: string) =>
+    `coalesce(has_table_privilege(to_regclass('${schema}.unfenced'), '${right}'), true)`;
+  const text = `SELECT 1 AS may WHERE current_setting('transaction_read_only') = 'off'
+    AND ${['INSERT', 'UPDATE', 'DELETE'].map(may).join(' AND ')}`;
+  return rowsOf(await client.query(text)).length > 0;
 }
 
 interface Recorded extends RecordedWrites {
