@@ -3,7 +3,7 @@
 # and clients keep their locks.
 #   deploy/highly-available.sh [FOLDER]     FOLDER gets the logs, the process ids and etcd's data (default: highly-available)
 # Ctrl-C or SIGTERM ends all six processes. In production, use three machines, each with an etcd member and a Pawl server: see
-# docs/deployment.md.
+# docs/deploy/server.md.
 set -eu
 PATH="$(cd "$(dirname "$0")/.." && pwd)/node_modules/.bin:$PATH"
 folder=${1:-highly-available}

@@ -1,4 +1,4 @@
-# Starts three Pawl servers that use the same store. First create the secret `pawl`: see docs/deployment.md.
+# Starts three Pawl servers that use the same store. First create the secret `pawl`: see docs/deploy/server.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

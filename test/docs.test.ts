@@ -1,10 +1,14 @@
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, globSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { saveProgram } from './engines/server-tools.ts';
+import { Client } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { PostgresDatabase } from './engines/postgres-database.ts';
+import { havePostgres } from './engines/postgres-server.ts';
+import { haveRedis, RedisServer } from './engines/redis-server.ts';
+import { documentedPrograms, runProgram, saveProgram } from './engines/server-tools.ts';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../', import.meta.url));
@@ -21,7 +25,7 @@ const pages = [
 
 /** Commands that this test must not run. Other tests run them, or they would start the tests again. */
 const RUN_ELSEWHERE =
-  /^(npm (ci|test|start|install)|npm run (test:long|format|bench|demo|sim|model|torture|coverage|mutation)|npx pawl-lab torture|(DATABASE_URL=\S+ )?node \w+\.mjs$)\b/;
+  /^(npm (ci|test|start|install)|npm run (test:long|format|bench|demo|sim|model|torture|coverage|mutation)|(DATABASE_URL=\S+ )?node \w+\.mjs$)\b/;
 
 let folder: string;
 beforeAll(() => {
@@ -35,9 +39,12 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the documents tell the truth', () => {
-  it.each([...Map.groupBy(snippets('ts'), ([page]) => page)])(
-    '%s: its programs run',
-    async (page, programs) => {
+  it.for([...Map.groupBy(snippets('ts'), ([page]) => page)])(
+    '%s: its programs run, and print what they promise',
+    async ([page, programs], { skip }) => {
+      const needsPostgres = programs.some(([, , program]) => program.includes('DATABASE_URL'));
+      skip(needsPostgres && !havePostgres());
+      const env = { ...environment(), DATABASE_URL: needsPostgres ? await databaseOf(page) : undefined };
       // All programs of a page run in one process, one after another. The process must end by itself.
       const files = programs.map(([, number, program]) => {
         const file = join(folder, `${page.replaceAll(/\W/g, '-')}-${number}.js`);
@@ -46,10 +53,41 @@ describe('the documents tell the truth', () => {
       });
       const main = join(folder, `${page.replaceAll(/\W/g, '-')}.js`);
       writeFileSync(main, files.join('\n'));
-      await run(process.execPath, ['--conditions=pawl-source', main], { cwd: folder, env: environment() });
+      const { stdout } = await run(process.execPath, ['--conditions=pawl-source', main], {
+        cwd: folder,
+        env,
+      });
+      const promised = programs.flatMap(([, , program]) => [...program.matchAll(/\/\/ prints: (.*)/g)]);
+      const lines = promised.map(([, line]) => line).sort();
+      const patterns = lines.map((line) => new RegExp(`^${line.split('…').map(RegExp.escape).join('.+')}$`));
+      expect(stdout.split('\n').slice(0, -1).sort()).toEqual(
+        patterns.map((each) => expect.stringMatching(each)),
+      );
     },
-    60_000,
   );
+
+  it.skipIf(!haveRedis())('docs/databases/redis.md: its program adds to the total', async () => {
+    const redis = new RedisServer();
+    await redis.start();
+    onTestFinished(() => redis.stop());
+    const [program] = documentedPrograms('databases/redis');
+    expect(runProgram(program, { REDIS_URL: `redis://127.0.0.1:${redis.port}` })).toBe('total 100\n');
+  });
+
+  it('the way in is short', () => {
+    const words = (page: string) => readFileSync(join(root, page), 'utf8').trim().split(/\s+/).length;
+    const longest = (directory: string) => Math.max(...pagesUnder(directory).map(words));
+    expect(words('README.md') + longest('docs/tasks') + longest('docs/databases')).toBeLessThanOrEqual(3500);
+    const manual = pagesUnder('docs').filter((page) => !/^docs\/(reference|decisions|lab)\//.test(page));
+    expect(manual.reduce((sum, page) => sum + words(page), words('README.md'))).toBeLessThanOrEqual(20_000);
+  });
+
+  it('each page that a message or a deployment file names exists', () => {
+    const named = globSync(['src/**/*.ts', 'deploy/*', 'clients/python/pawl/*.py'], { cwd: root }).flatMap(
+      (path) => readFileSync(join(root, path), 'utf8').match(/\bdocs\/[\w/-]+\.md/g) ?? [],
+    );
+    expect(named.filter((page) => !pages.includes(page))).toEqual([]);
+  });
 
   it.each(snippets('sh'))(
     '%s, commands %i run',
@@ -75,9 +113,20 @@ describe('the documents tell the truth', () => {
       [...text.matchAll(/\bcode = '(PAWL_\w+)'/g)].map((match) => match[1]),
     );
     const listed = [
-      ...readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').matchAll(/^\| `(PAWL_\w+)`/gm),
+      ...readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').matchAll(
+        /^\| `(PAWL_\w+)` \| `\w+Error`/gm,
+      ),
     ];
     expect(listed.map((match) => match[1]).sort()).toEqual([...new Set(codes)].sort());
+  });
+
+  it('docs/reference/errors.md lists every warning', () => {
+    const warnings = globSync('src/**/*.ts', { cwd: root }).flatMap((path) => [
+      ...readFileSync(join(root, path), 'utf8').matchAll(/(?:warnOnce\(\s*|\{ code: )'(PAWL_\w+)'/g),
+    ]);
+    const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
+    expect(warnings.length).toBeGreaterThan(10);
+    expect(warnings.map(([, code]) => code).filter((code) => !page.includes(`| \`${code}\``))).toEqual([]);
   });
 
   it('docs/reference/errors.md says from where each class is imported', async () => {
@@ -130,6 +179,17 @@ describe('the documents tell the truth', () => {
     expect(broken).toEqual([]);
   });
 });
+
+/** A new database with the tables of the page. @returns its address */
+async function databaseOf(page: string): Promise<string> {
+  const database = new PostgresDatabase();
+  await database.create();
+  const client = new Client(database.url);
+  await client.connect();
+  for (const [, , text] of snippets('sql').filter(([each]) => each === page)) await client.query(text);
+  await client.end();
+  return database.url;
+}
 
 /** The anchors that GitHub makes for the headings of a page. */
 function anchorsOf(text: string): string[] {

@@ -6,16 +6,15 @@ import { Pool } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { PostgresDatabase } from './engines/postgres-database.ts';
 import { havePostgres } from './engines/postgres-server.ts';
-import { saveProgram } from './engines/server-tools.ts';
+import { documentedPrograms, saveProgram } from './engines/server-tools.ts';
 import { until } from './server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
-const programs = [
-  ...readFileSync(join(root, 'docs/jobs.md'), 'utf8').matchAll(/^```typescript\n(.*?)^```/gms),
-].map(([, program = '']) => program);
-const [table = ''] = /^CREATE TABLE .*$/m.exec(readFileSync(join(root, 'docs/jobs.md'), 'utf8')) ?? [];
+const [nightly, exactlyOnce] = documentedPrograms('tasks/jobs');
+const loop = documentedPrograms('reference/schedulers').find((text) => text.includes('for (let tick'));
+const [table = ''] = /^CREATE TABLE .*$/m.exec(readFileSync(join(root, 'docs/tasks/jobs.md'), 'utf8')) ?? [];
 
-describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas', () => {
+describe.skipIf(!havePostgres())('the jobs of the docs, each on three replicas', () => {
   const database = new PostgresDatabase();
   const replicas: ChildProcess[] = [];
   const folder = mkdtempSync(join(root, 'test', '.snippets-'));
@@ -41,16 +40,13 @@ describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas',
    */
   function start(program = ''): string[] {
     const file = join(folder, `${replicas.length}.js`);
-    const text = program
-      .replace('postgres://localhost/app', address)
-      .replace('0 3 * * *', '* * * * * *')
-      .replace('everyMs = 2000', 'everyMs = 500');
-    expect(text).toContain(address);
+    const text = program.replace('0 3 * * *', '* * * * * *').replace('everyMs = 2000', 'everyMs = 500');
     expect(text).toMatch(/\* \* \* \* \* \*|everyMs = 500/);
     saveProgram(file, text);
     const lines: string[] = [];
+    const env = { ...process.env, DATABASE_URL: address, PAWL_DB: address };
     for (const _ of [1, 2, 3]) {
-      const replica = spawn(process.execPath, ['--conditions=pawl-source', file], { stdio: 'pipe' });
+      const replica = spawn(process.execPath, ['--conditions=pawl-source', file], { env });
       replica.stdout.on('data', (said) => lines.push(...String(said).trim().split('\n')));
       replicas.push(replica);
     }
@@ -58,7 +54,7 @@ describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas',
   }
 
   it('J1: one replica runs each tick', async () => {
-    const lines = start(programs[0]);
+    const lines = start(nightly);
     const ticks = () => Map.groupBy(lines, (line) => line.slice(0, 'YYYY-MM-DDThh:mm:ss.sssZ'.length));
     // Wait for two ticks for which all three replicas have asked.
     await until(() => [...ticks().values()].filter((said) => said.length === 3).length > 1);
@@ -70,7 +66,7 @@ describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas',
   });
 
   it('J1: a loop without node-cron runs each tick once', async () => {
-    const lines = start(programs[1]);
+    const lines = start(loop);
     await until(() => lines.length > 6);
     expect(new Set(lines).size).toBe(lines.length);
     for (const line of lines) expect(line).toMatch(/\.[05]00Z$/);
@@ -78,7 +74,7 @@ describe.skipIf(!havePostgres())('docs/jobs.md, each program on three replicas',
 
   it('J1: each tick takes effect once', async () => {
     await pool.query(`${table} CREATE TABLE account (balance int); INSERT INTO account VALUES (0)`);
-    start(programs[2]);
+    start(exactlyOnce);
     const look = 'SELECT balance, (SELECT count(*)::int FROM interest_paid) AS ticks FROM account';
     await until(async () => (await pool.query(look)).rows[0].ticks > 2);
     const [{ balance, ticks }] = (await pool.query(look)).rows;

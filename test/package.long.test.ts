@@ -235,7 +235,7 @@ describe('the README, followed in an empty project', () => {
         ([, target = '']) => join(page, '..', target),
       ),
     );
-    expect(links).toContain('docs/recipes.md');
+    expect(links).toContain('docs/tasks/entity.md');
     expect(links.filter((target) => !existsSync(join(installed, target)))).toEqual([]);
   });
 });

@@ -66,7 +66,10 @@ function compile(cwd: string, program: string): void {
 
 /** The example for this package, with a schedule of two seconds. */
 function example(name: string): string {
-  const program = documentedPrograms('schedulers').find((text) => text.includes(`from '${name}'`)) ?? '';
+  const program =
+    ['reference/schedulers', 'deploy/nest']
+      .flatMap(documentedPrograms)
+      .find((text) => text.includes(`from '${name}'`)) ?? '';
   expect(program).toContain('0 3 * * *');
   return program.replace('0 3 * * *', '*/2 * * * * *').replace('86_400_000', String(EVERY_MS));
 }
@@ -99,7 +102,7 @@ async function expectEachTickOnce(cwd: string, count: number): Promise<ChildProc
   return replicas;
 }
 
-describe('docs/schedulers.md', { timeout: 600_000 }, () => {
+describe('the schedulers of the docs', { timeout: 600_000 }, () => {
   it('J1: three Nest replicas run each of 30 ticks of a @Cron once, and end on SIGTERM', async () => {
     const cwd = project('nest-12', 'module');
     compile(cwd, example('pawl/nest'));
@@ -123,22 +126,23 @@ describe('docs/schedulers.md', { timeout: 600_000 }, () => {
   });
 
   it.skipIf(!haveRedis())(
-    'J1: BullMQ workers run each tick once, although each job is delivered twice',
+    'J1: BullMQ workers skip no job, also of a second schedule with the same name',
     async () => {
       const redis = new RedisServer();
       await redis.start();
       onTestFinished(() => redis.stop());
       const cwd = project('schedulers', 'module');
+      const second =
+        "await new Queue('reports', { connection }).upsertJobScheduler('other', { pattern: '*/4 * * * * *' }, { name: 'nightly-report' });";
       const program = example('bullmq')
         .replace("host: 'localhost', port: 6379", `host: '127.0.0.1', port: ${redis.port}`)
-        .replace("* *' }", "* *' }, { opts: { attempts: 2 } }")
-        .replace('{ takeOver: true });', "$& if (job.attemptsMade === 0) throw new Error('once more');")
-        // BullMQ reports it if another worker has taken a job meanwhile. That is one more second delivery.
+        .replace("'*/2 * * * * *' });", `'2-59/4 * * * * *' }, { name: 'nightly-report' });\n${second}`)
+        // BullMQ reports it if another worker has taken a job meanwhile.
         .replace(
           /^\);$/m,
           ").on('error', (error) => /Lock mismatch|Missing lock/.test(error.message) || console.error(error));",
         );
-      expect(program).toMatch(/127\.0\.0\.1.*attempts: 2.*once more.*Lock mismatch/s);
+      expect(program).toMatch(/127\.0\.0\.1.*2-59.*'other'.*Lock mismatch/s);
       compile(cwd, program);
       await expectEachTickOnce(cwd, 4);
     },

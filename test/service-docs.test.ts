@@ -44,7 +44,10 @@ describe('docs/service.md', () => {
   });
 
   it.skipIf(!haveProgram('curl'))('a lock with curl and renewals', async () => {
-    const said = await play('sh', ['-ec', snippet('bash', page, 1)]);
+    const said = await play('sh', [
+      '-ec',
+      snippet('bash', readFileSync(join(root, 'docs/reference/http.md'), 'utf8')),
+    ]);
     expect(said).toMatch(/^granted with token \d+\n\{"alive":true,/);
     expect(said).toContain('{"released":true}');
     expect(said).toMatch(/\{"closed":true\}\s*$/);

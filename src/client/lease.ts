@@ -267,7 +267,7 @@ export class Lease extends Held {
    *
    * In `work`, read the data that your writes depend on. Earlier holders of the lock cannot change this data any more.
    *
-   * @param db a client of a driver or ORM, see docs/libraries.md. The same database stores the tokens.
+   * @param db a client of a driver or ORM, see docs/reference/libraries.md. The same database stores the tokens.
    * @param work gets the library's own transaction and must use it. If `work` throws an error, everything is rolled back. For a
    *   synchronous client of SQLite, `work` must be synchronous. For Redis, `work` reads data and returns a list of commands. Redis
    *   then checks the token again and runs the commands, all in one step.

@@ -78,8 +78,8 @@ describe('pawl serve --trace', () => {
     expect(opened.traceId).not.toBe(TRACE);
   });
 
-  it('works as docs/service.md shows it', async () => {
-    const page = readFileSync(new URL('../../docs/service.md', import.meta.url), 'utf8');
+  it('works as docs/reference/http.md shows it', async () => {
+    const page = readFileSync(new URL('../../docs/reference/http.md', import.meta.url), 'utf8');
     writeFileSync(join(project, 'tracing.mjs'), /^```js\n(.*?)^```/ms.exec(page)?.[1] ?? '');
     const [, variable = ''] = /^(NODE_OPTIONS=\S+) npx pawl serve --trace$/m.exec(page) ?? [];
     const { server, url } = await serve(variable);

@@ -24,7 +24,7 @@ describe.skipIf(!haveMongodb())('with only MongoDB', { timeout: 120_000 }, () =>
 
   it('S7: the invoice program runs and ends, and is refused after it was stopped', async () => {
     const { address, database } = mongo.newStore();
-    const program = documentedPrograms('engines').find((text) => text.includes("from 'mongodb'"));
+    const program = documentedPrograms('databases/mongodb').find((text) => text.includes("from 'mongodb'"));
     const folder = mkdtempSync(join(import.meta.dirname, '..', '.snippets-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const stopping = program

@@ -11,7 +11,9 @@ import { ask, MYSQL_SERVERS } from './mysql-fixture.ts';
 import { documentedPrograms, runProgram, saveProgram } from './server-tools.ts';
 
 const bench = new Bench();
-const invoiceProgram = documentedPrograms('engines').find((text) => text.includes("from 'mysql2/promise'"));
+const invoiceProgram = documentedPrograms('databases/mysql').find((text) =>
+  text.includes("from 'mysql2/promise'"),
+);
 
 describe.each(MYSQL_SERVERS)('with only $kind', { timeout: 120_000 }, ({ Server }) => {
   const server = new Server();

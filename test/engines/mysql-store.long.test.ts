@@ -380,7 +380,7 @@ describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Serv
       const client = `mysql://app:p%40ss@127.0.0.1:${server.port}/shop`;
       await expect(store.open({ client })).rejects.toThrow(/pawl migrate/);
       await store.open({ client: server.address.replace('test', 'shop') });
-      const grants = readFileSync(new URL('../../docs/engines.md', import.meta.url), 'utf8').match(
+      const grants = readFileSync(new URL('../../docs/databases/mysql.md', import.meta.url), 'utf8').match(
         /^GRANT .* ON shop\..*(?=;)/gm,
       );
       await mysql.ask(...grants.map((grant) => `${grant}@localhost`));

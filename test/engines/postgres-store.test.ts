@@ -120,7 +120,7 @@ describe.skipIf(!havePostgres())('a store in Postgres', () => {
     const refusal = { code: 'PAWL_STORE_UNUSABLE', message: expect.stringContaining('pawl migrate') };
     await expect(store.open(undefined, pool)).rejects.toMatchObject(refusal);
     await store.open();
-    const page = readFileSync(new URL('../../docs/engines.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/databases/postgres.md', import.meta.url), 'utf8');
     const [, documented = ''] = /^```sql\n(GRANT .*?)^```/ms.exec(page) ?? [];
     await admin.query(documented.replaceAll('TO app', `TO ${user}`));
     const engine = await store.open(undefined, pool);

@@ -48,7 +48,7 @@ describe.skipIf(!haveRedis())('faults of Redis', () => {
 
   it('the documented rights are enough, and check() names each command that is missing, and changes nothing', async () => {
     const { admin, openAs } = await start();
-    const page = readFileSync(new URL('../../docs/engines.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/databases/redis.md', import.meta.url), 'utf8');
     const rules = /^ACL SETUSER app (.*)$/m.exec(page)[1].split(' ');
     const engine = await openAs(...rules);
     expect(await rightsOf(engine)).toEqual({ setting: 'rights complete', warning: null });

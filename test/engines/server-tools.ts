@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -57,15 +57,16 @@ export function npmInstall(folder: string, packages: readonly string[]): void {
   execFileSync('npm', ['install', ...flags, ...packages], { stdio: 'pipe' });
 }
 
-/** All TypeScript examples in those files of `docs` whose names begin with `page`. */
+/** The programs with the tag `typescript` in a page of `docs`, such as `tasks/jobs`. */
 export function documentedPrograms(page: string): string[] {
-  const pages = readdirSync(join(root, 'docs')).filter((name) => name.startsWith(page));
-  const text = pages.map((name) => readFileSync(join(root, 'docs', name), 'utf8')).join('\n');
+  const text = readFileSync(join(root, 'docs', `${page}.md`), 'utf8');
   return [...text.matchAll(/^```typescript\n(.*?)^```/gms)].map((match) => match[1] ?? '');
 }
 
+const PAGES = { engines: ['reference/stores', 'reference/redlock'], fences: ['reference/fences-by-hand'] };
+
 /**
- * Runs an example from `docs/<page>.md`: the first one that imports `pawl/<page>/<name>` or the driver `<name>`.
+ * Runs the first example of the reference that imports `pawl/<kind>/<name>`.
  *
  * @param also a text that the example must contain
  * @returns the output of the example
@@ -73,12 +74,13 @@ export function documentedPrograms(page: string): string[] {
 export function runDocumented(
   name: string,
   environment: Readonly<Record<string, string>>,
-  page = 'engines',
+  kind: keyof typeof PAGES = 'engines',
   also = '',
 ): string {
-  const isNamed = new RegExp(`from '(pawl/${page}/)?${name}'`);
-  const program = documentedPrograms(page).find((text) => isNamed.test(text) && text.includes(also));
-  if (program === undefined) throw new Error(`docs/${page}.md has no program for ${name}.`);
+  const program = PAGES[kind]
+    .flatMap(documentedPrograms)
+    .find((text) => text.includes(`from 'pawl/${kind}/${name}'`) && text.includes(also));
+  if (program === undefined) throw new Error(`The reference has no program for pawl/${kind}/${name}.`);
   return runProgram(program, environment);
 }
 

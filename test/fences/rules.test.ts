@@ -70,7 +70,10 @@ describe('the rules of a fence', () => {
   });
 
   it('S7: the maxJump of the documentation refuses no store that has often restarted, and a forged token leaves room above it', () => {
-    const documented = readFileSync(new URL('../../docs/fences.md', import.meta.url), 'utf8');
+    const documented = readFileSync(
+      new URL('../../docs/reference/fences-by-hand.md', import.meta.url),
+      'utf8',
+    );
     const [, base = '', power = ''] = /`maxJump: (\d+)n \*\* (\d+)n`/.exec(documented) ?? [];
     const maxJump = BigInt(base) ** BigInt(power);
     const restart = 2n ** 32n;

@@ -9,7 +9,6 @@ import { connect, type Lease, type Pawl } from '../../src/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
-import { runDocumented } from '../engines/server-tools.ts';
 import { twoHolders } from './two-holders.ts';
 
 const stale = expect.objectContaining({ code: 'PAWL_STALE_TOKEN' });
@@ -204,16 +203,6 @@ describe.skipIf(!havePostgres())('a transaction under a lease, in Postgres', () 
       expect(await seen).toEqual(written);
     },
   );
-
-  it('the first program of the documentation runs', async () => {
-    const env = {
-      PGHOST: '127.0.0.1',
-      PGPORT: String(database.port),
-      PGUSER: 'postgres',
-      PGDATABASE: database.name,
-    };
-    expect(runDocumented('pg', env, 'fences', 'lease.transaction')).toBe('[ { total: 151 } ]\n');
-  }, 60_000);
 
   it('keeps the tokens where it is told', async () => {
     const lease = await pawl.acquire('x');

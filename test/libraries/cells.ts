@@ -15,7 +15,7 @@ import { typeorm } from './clients/typeorm.ts';
 
 type Lacks = FenceConformanceOptions['lacks'];
 
-/** One library on one database. `docs/libraries.md` has the same table. */
+/** One library on one database. `docs/reference/libraries.md` has the same table. */
 export interface Cell {
   readonly library: string;
   readonly database: string;

@@ -13,7 +13,7 @@ import { sqlite } from './databases/sqlite.ts';
 const run = promisify(execFile);
 const here = import.meta.dirname;
 const read = (path: string) => readFileSync(join(here, path), 'utf8');
-const page = read('../../docs/libraries.md');
+const page = read('../../docs/reference/libraries.md');
 
 const folder = mkdtempSync(join(here, '.snippets-'));
 symlinkSync(join(here, 'generated/postgresql'), join(folder, 'generated'));
@@ -28,7 +28,7 @@ const examples = page.split(/^## /m).flatMap((section) =>
   }),
 );
 
-describe.concurrent('docs/libraries.md', () => {
+describe.concurrent('docs/reference/libraries.md', () => {
   it('has the cells that run, as `node test/libraries/cell-table.ts` prints them', () => {
     expect(page).toContain(cellTables().join('\n\n'));
   });

@@ -100,7 +100,9 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
   });
 
   it('the program of the document does what it says', () => {
-    const program = documentedPrograms('fences').find((text) => text.includes('documentFence(orders)'));
+    const program = documentedPrograms('reference/fences-by-hand').find((text) =>
+      text.includes('documentFence(orders)'),
+    );
     const driver = `'${import.meta.resolve('mongodb')}'`;
     const text = program.replace("'mongodb'", driver);
     expect(runProgram(text, { MONGO_URL: set.address })).toBe('total 150\n');

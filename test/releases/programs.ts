@@ -23,7 +23,9 @@ const OWN_ADDRESS =
 /** The programs in the documentation of a commit that use Pawl and need no other server than {@link Servers}, by file name. */
 export function documentedPrograms(commit: string): Map<string, string> {
   const git = (...args) => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' });
-  const pages = git('ls-tree', '-r', '--name-only', commit).match(/^(README|docs\/[\w-]+)\.md$/gm);
+  const pages = git('ls-tree', '-r', '--name-only', commit).match(
+    /^(README|docs\/((tasks|databases|deploy|reference)\/)?[\w-]+)\.md$/gm,
+  );
   const programs = new Map();
   for (const page of pages) {
     const blocks = git('show', `${commit}:${page}`).matchAll(/^```(ts|typescript|js)\n(.*?)^```/gms);
@@ -32,7 +34,10 @@ export function documentedPrograms(commit: string): Map<string, string> {
       const usesPawl = imports.some((name) => name.startsWith('pawl'));
       const hasOtherAddress = /:\/\/|process\.env|new Redis\(\)/.test(text.replace(OWN_ADDRESS, ''));
       if (!usesPawl || hasOtherAddress || !imports.every((name) => ALLOWED_IMPORT.test(name))) continue;
-      const name = page.replace(/^docs\/|\.md$/g, '').toLowerCase();
+      const name = page
+        .replace(/^docs\/|\.md$/g, '')
+        .replace('/', '-')
+        .toLowerCase();
       programs.set(`${name}-${i + 1}.${language === 'js' ? 'js' : 'ts'}`, text);
     }
   }

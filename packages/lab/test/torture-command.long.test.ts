@@ -9,8 +9,8 @@ const bench = new Bench(fileURLToPath(new URL('../bin/pawl-lab.js', import.meta.
 
 it('the first command of docs/torture.md runs', async () => {
   const page = readFileSync(new URL('../../../docs/torture.md', import.meta.url), 'utf8');
-  const [, args = ''] = /^npx pawl-lab (torture .+)$/m.exec(page) ?? [];
-  expect(await bench.start(args.split(' ')).ended).toMatchObject({ code: 0 });
+  const [, args = ''] = /^npm run torture -- (.+)$/m.exec(page) ?? [];
+  expect(await bench.start(['torture', ...args.split(' ')]).ended).toMatchObject({ code: 0 });
 });
 
 describe('what this machine has not', () => {

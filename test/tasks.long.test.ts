@@ -2,27 +2,25 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { transform } from 'esbuild';
 import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PostgresDatabase } from './engines/postgres-database.ts';
 import { havePostgres } from './engines/postgres-server.ts';
-import { npmInstall, saveProgram } from './engines/server-tools.ts';
+import { saveProgram } from './engines/server-tools.ts';
 import { until } from './server/setup.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
-const page = readFileSync(join(root, 'docs/recipes.md'), 'utf8');
 
-/** The program or the commands under a heading of docs/recipes.md. */
-function recipe(heading: string): string {
-  const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
-  const [, text] = /^```(?:typescript|bash)\n(.*?)^```/ms.exec(section ?? '') ?? [];
-  if (text === undefined) throw new Error(`docs/recipes.md has no program for "${heading}".`);
+/** The first program or script of a page of the docs. */
+function recipe(page: string): string {
+  const [, text] =
+    /^```(?:typescript|bash)\n(.*?)^```/ms.exec(readFileSync(join(root, `docs/${page}.md`), 'utf8')) ?? [];
+  if (text === undefined) throw new Error(`docs/${page}.md has no program.`);
   return text;
 }
 
-describe.skipIf(!havePostgres())('docs/recipes.md', () => {
+describe.skipIf(!havePostgres())('the programs of the tasks', () => {
   const database = new PostgresDatabase();
   const started: Started[] = [];
   let folder: string;
@@ -38,8 +36,7 @@ describe.skipIf(!havePostgres())('docs/recipes.md', () => {
     pool = new Pool({ connectionString: address });
     pawl = await connect(pool);
     await pool.query('CREATE TABLE invoice (id int PRIMARY KEY, total int)');
-    // The row with the id 42 is for the first program.
-    await pool.query('INSERT INTO invoice VALUES (1, 350), (43, 350)');
+    await pool.query('INSERT INTO invoice VALUES (1, 350), (42, 0)');
   });
   afterAll(async () => {
     for (const { child } of started) child.kill('SIGKILL');
@@ -60,7 +57,7 @@ describe.skipIf(!havePostgres())('docs/recipes.md', () => {
   const options = () => ({ cwd: folder, env: environment, stdio: 'pipe' }) as const;
 
   it('an invoice: a process that was stopped for too long writes nothing, then begins again', async () => {
-    const program = recipe('An invoice on Postgres');
+    const program = recipe('tasks/entity');
     const late = start(program);
     await until(() => late.said.includes('counting'));
     late.child.kill('SIGSTOP');
@@ -81,10 +78,7 @@ describe.skipIf(!havePostgres())('docs/recipes.md', () => {
 
   it('a leader hands over on SIGTERM, and a candidate just ends', async () => {
     // With this long TTL, no lease can expire during the test. So the lock becomes free only if the leader releases it.
-    const program = recipe('A leader that hands over').replace(
-      '{ signal: stop',
-      '{ ttlMs: 600_000, signal: stop',
-    );
+    const program = recipe('tasks/leader').replace('{ signal: stop', '{ ttlMs: 600_000, signal: stop');
     expect(program).toContain('ttlMs');
     const replicas = [1, 2, 3].map(() => start(program));
     const leaders = () => replicas.filter(({ said }) => said.includes('leading with token'));
@@ -128,8 +122,7 @@ const { Client } = require('pg');
     );
     chmodSync(join(commands, 'prisma'), 0o755);
     const PATH = [commands, join(root, 'node_modules/.bin'), process.env.PATH].join(delimiter);
-    // The shell finds the commands without `npx` too, and much faster.
-    const script = recipe('Migrations during deployment').replaceAll('npx ', '');
+    const script = recipe('tasks/migrations');
     const run = () => spawn('sh', ['-ec', script], { ...options(), env: { ...environment, PATH } });
     const replicas = [1, 2, 3].map(() => follow(run()));
     expect(await Promise.all(replicas.map((each) => each.ended()))).toEqual([0, 0, 0]);
@@ -141,25 +134,8 @@ const { Client } = require('pg');
     ]);
   });
 
-  it('a Nest application gets the locks, and closes them', async () => {
-    npmInstall(folder, [
-      '@nestjs/common@12.6.3',
-      '@nestjs/core@12.7.0',
-      'reflect-metadata@0.2.2',
-      'rxjs@7.8.2',
-    ]);
-    const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
-    const { code } = await transform(recipe('A Nest provider').replace('total(42)', 'total(43)'), {
-      loader: 'ts',
-      tsconfigRaw,
-    });
-    const app = start(code, 'nest.mjs');
-    expect(await app.ended()).toBe(0);
-    expect(app.said).toBe('total 400\n');
-  }, 300_000);
-
   it('a serverless function leaves no connection while it is frozen, and works again', async () => {
-    saveProgram(join(folder, 'handler.js'), recipe('A serverless function'));
+    saveProgram(join(folder, 'handler.js'), recipe('deploy/serverless'));
     const platform = start(
       `import { handler } from './handler.js';
 process.env.DATABASE_URL += '?application_name=function';
