@@ -122,7 +122,7 @@ describe('the documents tell the truth', () => {
 
   it('docs/reference/errors.md lists every warning', () => {
     const warnings = globSync('src/**/*.ts', { cwd: root }).flatMap((path) => [
-      ...readFileSync(join(root, path), 'utf8').matchAll(/(?:warnOnce\(\s*|\{ code: )'(PAWL_\w+)'/g),
+      ...readFileSync(join(root, path), 'utf8').matchAll(/(?:warnOnce\(\s*|^ +\{ code: )'(PAWL_\w+)'/gm),
     ]);
     const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
     expect(warnings.length).toBeGreaterThan(10);

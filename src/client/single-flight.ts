@@ -42,6 +42,7 @@ export interface ComputeSettings<T, L = Lease> extends FlightSettings<T> {
 
 /** `singleFlight` for a value that uses up an input, such as a refresh token. */
 export interface SingleUseSettings<T> extends FlightSettings<T> {
+  /** The input, and where its attempts are recorded. */
   readonly singleUse: SingleUse;
   /**
    * Spends the input, stores the result and the next input, and returns the value. Store them on the condition that the stored input
