@@ -1,3 +1,4 @@
+import { newRequestId } from '../../src/client/request.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';
@@ -40,6 +41,8 @@ const CLIENTS = 3;
 /** Runs one simulation. The core, nodes, clients and fences are real. Time, network and faults are simulated. */
 export async function simulate(options: RunOptions): Promise<RunResult> {
   const run = new Run(options);
+  // The first id of a process draws random bytes. If they came from the seed, the first run would differ from later ones.
+  newRequestId();
   const restore = drawIdsFrom(run.chance);
   const onRejection = (error: unknown) => run.reject(error);
   process.on('unhandledRejection', onRejection);

@@ -112,6 +112,9 @@ export class WatchedStore extends MemoryStore {
   /** Loses all writes since the snapshot. @returns how many releases were lost. */
   rollBack(snapshot: StoreSnapshot, nowMs: number): number {
     this.expire(nowMs);
+    // First, because a renewal that is lost now has kept its locks closed until now.
+    for (const key of this.#places.keys())
+      if (key.startsWith('lock/')) this.#noteClosed(key, undefined, 0n, nowMs);
     for (const id of this.snapshot().sessions.keys()) {
       this.#excused.set(id, Math.max(this.#closed.endOf(id), this.#excusedUntil(id)));
       this.#closed.endsAt(id, nowMs);
@@ -205,8 +208,6 @@ export class WatchedStore extends MemoryStore {
       of.isShaken = true;
       if (after.get(of) !== seats) of.untilMs = nowMs;
     }
-    for (const key of this.#places.keys())
-      if (key.startsWith('lock/')) this.#noteClosed(key, undefined, 0n, nowMs);
     this.#places.clear();
     for (const { key, value, version } of entries) {
       const places = (restored.get(key) ?? []).map(({ of, grant }) => {
