@@ -30,7 +30,7 @@ describe.skipIf(!havePostgres())('a store in Postgres that went back or lost par
 
   async function expectAtTheClock({ admin, schema }, engine) {
     await engine.openSession('s', 60_000);
-    for (const write of [put('a'), create(`b${Math.random()}`)]) {
+    for (const write of [create(`b${Math.random()}`), put('a')]) {
       await admin.query(`SELECT setval('${schema}.version', 5)`);
       const least = tokenAt(Date.now() - 1);
       const version = await mustCommit(engine, write);

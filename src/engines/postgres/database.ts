@@ -121,19 +121,20 @@ export class Database {
   }
 
   /** Calls the SQL function `short_commit`. It always writes, and decides on the flush itself, so it needs no precondition. */
-  async shortCommit(values: readonly unknown[], hasPuts: boolean): Promise<string | null> {
+  async shortCommit([alive, ...rest]: readonly unknown[], hasPuts: boolean): Promise<string | null> {
     const call = `SELECT ${this.#name('short_commit')}($1, $2, $3, $4) AS answer`;
-    const text = () => {
-      if (this.#revision < 1)
-        return 'SELECT $1::text[], $2::bytea[], $3::bigint[], $4::bytea[], NULL AS answer';
-      return hasPuts ? `${call} WHERE ${this.#keepsUp()}` : call;
-    };
-    const [row] = await this.#ask<{ answer: string | null }>(this.#onPool, {
-      text,
-      values,
-      showsDamage: isEmpty,
-    });
-    return row?.answer ?? null;
+    const isRevised = this.#revision >= 2;
+    const text =
+      hasPuts && !isRevised ? `${call} WHERE ${keptUpBy(this.#name('raise'), this.#schema)}` : call;
+    const values = [isRevised ? [alive, null].flat() : alive, ...rest];
+    try {
+      const [row] = await this.#retrying(() => select<{ answer: string | null }>(this.#onPool, text, values));
+      return row?.answer ?? null;
+    } catch (error) {
+      // The general function meets the same damage, and has it repaired.
+      if (isDamage(error)) return null;
+      throw toPawlError(error);
+    }
   }
 
   /** Opens or renews a session. @param announcement a channel and a payload to notify in the same round trip. */

@@ -31,7 +31,7 @@ export function postgresFindings(settings: ReadonlyMap<string, string>): readonl
 /** Asks Postgres whether the engine's account has each right that it needs. */
 export async function rightsFinding(database: Database, schema: string): Promise<Finding> {
   const rows = await database.select<{ missing: string }>(
-    `SELECT privilege || ' ON ' || $1 || '.' || name AS missing
+    `SELECT missing FROM (SELECT privilege || ' ON ' || $1 || '.' || name AS missing
      FROM (VALUES ('entry', $2::text[]), ('session', $2), ('meta', '{SELECT,UPDATE}')) AS needed (name, privileges), unnest(privileges) AS privilege
      WHERE NOT has_table_privilege($1 || '.' || name, privilege)
      UNION ALL
@@ -39,7 +39,7 @@ export async function rightsFinding(database: Database, schema: string): Promise
      WHERE NOT has_sequence_privilege($1 || '.version', privilege)
      UNION ALL
      SELECT 'EXECUTE ON FUNCTION ' || $1 || '.' || proname FROM pg_proc
-     WHERE pronamespace = $1::regnamespace AND proname ~ '^pawl_[0-9]+_' AND NOT has_function_privilege(oid, 'EXECUTE')`,
+     WHERE pronamespace = $1::regnamespace AND proname ~ '^pawl_[0-9]+_' AND NOT has_function_privilege(oid, 'EXECUTE')) AS rights`,
     [schema, ['SELECT', 'INSERT', 'UPDATE', 'DELETE']],
   );
   if (rows.length === 0) return { setting: 'rights complete', warning: null };

@@ -16,6 +16,8 @@ const MOST_KEYS = 128;
  * that must have the versions `expected`. The keys are sorted, so it locks rows in the same order as the other functions.
  *
  * It returns the version, or the numbers of the keys that differ as `{1,2}`, or NULL if `commit` must decide.
+ *
+ * It ignores a NULL in `alive`, for which the function of revision 1 returns NULL. So a caller can insist on revision 2 at no cost.
  */
 export function shortCommitFunction(schema: string, format: number): string {
   return `
@@ -31,6 +33,7 @@ BEGIN
   IF NOT ${SEES_THE_LATEST} THEN
     RETURN NULL;
   END IF;
+  alive := array_remove(alive, NULL);
   IF new_values IS NULL THEN
     matching := ARRAY(
       SELECT e.key FROM ${schema}.entry e WHERE e.key = ANY (keys) AND e.version = expected[array_position(keys, e.key)]
