@@ -20,7 +20,8 @@ type Environment = Readonly<Record<string, string>>;
 
 /** A user's environment: without the settings of the npm and the Vitest that run the tests. */
 function environment(more: Environment): NodeJS.ProcessEnv {
-  const isOurs = /^(npm_(?!config_(registry|cache))|NODE_(ENV|OPTIONS|PATH|COMPILE_CACHE)$|VITEST|PAWL_)/;
+  const isOurs =
+    /^(npm_(package|lifecycle|config_(local_)?prefix)|NODE_(ENV|OPTIONS|PATH|COMPILE_CACHE)$|VITEST|PAWL_)/;
   const inherited = Object.entries(process.env).filter(([name]) => !isOurs.test(name));
   return { ...Object.fromEntries(inherited), DO_NOT_TRACK: '1', NO_COLOR: '1', ...more };
 }
