@@ -122,6 +122,12 @@ describe('the SQLite store', () => {
     expect(await use(runtime, `./${name}.db ./${name}.txt`)).toEqual(ALL_WELL);
   });
 
+  it('S2: has the same time in Deno, whose uptime has whole seconds, as in Node', async () => {
+    const bootMs = async (runtime: string) => Number((await app.run(`${runtime} boot-time.js`)).stdout);
+    const [inDeno, inNode] = await Promise.all([`${DENO} --allow-sys=osUptime`, 'node'].map(bootMs));
+    expect(Math.abs(inDeno - inNode)).toBeLessThan(250);
+  });
+
   it('refuses to open without a clock that processes share', async () => {
     await expect(use(`${DENO} ${FILES}`, './no-clock.db')).rejects.toThrow(
       /needs? a clock that all processes share.*--allow-sys=osUptime/,

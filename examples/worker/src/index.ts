@@ -16,7 +16,8 @@ export default {
 
     // A Worker cannot use the connections of another request. So each request opens and closes its own.
     const pool = new Pool({ connectionString: env.DATABASE_URL });
-    pool.on('error', (error) => console.error(`An idle connection failed: ${error.message}`));
+    // In a Worker, pg reports an error for each idle connection that `end` closes.
+    pool.on('error', () => {});
     let pawl: Pawl | undefined;
     try {
       pawl = await (env.PAWL_SERVER
