@@ -1,9 +1,27 @@
-import { type Adapter, has, unsupported } from './adapter.ts';
-import { type Sql, statements } from './postgres-js.ts';
-import type { SqlHandle, StatementGuard } from './sql.ts';
+import { type Adapter, has, type Unsupported, unsupported } from './adapter.ts';
+import { type Sql, sourceOf, statements } from './postgres-js.ts';
+import type { ConnectionSource, SqlHandle, StatementGuard } from './sql.ts';
+
+interface Options {
+  readonly adapter?: string;
+  readonly hostname: string;
+  readonly port: number;
+  readonly path?: string;
+  readonly username: string;
+  readonly password: unknown;
+  readonly database: string;
+  /** An index of {@link SSL_MODES}. Higher modes verify the server's certificate. */
+  readonly sslMode: number;
+  readonly tls?: { readonly serverName?: string };
+  readonly channelBinding?: string;
+  /** The parameters of the login: names and values, each followed by NUL. */
+  readonly query?: string;
+}
+
+const SSL_MODES = ['disable', 'prefer', 'require'];
 
 interface BunSql extends Pick<Sql, 'unsafe'> {
-  readonly options?: { readonly adapter?: string };
+  readonly options: Options;
   begin<T>(mode: string, body: (tx: BunSql) => Promise<T>): Promise<T>;
 }
 
@@ -16,15 +34,16 @@ export const bunSql: Adapter<SqlHandle> = {
     code === 'ERR_POSTGRES_SERVER_ERROR' ? { code: errno, message, detail } : undefined,
   open(sql) {
     if (typeof sql !== 'function' || !has<BunSql>(sql, 'unsafe', 'beginDistributed')) return undefined;
-    const { adapter = 'postgres' } = sql.options ?? {};
+    const { adapter = 'postgres' } = sql.options;
     if (adapter !== 'postgres')
       return unsupported(`Bun.SQL works on Postgres, not on "${adapter}". Use bun:sqlite or mysql2/promise.`);
     return {
       dialect: 'postgres',
-      owner: sql.options ?? sql,
+      owner: sql.options,
       // The result of `reserve` is a single connection.
       inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
       ...statements(sql),
+      source: () => sourceOfBun(sql.options),
       async transaction(body, guard) {
         // The result is wrapped, because `begin` would treat an array as a list of queries.
         const wrapped = async (tx: BunSql) => ({ result: await body(guarded(tx, guard), statements(tx)) });
@@ -33,6 +52,40 @@ export const bunSql: Adapter<SqlHandle> = {
     };
   },
 };
+
+function sourceOfBun(options: Options): ConnectionSource | Unsupported {
+  const { hostname, port, path, username: user, password: pass, database, sslMode, query = '' } = options;
+  const { serverName, ...tls } = options.tls ?? {};
+  if (
+    Object.values(tls)
+      .flat()
+      .some((value) => value instanceof Blob)
+  )
+    return unsupported(
+      "Pawl's own connections use pg, which cannot read Bun.file. Pass the content of the file.",
+    );
+  const isPlain = Object.keys(tls).length === 0 && (serverName ?? hostname) === hostname;
+  const verified = {
+    rejectUnauthorized: sslMode >= SSL_MODES.length,
+    ...(serverName === hostname ? {} : { servername: serverName }),
+    ...tls,
+  };
+  const ssl = (isPlain || sslMode === 0 ? SSL_MODES[sslMode] : undefined) ?? verified;
+  const connection = Object.fromEntries(
+    [...query.matchAll(/([^\0]*)\0([^\0]*)\0/g)].map(([, ...pair]) => pair),
+  );
+  return sourceOf({
+    host: [hostname],
+    port: [port],
+    path,
+    user,
+    pass,
+    database,
+    ssl,
+    connection,
+    channel_binding: options.channelBinding,
+  });
+}
 
 /** A query is lazy: one of these methods sends it. */
 const SENDING = ['then', 'catch', 'finally', 'execute', 'run'];

@@ -23,7 +23,9 @@ function layersOf(error: unknown): ErrorFields[] {
 }
 
 export function databaseError(error: unknown): DatabaseError {
-  const inner = layersOf(error).findLast(({ code }) => typeof code === 'string') ?? {};
+  // An old `mysql2` has no code for the numbers of newer servers.
+  const inner =
+    layersOf(error).findLast(({ code, errno }) => typeof code === 'string' || Number(errno) > 0) ?? {};
   const { code = '', errno, detail = '', message = '' } = inner;
   return { code: String(code), errno: Number(errno) || 0, detail: String(detail), message: String(message) };
 }

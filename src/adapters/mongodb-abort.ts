@@ -16,7 +16,12 @@ interface Counting {
 
 /** The transaction that a session has started. */
 export function transactionOf(session: MongoSession): TransactionId {
-  const { serverSession, txnNumberIncrement = 0 } = session as Counting;
+  // Older drivers keep the increment under a symbol.
+  const key = Object.getOwnPropertySymbols(session).find(
+    ({ description }) => description === 'txnNumberIncrement',
+  );
+  const { serverSession, txnNumberIncrement = key === undefined ? 0 : Number(Reflect.get(session, key)) } =
+    session as Counting;
   return { id: session.id, number: (serverSession?.txnNumber ?? 0) + txnNumberIncrement };
 }
 

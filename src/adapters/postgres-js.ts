@@ -169,7 +169,7 @@ function guarded(tx: Sql, check: (text: string) => void, fail?: (error: unknown)
 /** Who logs in, and the parameters of extensions and applications. Postgres' other parameters change queries or their results. */
 const OF_THE_LOGIN = /^(role|session_authorization)$|\./;
 
-function sourceOf(options: Options): ConnectionSource | Unsupported {
+export function sourceOf(options: Options): ConnectionSource | Unsupported {
   const { host, port, path, socket, database, user, pass: password, ssl, connection = {} } = options;
   const advice = 'Pass the address of the database, or a Pool of pg.';
   if (host.length > 1) return unsupported(`Pawl needs a client with one host. ${advice}`);

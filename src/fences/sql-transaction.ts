@@ -3,7 +3,7 @@ import { ConnectionBusy, type SqlHandle, type SqlTransaction, StatementRefused }
 import type { Checks } from './bearer.ts';
 import { Commit, type CommitSteps } from './commit.ts';
 import { FenceError, FenceUsageError, TransactionEndedError } from './errors.ts';
-import { type FenceCall, fencedAbove } from './fence-calls.ts';
+import { type FenceCall, fencedAbove, occupiedAbove } from './fence-calls.ts';
 import { withGuardRefusal } from './guard-refusal.ts';
 import { Guard, type GuardRules } from './statement-guard.ts';
 import { aroundWork, callerOf, nested, surroundings, within } from './surrounding.ts';
@@ -44,6 +44,11 @@ export async function sqlTransaction<T>(
   const shared = sharedWithOuter(handle, checks);
   if (handle.inTransaction === true) throw alreadyOpen(resource);
   if (handle.noTransaction !== undefined) throw new FenceUsageError(resource, handle.noTransaction);
+  const occupied =
+    handle.isSingle || handle.dialect === 'sqlite'
+      ? await occupiedAbove(handle.dialect, handle.owner)
+      : undefined;
+  if (occupied !== undefined) throw nested(occupied);
   const guard = new Guard(resource, handle.dialect, { ...steps, caller: () => callerOf(checks) });
   const commit = new Commit(checks, steps);
 

@@ -99,6 +99,22 @@ describe.skipIf(!haveMariadb())('what the fence in MariaDB does by itself', () =
     expect(await total()).toBe(before);
   });
 
+  it('creates its table on a server that refuses CREATE TABLE … SELECT', async () => {
+    const connection = await clientWith('connection', 'autocommit = 1');
+    const withGtids = Object.assign(new Error('Statement violates GTID consistency'), {
+      errno: 1786,
+      code: 'ER_GTID_UNSAFE_CREATE_SELECT',
+    });
+    const db = {
+      query: (text) => (/^CREATE.*SELECT/.test(text) ? Promise.reject(withGtids) : connection.query(text)),
+    };
+    await mysqlFence({ table: 'gtids' }).raise(db, 'a', 8n);
+    expect((await pool.query('SELECT token FROM gtids ORDER BY token'))[0]).toEqual([
+      { token: 0 },
+      { token: 8 },
+    ]);
+  });
+
   it('S7: a procedure that commits and begins again is noticed', async () => {
     await pool.query('CREATE PROCEDURE again() BEGIN COMMIT; START TRANSACTION; END');
     const call = mysqlFence().transaction(pool, 'a', 1n, (tx) => tx.query('CALL again()'));

@@ -76,6 +76,15 @@ describe.skipIf(!havePostgres())('what the fence in Postgres does by itself', ()
     await expect(fence.transaction(pool, 'a', 1n, () => {})).rejects.toThrow(/would wait/);
   });
 
+  it('S7: forget removes nothing if a failover has undone its lowest token', async () => {
+    const fence = postgresFence({ schema: 'failed_over' });
+    await fence.raise(pool, 'a', 5n);
+    const undo = "UPDATE failed_over.token SET token = 0 WHERE resource = ''";
+    const query = (text) => pool.query(text).finally(() => /^WITH raised/.test(text) && pool.query(undo));
+    expect(await fence.forget({ query }, 9n)).toBe(0);
+    await expect(fence.raise(pool, 'a', 4n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
+  });
+
   it('C5: a conditional write without a count of rows is unknown, and not a conflict', async () => {
     const db = pgRunner({ query: async (...args) => ({ rows: (await pool.query(...args)).rows }) });
     await expect(sqlRow(db, { table: 'entry', key: { id: 1 } }).writeIf({}, 1)).rejects.toMatchObject({

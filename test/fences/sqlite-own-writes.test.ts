@@ -60,3 +60,10 @@ it('S8: raise, forget and conditional writes wait for the disk, and leave the se
   ).toEqual([2, 2, 2]);
   expect(db.prepare('PRAGMA synchronous').get().synchronous).toBe(0);
 });
+
+it('C5: a work that commits past tx is not told that nothing was written', async () => {
+  using db = new DatabaseSync(':memory:');
+  await using pawl = await connect(memoryEngine());
+  const call = pawl.transaction('a', db, () => db.exec('CREATE TABLE kept (n); COMMIT'));
+  await expect(call).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE', outcome: 'indefinite' });
+});

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { fenceConformance } from 'pawl/testing';
-import { afterAll, describe, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
@@ -52,3 +52,25 @@ for (const { library, database, lacks } of CELLS.filter(({ isInBun }) => isInBun
     start: () => Promise.reject(new Error('Bun runs the tests.')),
   });
 }
+
+it.skipIf(!havePostgres())(
+  'S2: connect keeps the locks in the database of Bun.SQL, and never drops its TLS',
+  async () => {
+    const place = new PostgresDatabase();
+    await place.create();
+    const program = `
+    import { connect } from 'pawl';
+    const url = process.argv[1];
+    const [pawl, other] = [await connect(new Bun.SQL(url)), await connect(url)];
+    await pawl.acquire('shared');
+    const strict = await connect(new Bun.SQL(url + '?sslmode=verify-full')).catch((error) => error.message);
+    console.log(JSON.stringify([await other.tryAcquire('shared'), String(strict)]));
+    process.exit(0);`;
+    const flags = ['--no-install', '--conditions=pawl-source', '--eval', program, place.url];
+    const { stdout } = await promisify(execFile)(BUN, flags, {
+      cwd: pathOf('.'),
+      env: { ...process.env, DO_NOT_TRACK: '1' },
+    });
+    expect(JSON.parse(stdout)).toEqual([null, expect.stringMatching(/SSL|TLS|certificate/)]);
+  },
+);

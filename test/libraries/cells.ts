@@ -10,7 +10,7 @@ import { ownAdapter } from './clients/own-adapter.ts';
 import { drizzleOnPglite, kyselyOnPglite, pglite } from './clients/pglite.ts';
 import { prisma } from './clients/prisma.ts';
 import { ioredis, nodeRedis } from './clients/redis.ts';
-import { sequelize } from './clients/sequelize.ts';
+import { sequelize, sequelizeOnMariadb } from './clients/sequelize.ts';
 import { typeorm } from './clients/typeorm.ts';
 
 type Lacks = FenceConformanceOptions['lacks'];
@@ -80,6 +80,7 @@ export const CELLS: readonly Cell[] = [
   row('TypeORM', ['Postgres', 'MySQL'], typeorm),
   row('TypeORM', ['SQLite'], typeorm, { support: 'all transactions share one connection' }),
   row('Sequelize', SQL, sequelize),
+  row('Sequelize', ['MariaDB'], sequelizeOnMariadb),
   row('MikroORM', SQL, mikroOrm),
   row('MikroORM, oldest', ['Postgres', 'MySQL'], oldestMikroOrm),
   row('pg', ['Postgres'], drivers.pgPool, NO_NESTING),

@@ -101,14 +101,12 @@ export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
 }
 
 async function forget(handle: SqlHandle, table: string, below: Token): Promise<number> {
-  const floor = await impatiently(handle, table, async (sql) => {
+  await impatiently(handle, table, async (sql) => {
     await sql.change(
       `INSERT INTO ${table} (resource, token) VALUES (${FLOOR}, ${below}) ON DUPLICATE KEY UPDATE token = GREATEST(token, ${below})`,
     );
-    return sql.rows(`SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${FLOOR} FOR UPDATE`);
+    await confirmFloor(sql, table, below);
   }).catch((cause) => Promise.reject(databaseError(cause).errno === LOCKED ? busy(table, cause) : cause));
-  if ((firstToken(table, floor) ?? 0n) < below)
-    throw unreadable(table, 'the database did not confirm the lowest token');
   let forgotten = 0;
   for (let after = FLOOR; ; ) {
     const old = `SELECT HEX(resource) AS name FROM ${table} WHERE resource > ${after} AND token < ${below} ORDER BY resource LIMIT 200`;
@@ -118,14 +116,24 @@ async function forget(handle: SqlHandle, table: string, below: Token): Promise<n
     if (last === undefined) return forgotten;
     after = last;
     const remove = `DELETE FROM ${table} WHERE resource IN (${names.join(', ')}) AND token < ${below}`;
-    forgotten += await impatiently(handle, table, async (sql) =>
-      changedRows(table, await sql.change(remove)),
-    ).catch((error) => {
+    forgotten += await impatiently(handle, table, async (sql) => {
+      // A failover may have undone the write of the lowest token.
+      await confirmFloor(sql, table, below);
+      return changedRows(table, await sql.change(remove));
+    }).catch((error) => {
       // A transaction is using one of these rows, so they stay until the next call.
       if ([LOCKED, DEADLOCK].includes(databaseError(error).errno)) return 0;
       throw error;
     });
   }
+}
+
+async function confirmFloor(sql: SqlStatements, table: string, below: Token): Promise<void> {
+  const rows = await sql.rows(
+    `SELECT CAST(token AS CHAR) AS token FROM ${table} WHERE resource = ${FLOOR} LOCK IN SHARE MODE`,
+  );
+  if ((firstToken(table, rows) ?? 0n) < below)
+    throw unreadable(table, 'the database did not confirm the lowest token');
 }
 
 /** Runs statements that wait at most a second for a lock, because all checks of tokens would queue behind them. */

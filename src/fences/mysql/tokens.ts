@@ -81,6 +81,7 @@ export class MysqlTokens {
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
     const [{ resource }] = checks;
     if (handle.inTransaction === false) throw outsideTransaction(resource);
+    forgetFenceCalls(checks);
     noteFenceCall('mysql', checks);
     const isUnsure = handle.inTransaction === undefined || handle.mayHaveEnded;
     if (isUnsure && !(await isInTransaction(handle))) throw outsideTransaction(resource);

@@ -3,7 +3,7 @@ import type { OrmClient } from '../../adapters/list.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import { preparingOnce } from '../../caches.ts';
 import { FenceUsageError } from '../errors.ts';
-import { postgresHandle } from '../postgres/client.ts';
+import { DURABLY, postgresHandle } from '../postgres/client.ts';
 import { MarkerWatch } from './marker.ts';
 import { postgresStatements, prepareTable } from './postgres-table.ts';
 import {
@@ -32,8 +32,6 @@ const NO_SUCH_TABLE = '42P01';
 const NOT_ALLOWED = '42501';
 /** A statement can succeed at the next try: it has met another connection's table or row. */
 const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']);
-/** Makes the commit of the statement wait for the disk, and for the synchronous standbys. */
-const DURABLY = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN set_config('synchronous_commit', 'on', true) END`;
 
 /**
  * Creates a store for `once` in a Postgres table. The first use creates the table. All times come from the clock of the database.

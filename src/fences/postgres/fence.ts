@@ -142,10 +142,14 @@ export function postgresFence(options: PostgresFenceOptions = {}): PostgresFence
   };
 }
 
-/** Deletes a batch of old rows. It starts after the last row of the previous batch, so each row is read only once. */
+/**
+ * Deletes a batch of old rows. It starts after the last row of the previous batch, so each row is read only once. It
+ * looks at the lowest allowed token itself, because a failover may have undone the write before it.
+ */
 function forgetSome(schema: string, below: Token, after: string): string {
   return `WITH old AS (
       SELECT resource FROM ${schema}.token WHERE resource > ${textValue(after)} AND token < '${below}'
+        AND token < (SELECT token FROM ${schema}.token WHERE resource = '')
       ORDER BY resource LIMIT 5000 FOR UPDATE SKIP LOCKED
     ), gone AS (DELETE FROM ${schema}.token t USING old WHERE t.resource = old.resource)
     SELECT count(*) || ' ' || max(resource) AS batch FROM old HAVING count(*) > 0`;

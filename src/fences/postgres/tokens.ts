@@ -5,7 +5,7 @@ import { parseToken } from '../../token.ts';
 import { type Check, type Checks, type Claim, checkResource, checkRules, claimOf } from '../bearer.ts';
 import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
-import { type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
+import { answers, type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { firstText, outsideTransaction, rowsAfter, unconfirmed } from '../sql.ts';
@@ -119,7 +119,9 @@ export class PostgresTokens {
   /** Checks the tokens in a transaction that is open. An error would end it, so a block first looks whether the fence exists. */
   async fence(handle: SqlHandle, checks: Checks, inStore?: RunOutside): Promise<void> {
     if (handle.inTransaction === false) throw outsideTransaction(checks[0].resource);
-    const mark = `PERFORM pg_advisory_xact_lock(${markOf(noteFenceCall('postgres', checks))});`;
+    // A transaction of PGlite does not show its database.
+    const only = handle.isSingle && handle.inTransaction ? { isOpen: () => answers(handle) } : undefined;
+    const mark = `PERFORM pg_advisory_xact_lock(${markOf(noteFenceCall('postgres', checks, only))});`;
     await handle.surviveLoss?.(this.#idleMs(checks[0]));
     const isUnsure = handle.inTransaction === undefined || handle.mayHaveEnded;
     const run = async (check: Check): Promise<boolean> => {

@@ -2,7 +2,7 @@ import type { SyncSqliteHandle } from '../../adapters/sql.ts';
 import { type Checks, checkSynchronous } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
-import { rolledBack, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
+import { endedEarly, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
 import { endsTransaction } from '../statement-kinds.ts';
 import { inTransaction, reservation, type SqliteDatabase } from './client.ts';
 import { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
@@ -32,8 +32,9 @@ export class SyncSqliteTokens {
     this.#fence ??= sqliteFence(database, this.#options);
     const fence = this.#fence;
     const tx = handle.guarded((text) => {
-      // After some errors, SQLite has rolled back.
-      if (!working.has(database) || !inTransaction(database)) throw usedAfterEnd(resource);
+      if (!working.has(database)) throw usedAfterEnd(resource);
+      // After some errors, SQLite has rolled back. The work may also have committed, past `tx`.
+      if (!inTransaction(database)) throw endedEarly(resource);
       if (endsTransaction(text, 'sqlite')) throw wouldEnd(resource, 'sqlite');
     });
     return fence.transaction(resource, bearer, () => {
@@ -41,7 +42,7 @@ export class SyncSqliteTokens {
       working.add(database);
       try {
         const result = work(tx);
-        if (!inTransaction(database)) throw rolledBack(resource, undefined);
+        if (!inTransaction(database)) throw endedEarly(resource);
         return result;
       } finally {
         working.delete(database);

@@ -2,6 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
+import { answers, noteFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
@@ -66,8 +67,10 @@ export class SqliteTokens {
 
   /** Checks the tokens in a transaction that is open. A table that this creates is part of the transaction. */
   async fence(handle: SqlHandle, checks: Checks): Promise<void> {
-    if (handle.inTransaction !== true || (handle.mayHaveEnded && (await isIdle(handle))))
-      throw outsideTransaction(checks[0].resource);
+    if (handle.inTransaction !== true) throw outsideTransaction(checks[0].resource);
+    const isOpen = async () => (handle.mayHaveEnded ? !(await isIdle(handle)) : answers(handle));
+    noteFenceCall('sqlite', checks, { owner: handle.owner, isOpen });
+    if (handle.mayHaveEnded && !(await isOpen())) throw outsideTransaction(checks[0].resource);
     if (!this.#isPrepared) {
       // The table may be missing. The next statements report all other errors.
       await handle.change(reservation(this.#table)).catch(() => {});

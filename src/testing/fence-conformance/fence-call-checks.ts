@@ -62,6 +62,18 @@ export const fenceCallChecks: readonly FenceCheck[] = [
     },
   },
   {
+    name: 'below lease.fence, lease.transaction is refused at once, and does not wait for its caller',
+    needs: ['fenceCall'],
+    async run(trial) {
+      const [client, lease] = [await trial.client(), await trial.lease(7n)];
+      await trial.subject.raise(RESOURCE, 6n);
+      await refused('PAWL_FENCE_USAGE', () =>
+        inOwnTransaction(lease, client, () => transact(lease, client.db, (tx) => client.write(tx, 5))),
+      );
+      await trial.expectValue(0, 'The inner transaction committed alone');
+    },
+  },
+  {
     name: 'S7: outside a transaction, lease.fence throws',
     needs: ['fenceCall'],
     async run(trial) {
