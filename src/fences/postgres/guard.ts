@@ -48,9 +48,8 @@ const EVENTS = ['', '_insert', '_update', '_delete', '_truncate'];
  */
 export async function installGuard(client: PostgresClient, options: PostgresGuardOptions): Promise<void> {
   const { schema = DEFAULT_SCHEMA, lockTimeoutMs = 5000 } = options;
-  const handle = postgresHandle(schema, client);
   const triggers = await triggerStatements(client, options);
-  await prepareSchema(handle, schema);
+  await prepareSchema(postgresHandle(schema, client), schema);
   const inTime = `SET LOCAL lock_timeout = ${lockTimeoutMs}`;
   // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
   // that lock. The next statement waits for this writer.
