@@ -40,7 +40,7 @@ export async function outliveForeignMessages(
   const held = await holder.acquire('x', { ttlMs: 60_000 });
   const waiting = waiter.acquire('x', { ttlMs: 60_000, waitMs: 30_000 });
   for await (const state of holder.watch('x', { everyMs: 10 })) if (state.waiting === 1) break;
-  expect(inboxes).toHaveLength(1);
+  await expect.poll(() => inboxes).toHaveLength(1);
   for (const inbox of inboxes) for (const text of MESSAGES) await send(inbox, text);
   await held.release();
   expect((await waiting).token).toBeGreaterThan(held.token);

@@ -35,7 +35,8 @@ describe.skipIf(!have)('with a Redis server', () => {
       const [one, other] = [redisEngine({ client: connect(), prefix }), redisEngine({ client, prefix })];
       const stranger = connect();
       await outliveForeignMessages(one, other, async (inbox, text) => {
-        expect(await stranger.publish(`{${prefix}}:inbox:${inbox}`, text)).toBe(1);
+        // The waiter subscribes while it joins the queue.
+        await expect.poll(() => stranger.publish(`{${prefix}}:inbox:${inbox}`, text)).toBe(1);
       });
     }
   });
