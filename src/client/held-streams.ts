@@ -17,6 +17,7 @@ export class HeldStreams {
    */
   afterLast: ((failure: Failure) => Promise<void>) | undefined;
   readonly #lease: StreamedLease;
+  readonly #onClosed: (() => void)[] = [];
   #open = 0;
   #failure: Failure;
 
@@ -26,6 +27,11 @@ export class HeldStreams {
 
   get isOpen(): boolean {
     return this.#open > 0;
+  }
+
+  /** Calls `listener` when the last of the open streams has ended. */
+  onceClosed(listener: () => void): void {
+    this.#onClosed.push(listener);
   }
 
   /** See `Lease.holdUntilEnd`. @throws InvalidArgumentError */
@@ -56,7 +62,9 @@ export class HeldStreams {
       this.#failure ??= failure;
       if (cleanUp !== undefined) await Promise.race([cleanUp().catch(nobodyReads), lease.ended]);
       this.#open -= 1;
-      if (!this.isOpen) await this.afterLast?.(this.#failure);
+      if (this.isOpen) return;
+      for (const listener of this.#onClosed.splice(0)) listener();
+      await this.afterLast?.(this.#failure);
     };
     const stop = (error: unknown) => end({ error }, () => reader.cancel(error)).catch(nobodyReads);
     return new ReadableStream(

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../clock.ts';
+import type { Clock } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
@@ -86,10 +86,44 @@ export async function withSeveral<T>(
   const goOn = (lease: Lease) => {
     const own = leaseSetOn(lease, some);
     if (rest.length > 0) return withSeveral(call, rest, work, [...taken, own]);
-    return work(taken.length === 0 ? own : new JointLeaseSet(taken, own));
+    if (taken.length === 0) return work(own);
+    // The leases of surrounding calls may have ended while this call waited for its other locks.
+    return beginNested(taken, call.settings.maxHoldMs, () => work(new JointLeaseSet(taken, own)));
   };
-  if (surrounding !== undefined) return runWithin(call, surrounding, some, goOn);
-  return runUnder(call.scopes, await call.acquire(locks), call, goOn);
+  if (surrounding === undefined) return runUnder(call.scopes, await call.acquire(locks), call, goOn);
+  const settings = rest.length === 0 ? call.settings : { ...call.settings, maxHoldMs: undefined };
+  return runWithin({ ...call, settings }, surrounding, some, goOn);
+}
+
+/**
+ * Runs a nested work under leases of surrounding calls. Work that hangs would run beside the next nested call, so its limit ends
+ * these leases as a whole.
+ *
+ * @throws an error if a lease is lost, released or not renewed in time
+ */
+async function beginNested<T>(
+  leases: readonly (Lease | LeaseSet)[],
+  maxHoldMs: number | undefined,
+  work: () => T,
+): Promise<Awaited<T>> {
+  for (const lease of leases) {
+    lease.assertHeld();
+    lease.signal.throwIfAborted();
+  }
+  if (maxHoldMs === undefined) return await work();
+  const limits = leases
+    .map(requestOf)
+    .map((request) => ({ request, wasStreaming: request.isStreaming, limit: request.limitHold(maxHoldMs) }));
+  try {
+    return await work();
+  } finally {
+    for (const { request, wasStreaming, limit } of limits) {
+      // Reading `cutOff` notices a limit whose timer is late.
+      if (request.cutOff !== undefined) continue;
+      if (request.isStreaming && !wasStreaming) request.streams.onceClosed(() => limit.cancel());
+      else limit.cancel();
+    }
+  }
 }
 
 /** Turns a lock that is held into `{ ran: false }`. The same errors from inside the work are about other locks, and pass. */
@@ -137,15 +171,10 @@ async function runWithin<T>(
       throw new ReentrantAcquireError(name, 'to share that lease, use the same mode and permits');
   }
   const { before, leave } = scope.enter();
-  let limit: Timer | undefined;
   try {
     if (before !== undefined)
       await waitForTurn(Promise.race([before, request.ended]), first, settings, clock);
-    lease.assertHeld();
-    lease.signal.throwIfAborted();
-    // Work that hangs would run beside the next nested call, so its limit ends the whole lease.
-    if (maxHoldMs !== undefined) limit = request.limitHold(maxHoldMs);
-    const result = await scopes.run(lease, permits, work);
+    const result = await beginNested([lease], maxHoldMs, () => scopes.run(lease, permits, work));
     // Only the outer call reports that the client was closed.
     const standing = request.standing === 'closed' ? 'held' : request.standing;
     if (verdict('error' in result ? 'threw' : 'returned', standing, demand).gives === 'loss')
@@ -153,7 +182,6 @@ async function runWithin<T>(
     if ('error' in result) throw result.error;
     return result.value;
   } finally {
-    limit?.cancel();
     leave();
   }
 }

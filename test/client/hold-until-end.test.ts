@@ -113,6 +113,25 @@ describe('holdUntilEnd', () => {
     expect(await isHeld()).toBe(false);
   });
 
+  it.each([
+    ['ends the hold if nobody reads', false],
+    ['ends with its stream', true],
+  ])('L1: the maxHoldMs of a nested call %s', async (_, isRead) => {
+    const { world, pawl, body, source, isHeld } = setup();
+    source.close();
+    const outer = pawl.withLock('x', async () => {
+      const response = await pawl.withLock('x', { reentrant: true, maxHoldMs: 1000 }, (lease) =>
+        lease.holdUntilEnd(new Response(body)),
+      );
+      if (!isRead) return;
+      await response.text();
+      await sleep(world.time.clock(), 3000);
+    });
+    await world.advance(2000);
+    expect(await isHeld()).toBe(isRead);
+    await world.settle(outer);
+  });
+
   it('takes the release over from `await using`', async () => {
     const { pawl, isHeld } = setup();
     const route = async () => {

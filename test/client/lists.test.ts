@@ -133,6 +133,38 @@ describe('a list of names', () => {
     ).toBe(3);
   });
 
+  it('S2: starts no reentrant work if a surrounding lease is lost while the call waits for its other locks', async () => {
+    const world = new World();
+    const [{ pawl }, other] = [world.process(), world.process()];
+    void other.pawl.withLock('b', () => sleep(other.clock, 3000));
+    await world.advance(0);
+    let runs = 0;
+    const outer = pawl.withLock('a', { maxHoldMs: 1000 }, () =>
+      pawl.withLock(['a', 'b'], { reentrant }, () => ++runs),
+    );
+    expect(await world.failure(outer)).toMatchObject({ code: 'PAWL_LEASE_LOST', lock: 'a' });
+    await world.advance(5000);
+    expect([runs, (await pawl.inspect('b')).holders]).toEqual([0, []]);
+  });
+
+  it('L1: counts the maxHoldMs of a reentrant call from when it has all its locks', async () => {
+    const world = new World();
+    const [{ pawl, clock }, other] = [world.process(), world.process()];
+    const nested = async (workMs) => {
+      void other.pawl.withLock('b', () => sleep(other.clock, 3000));
+      await sleep(clock, 1);
+      return pawl.withLock('a', async () => {
+        await pawl.withLock(['a', 'b'], { reentrant, maxHoldMs: 1000 }, () => sleep(clock, workMs));
+        await sleep(clock, 2000);
+      });
+    };
+    await world.settle(nested(999));
+    const cut = nested(60_000).catch((error) => error.code);
+    await world.advance(4001);
+    for (const name of ['a', 'b']) expect((await pawl.inspect(name)).holders).toEqual([]);
+    expect(await world.settle(cut)).toBe('PAWL_LEASE_LOST');
+  });
+
   it('S7: checks each token in `transaction`, whose fence takes its options last', async () => {
     const { pawl } = new World().process();
     const db = new DatabaseSync(':memory:');
