@@ -179,7 +179,7 @@ export function sleep(clock: Clock, delayMs: number, options?: { keepProcess?: b
  * @throws the error of `work`
  */
 export function within<T>(
-  clock: Clock,
+  clock: Pick<Clock, 'setTimer'>,
   limitMs: number,
   work: Promise<T>,
   signal?: AbortSignal,

@@ -4,6 +4,7 @@ import { checkOptions } from '../errors/unknown-option.ts';
 import {
   AcquireAbortedError,
   AcquireTimeoutError,
+  EngineUnavailableError,
   HeldError,
   InvalidArgumentError,
   isPawlError,
@@ -19,6 +20,8 @@ import { checkSingleUse, type SingleUse, Spending } from './single-use.ts';
 const SILENCE_MS = 1000;
 /** How often a replica looks for the result of a holder that has lost its lease, in ms. */
 const POLL_MS = 100;
+/** A flight whose `read` has given no answer for this long, in ms, gets no more callers. Its connection may be dead. */
+const STALLED_MS = 5000;
 
 type Awaitable<T> = T | PromiseLike<T>;
 
@@ -74,19 +77,22 @@ export class Flights {
   async get<T>(name: string, settings: AnyFlightSettings<T>): Promise<T> {
     const checked = this.#context.check(name, lockSettingsOf(settings));
     const { clock } = this.#context;
+    const timers = quietTimers(clock);
     const { signal, waitMs = NEVER_MS } = checked;
     let untilMs: number | undefined;
     for (;;) {
       if (signal?.aborted) throw new AcquireAbortedError(name, signal.reason);
-      const leftMs = untilMs === undefined ? waitMs : Math.max(0, Math.ceil(untilMs - clock.monotonicMs()));
-      const joined = this.#flying.get(name);
+      // A wait that is used up must not become 0, which sets no limit for a queued request.
+      const leftMs = untilMs === undefined ? waitMs : Math.max(1, Math.ceil(untilMs - clock.monotonicMs()));
+      const listed = this.#flying.get(name);
+      const joined = listed?.isStalled ? undefined : listed;
       const flight = joined ?? this.#start(name, settings, checked, leftMs);
       flight.callers += 1;
       try {
-        await within(clock, NEVER_MS, flight.hasRead, signal);
+        await within(timers, NEVER_MS, flight.hasRead, signal);
         untilMs ??= clock.monotonicMs() + waitMs;
         // The flight itself ends the wait of the caller that started it, unless it computes by then.
-        const end = (await within(clock, joined ? leftMs : NEVER_MS, flight.ended, signal))?.value;
+        const end = (await within(timers, joined ? leftMs : NEVER_MS, flight.ended, signal))?.value;
         if (end === undefined && signal?.aborted) throw new AcquireAbortedError(name, signal.reason);
         if (end === undefined) throw flight.timeout(waitMs);
         if ('value' in end) return end.value as T;
@@ -99,11 +105,18 @@ export class Flights {
   }
 
   #start(name: string, settings: AnyFlightSettings<unknown>, checked: CheckedSettings, leftMs: number) {
-    const flight = new Flight(this.#context, name, settings, checked, () => this.#flying.delete(name));
+    const flight = new Flight(this.#context, name, settings, checked, () => {
+      if (this.#flying.get(name) === flight) this.#flying.delete(name);
+    });
     this.#flying.set(name, flight);
     flight.fly(leftMs);
     return flight;
   }
+}
+
+/** The lock and the user's functions keep the process running as long as they need it. So after `close()`, nothing of Pawl does. */
+function quietTimers(clock: Clock): Pick<Clock, 'setTimer'> {
+  return { setTimer: (delayMs, fire) => clock.setTimer(delayMs, fire, { keepProcess: false }) };
 }
 
 /** A timeout concerns only the caller that started the flight. The others may want to wait for longer. */
@@ -125,6 +138,7 @@ class Flight {
   #isOver = false;
   #isWorking = false;
   #mayRepeat = true;
+  #readingSinceMs = Number.POSITIVE_INFINITY;
   /** Set while another replica has spent the input, and its result is missing. */
   #awaited: OnceRunningError | undefined;
 
@@ -150,6 +164,11 @@ class Flight {
 
   get ended(): Promise<End> {
     return this.#end.promise;
+  }
+
+  /** Under the lock, `maxHoldMs` limits a `read`, and another flight could only queue behind it. */
+  get isStalled(): boolean {
+    return !this.#isWorking && this.#context.clock.monotonicMs() - this.#readingSinceMs >= STALLED_MS;
   }
 
   fly(waitMs: number): void {
@@ -195,7 +214,9 @@ class Flight {
   }
 
   async #look(): Promise<void> {
+    this.#readingSinceMs = this.#context.clock.monotonicMs();
     const value = await this.#settings.read();
+    this.#readingSinceMs = Number.POSITIVE_INFINITY;
     if (value !== undefined && value !== null) this.#finish({ value });
   }
 
@@ -226,7 +247,16 @@ class Flight {
         return this.#finish({ error: this.#awaited ?? error, isTimeout: true });
       if (!failOpen || !['PAWL_ENGINE_UNAVAILABLE', 'PAWL_OUTCOME_UNKNOWN'].includes(error.code)) throw error;
     }
-    if (!this.#isOver) await this.#work(undefined);
+    if (!this.#isOver) await this.#workWithoutLock();
+  }
+
+  async #workWithoutLock(): Promise<void> {
+    const { maxHoldMs = NEVER_MS } = this.#checked;
+    if (await within(quietTimers(this.#context.clock), maxHoldMs, this.#work(undefined))) return;
+    throw new EngineUnavailableError(
+      `The engine does not answer, so "${this.#name}" was computed without its lock. That has not ended within its maxHoldMs of ${maxHoldMs} ms, and may go on.`,
+      'indefinite',
+    );
   }
 
   async #work(lease: Lease | undefined): Promise<void> {

@@ -23,7 +23,7 @@ export interface SingleUse extends Pick<OnceOptions, 'keepMs' | 'didNothing'> {
 /** @throws InvalidArgumentError, UnknownOptionError */
 export function checkSingleUse(singleUse: SingleUse): void {
   if (typeof singleUse !== 'object')
-    throw new InvalidArgumentError('singleUse', '{ store, input }', singleUse);
+    throw new InvalidArgumentError('singleUse', '{ store, input }', withoutSecret(singleUse));
   checkOptions(singleUse, { store: 1, input: 1, runMs: 1, keepMs: 1, didNothing: 1 });
   const { store, input, runMs = 1, keepMs = 1, didNothing = input } = singleUse;
   if (!has(store, 'begin', 'finish'))

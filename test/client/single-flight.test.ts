@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { sleep } from '../../src/clock.ts';
 import { StaleTokenError } from '../../src/fences/errors.ts';
 import { memoryOnceStore } from '../../src/fences/once/index.ts';
 import { World } from './world.ts';
 
 const codeOf = (call) => call.catch((error) => error.code ?? error.message);
+const hang = () => new Promise(() => {});
 const times = (count, make) => Array.from({ length: count }, make);
 
 function cache() {
@@ -137,6 +138,52 @@ describe('singleFlight', () => {
     const calls = times(3, () => get(a, { failOpen: true }));
     expect(await world.settle(Promise.all(calls), 1500)).toEqual(times(3, () => 'load 1'));
     expect(state.loads).toBe(1);
+  });
+
+  it('with failOpen, ends a compute that hangs at maxHoldMs, so that the next call computes again', async () => {
+    const { world, get, a } = cache();
+    a.faults.unreachable = true;
+    const hung = get(a, { failOpen: true, maxHoldMs: 2000, compute: hang });
+    expect(await world.failure(hung, 3500)).toMatchObject({
+      code: 'PAWL_ENGINE_UNAVAILABLE',
+      message: expect.stringContaining('maxHoldMs'),
+    });
+    expect(await world.settle(get(a, { failOpen: true }))).toBe('load 1');
+  });
+
+  it('lets no later caller wait for a read that hangs', async () => {
+    const { world, state, get, a } = cache();
+    const stop = new AbortController();
+    const hung = codeOf(get(a, { read: hang, signal: stop.signal }));
+    await world.advance(5000);
+    const first = get(a, { compute: () => sleep(a.clock, 100).then(() => 'shared') });
+    await world.advance(10);
+    stop.abort();
+    expect(await hung).toBe('PAWL_ACQUIRE_ABORTED');
+    expect(await world.settle(Promise.all([first, get(a)]))).toEqual(['shared', 'shared']);
+    expect(state.loads).toBe(0);
+  });
+
+  it('keeps no process running after close(), although compute hangs', async () => {
+    const { world, get, a } = cache();
+    const keeping = new Set();
+    const setTimer = a.clock.setTimer.bind(a.clock);
+    vi.spyOn(a.clock, 'setTimer').mockImplementation((delayMs, fire, options) => {
+      const timer = setTimer(delayMs, () => [keeping.delete(timer), fire()], options);
+      if (options?.keepProcess !== false) keeping.add(timer);
+      return { cancel: () => [keeping.delete(timer), timer.cancel()] };
+    });
+    for (const waitMs of [undefined, undefined, 60_000]) void codeOf(get(a, { compute: hang, waitMs }));
+    await world.advance(10);
+    expect(keeping.size).toBeGreaterThan(0);
+    await world.settle(a.pawl.close());
+    expect(keeping.size).toBe(0);
+  });
+
+  it('does not show an input that was passed as singleUse', async () => {
+    const { world, get, a } = cache();
+    const { code, message } = await world.failure(get(a, { singleUse: 'secret' }));
+    expect([code, message.includes('secret')]).toEqual(['PAWL_INVALID_ARGUMENT', false]);
   });
 
   it('with failOpen, still waits for a holder', async () => {
