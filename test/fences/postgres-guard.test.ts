@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { guardReport, removeGuard } from '../../src/fences/postgres/index.ts';
+import { guardReport, postgresFence, removeGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { PREVIOUS } from '../releases/release.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
@@ -118,6 +118,31 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
         await client.query('ROLLBACK TO part');
         await expect(pay(client, 1)).rejects.toThrow(missing);
       });
+    });
+
+    it('S7: accepts fenced writes if a restore has brought it to a fence that a program had already created', async () => {
+      const schema = 'made_before_the_restore';
+      const fence = postgresFence({ schema });
+      await invoices.guard({ schema, resource: 'invoice:{id}' });
+      const { rows } = await invoices.pool.query(
+        "SELECT pg_get_triggerdef(oid) AS text FROM pg_trigger WHERE tgrelid = 'invoices'::regclass",
+      );
+      await invoices.pool.query(`DROP SCHEMA ${schema} CASCADE`);
+      await fence.migrate(invoices.pool);
+      for (const { text } of rows) await invoices.pool.query(text);
+
+      await fence.transaction(invoices.pool, 'invoice:1', 5n, (tx) => pay(tx, 1));
+      await fence.transaction(invoices.pool, 'invoice:1', 5n, (tx) => pay(tx, 1, 2));
+      await invoices.inTransaction(async (client) => {
+        await fence.fenced(client, 'invoice:1', 5n);
+        await fence.fenced(client, 'invoice:2', 6n);
+        await client.query('UPDATE invoices SET paid = paid + 1 WHERE id IN (1, 2)');
+      });
+      expect([await invoices.paid(1), await invoices.paid(2)]).toEqual([3, 1]);
+      await expect(pay(invoices.pool, 1)).rejects.toThrow(missing);
+      await expect(fence.transaction(invoices.pool, 'invoice:1', 5n, (tx) => pay(tx, 2))).rejects.toThrow(
+        missingInWork,
+      );
     });
 
     it('U3: a guard of the previous release gets the new message at the next installation, and still passes that release', async () => {

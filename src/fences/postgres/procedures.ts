@@ -9,6 +9,12 @@ export function queueOf(schema: string, resource: string): string {
   return `hashtextextended(${resource}, hashtext('${schema}'))`;
 }
 
+/** An SQL expression that adds a token to those that the guards find for a transaction. */
+export function carryToken(schema: string, transaction: string, token: string, resource: string): string {
+  return `set_config('${schema}.tokens',
+    concat(current_setting('${schema}.tokens', true), chr(30), ${transaction}, ' ', ${token}, ' ', ${resource}, chr(30)), true)`;
+}
+
 const IDLE_LIMIT = "'idle_in_transaction_session_timeout'";
 
 /** The end of a SELECT that sets the idle limit of the present transaction. A lower limit of the connection stays. */
@@ -50,8 +56,7 @@ export function limitIdleTime(ms: string | number): string {
  */
 export function procedures(schema: string): string {
   const queue = queueOf(schema, 'of_resource');
-  const carry = `set_config('${schema}.tokens',
-    concat(current_setting('${schema}.tokens', true), chr(30), txid_current(), ' ', of_token, ' ', of_resource, chr(30)), true)`;
+  const carry = carryToken(schema, 'txid_current()', 'of_token', 'of_resource');
   const refuse = `RAISE EXCEPTION USING ERRCODE = '${STALE}', DETAIL = highest::text,
         MESSAGE = format('"%s" refused token %s: it has accepted the higher token %s, so there was a later holder', of_resource, of_token, highest),
         HINT = 'Stop, and acquire the lock again.'`;

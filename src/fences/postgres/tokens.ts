@@ -15,7 +15,7 @@ import { endedEarly, rolledBack } from '../statement-guard.ts';
 import { nested } from '../surrounding.ts';
 import { block, checkSchema, checkText, DURABLY, textValue } from './client.ts';
 import type { PostgresFenceOptions } from './fence.ts';
-import { JUMP, limitIdleTime, queueOf, STALE } from './procedures.ts';
+import { carryToken, JUMP, limitIdleTime, queueOf, STALE } from './procedures.ts';
 import {
   DEFAULT_SCHEMA,
   hasFloor,
@@ -239,7 +239,10 @@ export class PostgresTokens {
     const settling = unsettled.has(resource)
       ? [`concat(pg_advisory_xact_lock(${queueOf(schema, name)}))`]
       : [];
-    const state = `concat_ws(' ', token, txid_current_if_assigned() IS NOT NULL, ${hasFloor(schema)})`;
+    // The procedures skip this until a guard is installed, but a restore brings guards without an installation.
+    const carry = carryToken(schema, 'txid_current_if_assigned()', `'${claim.token}'`, 'resource');
+    const state = `concat_ws(' ', token, txid_current_if_assigned() IS NOT NULL, ${hasFloor(schema)},
+      CASE WHEN NOT guarded THEN length(${carry}) END)`;
     return {
       resource,
       claim,
