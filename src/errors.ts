@@ -356,6 +356,6 @@ export class StoreUnusableError extends PawlError {
   readonly code = 'PAWL_STORE_UNUSABLE';
 
   constructor(where: string, detail: string, options?: ErrorOptions) {
-    super(`${where} cannot be used: ${detail}.`, options);
+    super(`${where} cannot be used: ${detail.replace(/\.$/, '')}.`, options);
   }
 }

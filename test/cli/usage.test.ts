@@ -124,6 +124,13 @@ it('every kind of failure has its exit code', () => {
   for (const [code, error] of expected) expect([error.name, exitCodeOf(error)]).toEqual([error.name, code]);
 });
 
+it("a driver's sentence in an error ends with one full stop", () => {
+  for (const detail of ['Use TLS.', 'Use TLS'])
+    expect(new StoreUnusableError('The database', detail).message).toBe(
+      'The database cannot be used: Use TLS.',
+    );
+});
+
 describe('the help', () => {
   it.each([
     ['run', '--help'],
