@@ -41,6 +41,8 @@ export interface FlightSettings<T>
 export interface ComputeSettings<T, L = Lease> extends FlightSettings<T> {
   /** Makes the value, stores it where `read` finds it, and returns it. Store it through a fence, such as `lease.transaction`. */
   readonly compute: (lease: L) => Awaitable<T>;
+  /** With this, the settings are {@link SingleUseSettings}. */
+  readonly singleUse?: undefined;
 }
 
 /** `singleFlight` for a value that uses up an input, such as a refresh token. */
@@ -54,7 +56,9 @@ export interface SingleUseSettings<T> extends FlightSettings<T> {
   readonly compute: (input: string) => Awaitable<T>;
 }
 
-export type AnyFlightSettings<T> = ComputeSettings<T, never> & { readonly singleUse?: SingleUse | undefined };
+export type AnyFlightSettings<T> = Omit<ComputeSettings<T, never>, 'singleUse'> & {
+  readonly singleUse?: SingleUse | undefined;
+};
 
 /** What flights need of their client. */
 export interface FlightContext {

@@ -68,11 +68,7 @@ export class Spending {
     compute: (input: string) => unknown,
   ): Promise<{ readonly value: unknown } | OnceRunningError | undefined> {
     if (typeof input !== 'string' || input === '')
-      throw new InvalidArgumentError(
-        'input',
-        'a function that gives a non-empty string',
-        withoutSecret(input),
-      );
+      throw new InvalidArgumentError('singleUse.input()', 'a non-empty string', withoutSecret(input));
     const name = this.#name;
     const key = `${name} ${createHash('sha256').update(`${name}\0${input}`).digest('hex')}`;
     if (key === this.#spent) throw new OnceUnrecordedError(key, undefined, NOT_REPLACED);

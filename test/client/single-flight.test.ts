@@ -186,6 +186,13 @@ describe('singleFlight', () => {
     expect([code, message.includes('secret')]).toEqual(['PAWL_INVALID_ARGUMENT', false]);
   });
 
+  it('names the result of input, if an account has none', async () => {
+    const { world, get, a } = cache();
+    const singleUse = { store: memoryOnceStore(world.time.clock()), input: () => undefined };
+    const { message } = await world.failure(get(a, { singleUse }));
+    expect(message).toBe('singleUse.input() must be a non-empty string, but was undefined.');
+  });
+
   it('with failOpen, still waits for a holder', async () => {
     const { world, state, get, a, b } = cache();
     const lease = await world.settle(b.pawl.acquire('k'));

@@ -13,6 +13,12 @@ export const values: string[] = [
     compute: (input) => input.trim(),
     singleUse: { store, input: () => '' },
   }),
+  // A row of `pg` is `any`.
+  await pawl.singleFlight('a', {
+    read,
+    singleUse: { store, input: async () => JSON.parse('""') },
+    compute: (input) => input.trim(),
+  }),
   // @ts-expect-error With failOpen, there may be no lease.
   await pawl.singleFlight('a', { read, compute: (lease) => lease.name, failOpen: true }),
 ];
