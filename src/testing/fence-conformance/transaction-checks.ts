@@ -146,7 +146,8 @@ export const transactionChecks: readonly FenceCheck[] = [
       await Promise.race([second, wait(1500)]);
       gate.open();
       await inTime(first);
-      equal((await inTime(second)).failed, false);
+      const newest = await inTime(second);
+      ok(!newest.failed, `The newer holder failed: ${inspect(newest)}`);
       await trial.expectValue(1, 'A stale write landed');
     },
   },
