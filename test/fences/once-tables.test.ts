@@ -185,6 +185,34 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     expect([await pay(store, 2), await pay(store, 2, 'order 8')]).toEqual([1, 2]);
   });
 
+  it.each([
+    ['public comes second in the search path', { options: '-c search_path=app,public' }, {}],
+    ['the option names the view', {}, { table: 'public.pawl_once' }],
+  ])('finds its records after the view was dropped, if %s', async (_, settings, options) => {
+    const { pool, connect, open } = await inPostgres();
+    await pay(open(), 1);
+    await pool.query('CREATE SCHEMA app; DROP VIEW pawl_once');
+    expect(await pay(postgresOnceStore(connect(settings), options), 2)).toBe(1);
+  });
+
+  it('U1: a move by an administrator takes no right away, and gives none', async () => {
+    const { pool, connect, migrate, name } = await inPostgres();
+    const [owner, backup, guest] = ['owner', 'backup', 'guest'].map((role) => `${name}_${role}`);
+    await pool.query(`CREATE ROLE ${owner}; CREATE ROLE ${backup}; CREATE ROLE ${guest};
+      GRANT CREATE ON SCHEMA public TO ${owner}; ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO ${guest}`);
+    const as = (role) => connect({ options: `-c role=${role}` });
+    const app = as(owner);
+    await pay(previous.postgresOnceStore(app), 1, 'order 7', previous);
+    await app.query(`GRANT SELECT ON pawl_once TO ${backup}`);
+    await migrate();
+    // pg_dump fails as a whole if it cannot read one table.
+    expect((await as(backup).query("SELECT FROM pawl_once.pawl_once WHERE key <> ''")).rowCount).toBe(1);
+    await expect(as(guest).query('TABLE pawl_once')).rejects.toMatchObject({ code: '42501' });
+    await app.query('DROP VIEW pawl_once');
+    expect(await pay(postgresOnceStore(app), 2)).toBe(1);
+    await app.query('DROP SCHEMA pawl_once CASCADE');
+  });
+
   it('commits durably with synchronous_commit = off, and leaves the setting alone', async () => {
     const { pool, connect, migrate } = await inPostgres();
     await migrate();
