@@ -18,7 +18,7 @@ const UNGUARDED: StatementGuard = {
  * Runs Pawl's own statements in MySQL so that they are committed when this resolves, whatever the connection's `autocommit`. Use
  * it for reads too, which would leave a snapshot open. Inside the user's transaction, it commits nothing.
  *
- * @param run gets `isOwn: false` if its statements are part of the user's transaction
+ * @param run gets `isOwn: false` if its statements are part of the user's transaction. If it throws, earlier ones may stay.
  * @throws what `run` throws; WriteUnknownError if the answer to the commit is lost
  */
 export async function ownWrite<T>(
@@ -43,7 +43,8 @@ export async function ownWrite<T>(
       } catch (error) {
         // A library may replace this error with that of its rollback.
         failure = { error };
-        throw error;
+        // On a single connection, a rollback would also undo what the program has sent meanwhile.
+        if (!handle.isSingle) throw error;
       }
     }, UNGUARDED);
   } catch (error) {

@@ -53,6 +53,21 @@ describe.skipIf(!haveMariadb())('what the fence in MariaDB does by itself', () =
     total,
   });
 
+  it('U1: a refused raise undoes nothing that the program sends on the same connection meanwhile', async () => {
+    const [db, fence] = [await clientWith('connection', 'autocommit = 1'), mysqlFence({ table: 'shared' })];
+    await db.query('CREATE TABLE log (n int)');
+    await fence.raise(db, 'a', 8n);
+    let [isOver, written] = [false, 0];
+    const refused = expect(fence.raise(db, 'a', 7n))
+      .rejects.toMatchObject(stale)
+      .finally(() => {
+        isOver = true;
+      });
+    for (; !isOver; written += 1) await db.query('INSERT INTO log VALUES (1)');
+    await refused;
+    expect((await pool.query('SELECT n FROM log'))[0]).toHaveLength(written);
+  });
+
   describe.each(['pool', 'connection'])('on a %s', (kind) => {
     it.each([
       'autocommit = 0',
