@@ -49,6 +49,21 @@ describe.skipIf(!havePostgres())('what the fence in Postgres does by itself', ()
     total: async () => (await pool.query('SELECT n FROM entry')).rows[0].n,
   });
 
+  it('U1: a check before each of many writes does not fill the lock table of the server', async () => {
+    const [fence, tx] = [postgresFence({ schema: 'often' }), await poolWith({}).connect()];
+    try {
+      await fence.migrate(tx);
+      await tx.query('BEGIN');
+      for (let i = 0; i < 200; i += 1) await fence.fenced(tx, 'a', 1n);
+      const locks = await tx.query(
+        "SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()",
+      );
+      expect(locks.rowCount).toBeLessThan(50);
+    } finally {
+      tx.release(true);
+    }
+  });
+
   it('S8: raise, forget and conditional writes wait for the disk, also with synchronous_commit off', async () => {
     const [lax, fence] = [
       poolWith({ options: '-c synchronous_commit=off', max: 1 }),

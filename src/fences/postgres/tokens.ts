@@ -40,6 +40,9 @@ const NOT_THERE = new Set(['3F000', '42P01', '42883']);
 /** A setting of the transaction, in which a block leaves its answer. */
 const ANSWER = 'pawl.answer';
 const DROPPED = 'dropped';
+/** A setting of the transaction, with one character for each lock of {@link markOf}. */
+const MARKS = 'pawl.marks';
+const MOST_MARKS = 32;
 
 /**
  * The resources whose last commit got no answer, and may still be under way. Equal tokens share the fence's lock, so the next
@@ -121,7 +124,7 @@ export class PostgresTokens {
     if (handle.inTransaction === false) throw outsideTransaction(checks[0].resource);
     // A transaction of PGlite does not show its database.
     const only = handle.isSingle && handle.inTransaction ? { isOpen: () => answers(handle) } : undefined;
-    const mark = `PERFORM pg_advisory_xact_lock(${markOf(noteFenceCall('postgres', checks, only))});`;
+    const mark = marking(noteFenceCall('postgres', checks, only));
     await handle.surviveLoss?.(this.#idleMs(checks[0]));
     const isUnsure = handle.inTransaction === undefined || handle.mayHaveEnded;
     const run = async (check: Check): Promise<boolean> => {
@@ -294,6 +297,12 @@ function inBlock(steps: readonly string[]): string {
 /** An advisory lock that only the transaction of one call of `lease.fence` takes. */
 function markOf(id: string): string {
   return `hashtextextended('${id}', 0)`;
+}
+
+/** Takes the lock of {@link markOf}, but only for the first calls in a transaction, because the server's lock table is small. */
+function marking(id: string): string {
+  const marks = `concat(current_setting('${MARKS}', true))`;
+  return `IF length(${marks}) < ${MOST_MARKS} THEN PERFORM set_config('${MARKS}', concat(${marks}, 'x'), true), pg_advisory_xact_lock(${markOf(id)}); END IF;`;
 }
 
 async function isOpen(client: SqlStatements, { id, check }: FenceCall): Promise<boolean> {
