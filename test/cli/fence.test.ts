@@ -135,6 +135,17 @@ describe('pawl fence clean', () => {
     sqliteFence(db).raise('invoice:1', 8n);
   });
 
+  it('L1: with an address that has no store, it still accepts the present holder', async () => {
+    const path = bench.path('ledger.db');
+    using db = new DatabaseSync(path, { timeout: 5000 });
+    sqliteFence(db).raise('leader', 7n);
+    for (const _ of [1, 2]) {
+      const clean = await bench.run('fence', 'clean', '--db', path, '--locks', bench.path('mistyped.db'));
+      expect(clean).toMatchObject({ code: 0, stdout: expect.stringContaining('there is no store') });
+    }
+    sqliteFence(db).raise('leader', 7n);
+  });
+
   it('S7: removes what is older than every lock that is held, and refuses late writers all the same', async () => {
     const engine = await sqliteEngine({ path: bench.db });
     const pawl = open(engine);

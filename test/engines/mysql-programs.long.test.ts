@@ -59,7 +59,7 @@ describe.each(MYSQL_SERVERS)('with only $kind', { timeout: 120_000 }, ({ Server 
       stdout: expect.stringContaining('forgot 1 resource'),
     });
     await held.transaction(pool, () => {}, options);
-    expect((await bench.run('fence', 'report', ...db)).stderr).toContain('only pawl fence clean works');
+    expect(await bench.run('fence', 'report', ...db)).toMatchObject({ code: 0, stderr: '' });
   });
 });
 

@@ -1,6 +1,7 @@
 import type { Pawl } from '../../client/pawl.ts';
 import type { HolderState } from '../../protocol/service.ts';
 import type { Token } from '../../token.ts';
+import { openToRead } from '../look.ts';
 import type { Parsed } from '../options.ts';
 import { type Place, storeName, withPawl } from '../store.ts';
 import { holderText, printable } from '../text.ts';
@@ -32,6 +33,13 @@ export async function clean(database: GuardedDatabase, options: Parsed<'fence'>[
 }
 
 async function forgetTokens(database: GuardedDatabase, locks: Place): Promise<Result> {
+  // A new store starts at the clock. With its oldest token, the fence would refuse all present holders.
+  if (await lacksStore(locks)) {
+    return {
+      data: { removed: 0, below: 1n },
+      text: `The fence forgot nothing: there is no store in ${printable(storeName(locks))}. Is the address right?\n`,
+    };
+  }
   const { oldest, holding } = await withPawl(locks, async (pawl) => {
     const oldest = await pawl.oldestToken();
     return { oldest, holding: await holdingOf(pawl, oldest) };
@@ -49,6 +57,18 @@ async function forgetTokens(database: GuardedDatabase, locks: Place): Promise<Re
       `${text}The lock "${printable(name)}" holds back all newer tokens, because the fence must still accept its holder: ${holderText(holder)}. ` +
       'Run this command again after that lock has changed hands. If it is a leader, restart it, or limit its terms with maxHoldMs.\n',
   };
+}
+
+async function lacksStore({ db, server }: Place): Promise<boolean> {
+  if (server !== undefined) return false;
+  try {
+    const store = await openToRead(db);
+    await store?.close();
+    return store === undefined;
+  } catch {
+    // A store of an earlier release may open only for writing. Any other error comes again.
+    return false;
+  }
 }
 
 async function holdingOf(pawl: Pawl, token: Token): Promise<Holding | undefined> {

@@ -2,6 +2,7 @@ import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsOfAddress } from '../../engines/mysql/address.ts';
 import { guardStatements } from '../../fences/mysql/guard.ts';
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../fences/mysql/index.ts';
+import { FLOOR } from '../../fences/mysql/table.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
 
@@ -31,7 +32,7 @@ export async function withMysql<T>(
       highest: async () => {
         await fence.migrate(pool);
         const [rows] = await pool.query(
-          `SELECT CAST(COALESCE(MAX(token), 0) AS CHAR) AS highest FROM ${table} WHERE resource <> ''`,
+          `SELECT CAST(COALESCE(MAX(token), 0) AS CHAR) AS highest FROM ${table} WHERE resource <> ${FLOOR}`,
         );
         return firstToken(table, rows as { highest: string }[]) ?? 0n;
       },
