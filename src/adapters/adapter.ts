@@ -29,7 +29,7 @@ export interface Adapter<Handle> {
   unwrap?(error: ErrorFields): unknown;
   /** Matches `name code message` of the library's own errors for a connection or transaction that has ended. */
   readonly ended?: RegExp;
-  /** For a library whose objects show its version: how to read it, and the newest major version that Pawl is tested with. */
+  /** For a library whose objects show its version: how to read it, perhaps as a promise, and the newest major version that Pawl is tested with. */
   readonly version?: { of(client: unknown): unknown; readonly newestMajor: number };
 }
 

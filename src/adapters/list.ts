@@ -99,13 +99,19 @@ export function handleOf(client: unknown): Handle | Unsupported | undefined {
 }
 
 function warnOfVersion({ name, version }: Adapter<Handle>, client: unknown): void {
-  const major = Number.parseInt(String(version?.of(client)), 10);
-  if (version === undefined || !(major > version.newestMajor)) return;
-  warnOnce(
-    'PAWL_UNKNOWN_VERSION',
-    `Pawl is tested with ${name} up to version ${version.newestMajor}, and this is version ${major}. ` +
-      'Its fence may not see every statement. Upgrade Pawl, or put a guard on your tables (docs/fences.md).',
-  );
+  if (version === undefined) return;
+  const check = (found: unknown) => {
+    const major = Number.parseInt(String(found), 10);
+    if (!(major > version.newestMajor)) return;
+    warnOnce(
+      'PAWL_UNKNOWN_VERSION',
+      `Pawl is tested with ${name} up to version ${version.newestMajor}, and this is version ${major}. ` +
+        'Its fence may not see every statement. Upgrade Pawl, or put a guard on your tables (docs/fences.md).',
+    );
+  };
+  const found = version.of(client);
+  if (found instanceof Promise) found.then(check, () => {});
+  else check(found);
 }
 
 /** How an engine opens connections of its own to the database of a client. */

@@ -53,6 +53,7 @@ export interface MongoHandle {
 
 export const mongodb: Adapter<MongoHandle> = {
   name: 'mongodb',
+  version: { of: versionOf, newestMajor: 7 },
   open(object) {
     if (has<Driver>(object, 'db', 'startSession')) return driverHandle(object, true);
     if (!has(object, 'inTransaction', 'startTransaction', 'advanceClusterTime')) return undefined;
@@ -60,6 +61,12 @@ export const mongodb: Adapter<MongoHandle> = {
     return { ...driverHandle(session.client, !mayHideDatabase(session.client)), session };
   },
 };
+
+/** What the driver tells the server about itself. Since version 7, that is a promise. */
+async function versionOf(client: unknown): Promise<unknown> {
+  type Described = { options?: { metadata?: Promise<{ driver?: { version?: unknown } }> } };
+  return (await (client as Described).options?.metadata)?.driver?.version;
+}
 
 function driverHandle(client: Driver, knowsDatabase: boolean): MongoHandle {
   return {

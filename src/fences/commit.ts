@@ -31,6 +31,10 @@ export class Commit {
     this.#steps = steps;
   }
 
+  get isAnswered(): boolean {
+    return this.#state === 'answered';
+  }
+
   allow(): void {
     if (this.#state === 'early') this.#state = 'due';
   }
@@ -110,5 +114,7 @@ export function commitFailure(resource: string, error: unknown): unknown {
   if (code === '25P03' || errno === 4031) return new TransactionEndedError(resource, error);
   // From 45000 on, the numbers are those of the driver `mariadb`.
   const isAnswer = (errno > 0 && errno < 45000) || /^(\d|F0|HV|P[02W]|XX|SQLITE|ERR_SQLITE)/.test(code);
-  return isAnswer && !isConnectionError(error) ? error : new WriteUnknownError(resource, error);
+  // A proxy for MySQL passes on the numbers of its own client. The SQLSTATE means "statement completion unknown".
+  const isUnknown = (errno >= 2000 && errno < 3000 && !code.includes('SQLITE')) || code === '40003';
+  return isAnswer && !isUnknown && !isConnectionError(error) ? error : new WriteUnknownError(resource, error);
 }

@@ -13,12 +13,21 @@ const SIGNALLED = 1644;
 const IN_MYSQL =
   " If the write was fenced, run pawl fence install again: it repairs a guard after the fence's table was dropped, and warns if lease.fence cannot work.";
 
+const cameAfterCommit = new WeakSet<object>();
+
+/** Keeps {@link withGuardRefusal} from replacing the error of a hook after the commit. Pawl's would say that nothing was written. */
+export function afterCommit(error: unknown): unknown {
+  if (typeof error === 'object' && error !== null) cameAfterCommit.add(error);
+  return error;
+}
+
 /**
  * Pawl's error if a guard has refused a write of the work. Any other error stays as it is, also one of the program's own that has
  * the refusal as its cause.
  */
 export function withGuardRefusal(error: unknown, checks: Checks): unknown {
   if (error instanceof FenceError || typeof error !== 'object' || error === null) return error;
+  if (cameAfterCommit.has(error)) return error;
   const { code, errno, message } = databaseError(error);
   // The message of another error may quote the user's data.
   if (!/^(PW00[12]|SQLITE_CONSTRAINT|ERR_SQLITE_ERROR|1811$)/.test(code) && errno !== SIGNALLED) return error;

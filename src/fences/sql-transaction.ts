@@ -4,7 +4,7 @@ import type { Checks } from './bearer.ts';
 import { Commit, type CommitSteps } from './commit.ts';
 import { FenceError, FenceUsageError, TransactionEndedError } from './errors.ts';
 import { type FenceCall, fencedAbove, occupiedAbove } from './fence-calls.ts';
-import { withGuardRefusal } from './guard-refusal.ts';
+import { afterCommit, withGuardRefusal } from './guard-refusal.ts';
 import { Guard, type GuardRules } from './statement-guard.ts';
 import { aroundWork, callerOf, nested, surroundings, within } from './surrounding.ts';
 
@@ -108,8 +108,8 @@ export async function sqlTransaction<T>(
   guard.release(failure?.error);
   if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
   const result = await running;
-  if (failure !== undefined) throw withGuardRefusal(failure.error, checks);
-  return result;
+  if (failure === undefined) return result;
+  throw commit.isAnswered ? afterCommit(failure.error) : withGuardRefusal(failure.error, checks);
 }
 
 /**

@@ -1,5 +1,8 @@
 import { createServer } from 'node:http';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { MongoClient } from 'mongodb';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { handleOf } from '../../src/adapters/list.ts';
+import { commitFailure } from '../../src/fences/commit.ts';
 import { httpResource } from '../../src/fences/conditional/index.ts';
 import { dynamodbFence } from '../../src/fences/dynamodb/index.ts';
 import { nodeFence } from '../../src/fences/http/index.ts';
@@ -57,4 +60,25 @@ describe('HTTP', () => {
       await expect(write(status)).rejects.toMatchObject({ code: 'PAWL_WRITE_UNKNOWN' });
     expect([await write(307), written]).toEqual([true, [200]]);
   });
+});
+
+it.each([
+  [{ code: 'CR_SERVER_LOST', errno: 2013 }, 'PAWL_WRITE_UNKNOWN'],
+  [{ code: '40003' }, 'PAWL_WRITE_UNKNOWN'],
+  [{ code: '40001' }, '40001'],
+  [{ code: 'ER_LOCK_DEADLOCK', errno: 1213 }, 'ER_LOCK_DEADLOCK'],
+])('C5: the answer %j to a commit gives %s', (fields, code) => {
+  expect(commitFailure('a', Object.assign(new Error('failed'), fields))).toMatchObject({ code });
+});
+
+it('an unknown major version of the driver mongodb gets a warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  // It never connects.
+  const client = new MongoClient('mongodb://127.0.0.1');
+  const { driver } = await client.options.metadata;
+  expect(driver.version).toMatch(/^7\./);
+  driver.version = '99.0.0';
+  handleOf(client);
+  await expect.poll(() => warn.mock.calls[0]?.[0]).toMatch(/mongodb up to version 7.*version 99/);
 });

@@ -76,6 +76,15 @@ describe.each([
       expect(await run('afterTransactionCommit', hook)).toEqual({ error: brokerIsDown, total: 51 });
     });
 
+    it('C5: if a guard refuses a hook after the commit, no error says that nothing was written', async () => {
+      const refusal = Object.assign(
+        new Error('log is fenced and refused this INSERT: its transaction carries no token.'),
+        { code: 'PW002' },
+      );
+      const outcome = await run('afterTransactionCommit', () => Promise.reject(refusal));
+      expect(outcome).toEqual({ error: refusal, total: 50 });
+    });
+
     it('C5: what a hook writes before the rollback is rolled back', async () => {
       const hook = (query) => query(writing(51));
       expect(await run('beforeTransactionRollback', hook, fail)).toEqual({ error: brokerIsDown, total: 0 });
