@@ -85,6 +85,8 @@ describe.each(MYSQL_SERVERS)('the engine on $kind', { timeout: 90_000 }, ({ Serv
     it('S1: have rising versions across the end of a window, without a jump', async () => {
       const store = mysql.newStore();
       const engine = await store.open();
+      // Far above the clock, which would make the versions jump.
+      await engine.raiseVersion(2n ** 50n);
       let last = await mustCommit(engine, put('a', ''));
       await mysql.ask(
         `UPDATE ${store.prefix}meta SET base_count = base_count - ${WINDOW - 8}, base_version = base_version - ${WINDOW - 8}`,

@@ -291,15 +291,9 @@ describe.skipIf(!haveMysql())('guards in a MySQL without performance_schema', ()
   const db = withInvoices(server);
 
   it('S7: accept only lease.transaction, whose token ends with it, and the installation says so', async () => {
-    const { stderr } = await bench.run(
-      'fence',
-      'install',
-      '--table',
-      'invoices',
-      '--enforce',
-      '--db',
-      server.address,
-    );
+    // In a process of its own, because a process gets each warning only once.
+    const install = ['fence', 'install', '--table', 'invoices', '--enforce', '--db', server.address];
+    const { stderr } = await bench.start(install).ended;
     expect(stderr).toContain('performance_schema');
     await fence.transaction(db.pool, 'ledger', 7n, pay);
     await expect(pay(db.pool)).rejects.toThrow(noToken);
