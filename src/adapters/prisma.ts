@@ -10,6 +10,7 @@ import {
   type SqlHandle,
   type SqlStatements,
   StatementRefused,
+  UNGUARDED,
   UNWATCHED,
 } from './sql.ts';
 
@@ -57,6 +58,8 @@ interface Client {
   $transaction<T>(body: (tx: Client) => Promise<T>, options: object): Promise<T>;
 }
 
+/** Prisma's defaults are 2 s and 5 s. With these, the limits of the pool and the server decide, as for a plain statement. */
+const OWN_LIMITS = { maxWait: 120_000, timeout: 120_000 };
 const OWN_EXTENSION = 'pawl';
 const MOVED =
   'An extension of Prisma has moved a query into a transaction of its own, where the fence cannot protect it. Pass the client ' +
@@ -94,6 +97,8 @@ export const prisma: Adapter<SqlHandle> = {
       inTransaction,
       ...statements(client, dialect),
       transaction(body, guard) {
+        if (guard === UNGUARDED)
+          return client.$transaction((tx) => body(tx, statements(tx, dialect)), OWN_LIMITS);
         const $allOperations = async ({ args, query, __internalParams: given }: Operation) => {
           if (isExtended && given?.transaction?.kind === 'batch') throw new StatementRefused(MOVED);
           const raw = Array.isArray(args) ? args[0] : args;

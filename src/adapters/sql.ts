@@ -65,6 +65,15 @@ export interface StatementGuard {
   ended(): void;
 }
 
+/** For a transaction with only Pawl's own statements. The limits and hooks of the program's transactions should not apply to it. */
+export const UNGUARDED: StatementGuard = {
+  send: async (_text, send) => send(),
+  observe: (_text, sent) => sent,
+  check() {},
+  watch() {},
+  ended() {},
+};
+
 /** Runs a statement on another connection than that of a transaction. */
 export type RunOutside = (text: string) => Promise<unknown>;
 

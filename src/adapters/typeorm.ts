@@ -1,5 +1,13 @@
 import { type Adapter, has, unsupported } from './adapter.ts';
-import { dialectNamed, numbered, otherDialect, type Row, type SqlHandle, type SqlStatements } from './sql.ts';
+import {
+  dialectNamed,
+  numbered,
+  otherDialect,
+  type Row,
+  type SqlHandle,
+  type SqlStatements,
+  UNGUARDED,
+} from './sql.ts';
 
 /** A `DataSource`, `EntityManager` or `QueryRunner` of TypeORM. */
 export type TypeOrm = TypeOrmManager | { readonly manager: TypeOrmManager };
@@ -66,15 +74,17 @@ export const typeorm: Adapter<SqlHandle> = {
       owner: source,
       inTransaction: manager.queryRunner?.isTransactionActive === true,
       ...statements(manager.queryRunner),
-      // A runner of its own is released at the end, and then refuses statements.
-      transaction: (body, guard) =>
-        source.manager.transaction(...(dialect === 'postgres' ? ['READ COMMITTED'] : []), (tx) => {
+      transaction(body, guard) {
+        if (guard === UNGUARDED && pool?.dialect === dialect) return pool.transaction(body, guard);
+        // A runner of its own is released at the end, and then refuses statements.
+        return source.manager.transaction(...(dialect === 'postgres' ? ['READ COMMITTED'] : []), (tx) => {
           const runner = tx.queryRunner as Runner;
           const { query } = runner;
           const sendPast = (text: string) => query.call(runner, text, undefined, true);
           guard.watch(runner, 'query', String);
           return body(tx, { ...statements(runner), sendPast, hasHooks: true });
-        }),
+        });
+      },
       outside: (text) => statements(undefined).change(text),
       ...(pool?.source === undefined ? {} : { source: pool.source }),
     };

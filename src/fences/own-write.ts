@@ -1,18 +1,9 @@
 import { databaseError } from '../adapters/errors.ts';
-import { ConnectionBusy, type SqlHandle, type SqlStatements, type StatementGuard } from '../adapters/sql.ts';
+import { ConnectionBusy, type SqlHandle, type SqlStatements, UNGUARDED } from '../adapters/sql.ts';
 import { commitFailure } from './commit.ts';
 import { NO_SUCH_SAVEPOINT } from './mysql/client.ts';
 import { firstText, unreadable } from './sql.ts';
 import { surroundings } from './surrounding.ts';
-
-/** Pawl's own statements need no guard. */
-const UNGUARDED: StatementGuard = {
-  send: async (_text, send) => send(),
-  observe: (_text, sent) => sent,
-  check() {},
-  watch() {},
-  ended() {},
-};
 
 /**
  * Runs Pawl's own statements in MySQL so that they are committed when this resolves, whatever the connection's `autocommit`. Use

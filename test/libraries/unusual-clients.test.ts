@@ -10,10 +10,12 @@ import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
+import { mysqlOnceStore, once } from '../../src/fences/once/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { connect } from '../../src/index.ts';
 import { kysely } from './clients/kysely.ts';
 import { prisma } from './clients/prisma.ts';
+import { typeorm } from './clients/typeorm.ts';
 import { mariadb } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { setUp, warningsOf } from './set-up.ts';
@@ -149,11 +151,26 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
   });
 });
 
-describe.skipIf(!mariadb.have())('the driver mariadb', () => {
+describe.skipIf(!mariadb.have())('on MariaDB', () => {
   beforeAll(() => mariadb.start(), 600_000);
   afterAll(() => mariadb.stop());
 
-  it('is refused by name', async () => {
+  const pay = (db) => once(mysqlOnceStore(db), 'order 7', () => 'paid', { onCrash: 'refuse' });
+
+  it("U1: Prisma's limits for the program's transactions do not end the writes of once", async () => {
+    const { db } = await setUp(mariadb, prisma);
+    Object.assign(db._engineConfig.transactionOptions, { timeout: 1, maxWait: 1 });
+    expect(await pay(db)).toBe('paid');
+  });
+
+  it('U1: once calls no subscriber of TypeORM, which might call once', async () => {
+    const { db } = await setUp(mariadb, typeorm);
+    let commits = 0;
+    db.subscribers.push({ afterTransactionCommit: () => (commits += 1) });
+    expect([await pay(db), commits]).toEqual(['paid', 0]);
+  });
+
+  it('the driver mariadb is refused by name', async () => {
     const { db, pawl } = await setUp(mariadb, ({ url }) => {
       const pool = mariadbDriver.createPool(url.replace('mysql:', 'mariadb:'));
       return { db: pool, close: () => pool.end() };
