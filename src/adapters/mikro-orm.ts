@@ -11,6 +11,7 @@ import {
   type SqlStatements,
   type SqlTransaction,
   type StatementGuard,
+  UNGUARDED,
 } from './sql.ts';
 
 /** A `MikroORM`, or an `EntityManager` of it. */
@@ -35,6 +36,7 @@ interface Manager {
     /** Only before MikroORM 7. */
     getKnex?(): KnexDatabase;
     execute(text: string, values: unknown[], method: string, tx: unknown): Promise<unknown>;
+    transactional<T>(body: (tx: unknown) => Promise<T>): Promise<T>;
   };
   getContext(validate: false): Manager;
   getTransactionContext(): KyselyDatabase | KnexDatabase | undefined;
@@ -57,8 +59,11 @@ export const mikroOrm: Adapter<SqlHandle> = {
       owner: em.config,
       inTransaction: em.getTransactionContext() !== undefined,
       ...statements(em, em.getTransactionContext()),
-      transaction: (body, guard) =>
-        em.transactional(async (fork) => {
+      transaction(body, guard) {
+        // The program's events and its `disableTransactions` do not concern Pawl's own writes.
+        if (guard === UNGUARDED)
+          return em.getConnection('write').transactional((tx) => body(em, statements(em, tx)));
+        return em.transactional(async (fork) => {
           const tx = fork.getTransactionContext();
           if (tx === undefined)
             throw new Error('MikroORM began no transaction. Remove "disableTransactions".');
@@ -69,7 +74,8 @@ export const mikroOrm: Adapter<SqlHandle> = {
             hasHooks: true,
             flush: () => fork.flush(),
           });
-        }, options),
+        }, options);
+      },
       outside: (text) => statements(em, undefined).change(text),
     };
   },

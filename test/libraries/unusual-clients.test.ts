@@ -14,6 +14,7 @@ import { mysqlOnceStore, once } from '../../src/fences/once/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { connect } from '../../src/index.ts';
 import { kysely } from './clients/kysely.ts';
+import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma } from './clients/prisma.ts';
 import { typeorm } from './clients/typeorm.ts';
 import { mariadb } from './databases/mysql.ts';
@@ -169,6 +170,14 @@ describe.skipIf(!mariadb.have())('on MariaDB', () => {
     db.subscribers.push({ afterTransactionCommit: () => (commits += 1) });
     expect([await pay(db), commits]).toEqual(['paid', 0]);
   });
+
+  it.each([mikroOrm, oldestMikroOrm])(
+    'U1: once works with disableTransactions of MikroORM (%#)',
+    async (client) => {
+      const { db } = await setUp(mariadb, client);
+      expect(await pay(db.fork({ disableTransactions: true }))).toBe('paid');
+    },
+  );
 
   it('the driver mariadb is refused by name', async () => {
     const { db, pawl } = await setUp(mariadb, ({ url }) => {
