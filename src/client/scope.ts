@@ -90,10 +90,12 @@ export class Scopes {
         this.#tidyUp();
         resolve(result);
       };
-      request.onCutOff = () => {
+      const onCutOff = () => {
         end({ error: request.cutOff });
         outer?.();
       };
+      // V8 would allocate a function that is assigned in place as a long-lived object, and keep the whole call with it.
+      request.onCutOff = onCutOff;
       if (request.cutOff !== undefined) end({ error: request.cutOff });
       else void this.#runToEnd(new Scope(lease, permits, this.#current.getStore()), lease, work).then(end);
     });
