@@ -213,7 +213,12 @@ export const sessionChecks: readonly Check[] = [
       };
       let opened = await openAll(ttlMs * 4);
       // On a busy machine, the first sessions may expire before the last one is open. Then try again with a longer TTL.
-      while (opened.alive < 1000 && opened.longMs < ttlMs * 32) opened = await openAll(opened.longMs * 2);
+      while (opened.alive < 1000 && opened.longMs < ttlMs * 32) {
+        // An engine may limit its number of sessions.
+        for (let i = 0; i < 1000; i += 100)
+          await Promise.all(opened.ids.slice(i, i + 100).map((id) => engine.endSession(id)));
+        opened = await openAll(opened.longMs * 2);
+      }
       const { ids, longMs, alive } = opened;
       equal(alive, 1000);
       await subject.passTime(longMs + engine.guarantees.sweepMs + ttlMs);
