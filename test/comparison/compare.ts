@@ -24,6 +24,7 @@ const SECOND = 50;
 /** The rows of the table in docs/comparison.md. */
 export function rowsOfPage(): string[] {
   return readFileSync(PAGE, 'utf8')
+    .split('\n## ')[0]
     .split('\n')
     .filter((line) => line.startsWith('| '))
     .slice(2);
