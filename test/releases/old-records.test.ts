@@ -151,8 +151,8 @@ describe('format numbers', () => {
     onTestFinished(() => pawl.close());
     const text = await (await pawl.acquire('a')).export();
     const fields = JSON.parse(Buffer.from(text.slice('pawl1.'.length), 'base64url').toString());
-    expect(fields.revision).toBe(1);
-    const later = Buffer.from(JSON.stringify({ ...fields, revision: 2, more: true })).toString('base64url');
+    expect(fields.revision).toBe(2);
+    const later = Buffer.from(JSON.stringify({ ...fields, revision: 3, more: true })).toString('base64url');
     await expect(pawl.resume(`pawl2.${later}`)).rejects.toThrow(/upgrade Pawl/);
     expect((await pawl.resume(`pawl1.${later}`)).name).toBe('a');
   });
