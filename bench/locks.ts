@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { OpenPeer } from '../packages/lab/src/torture/peers/peer.ts';
 import type { Release } from '../test/releases/release.ts';
-import { ofEach, TODAY } from './packages.ts';
+import { ofEach } from './packages.ts';
 import { connected, resources } from './resources.ts';
 import { scaled } from './settings.ts';
 import { median, quantile } from './statistics.ts';
@@ -98,17 +98,24 @@ async function handOverMs(name: string, holder: WithLock, waiter: WithLock): Pro
 
 /** Measures how much memory of the client's process a held lock takes. Call it first, before other garbage. */
 export async function measureMemory(store: string, where: unknown): Promise<void> {
-  const pawl = await connected(TODAY, where);
   const count = scaled(HELD_LOCKS);
-  await pawl.acquire('held:first');
-  const [before, leases] = [usedBytes(), []];
-  while (leases.length < count) {
-    const some = Array.from({ length: 50 }, (_, i) => pawl.acquire(`held:${leases.length + i}`));
-    leases.push(...(await Promise.all(some)));
-  }
-  const bytes = (usedBytes() - before) / leases.length;
-  printTable(`${store}: ${leases.length} held locks`, [['memory of the client, KiB a lock', bytes / 1024]]);
-  await pawl.close();
+  // All leases stay until the end, so that the garbage of one package does not count for the next.
+  await using clients = new AsyncDisposableStack();
+  const leases = [];
+  const sizes = await ofEach(async (release) => {
+    const pawl = clients.use(await connected(release, where));
+    await pawl.acquire(`${release.name}:first`);
+    const [before, first] = [usedBytes(), leases.length];
+    while (leases.length - first < count) {
+      const some = Array.from({ length: 50 }, (_, i) => pawl.acquire(`held:${leases.length + i}`));
+      leases.push(...(await Promise.all(some)));
+    }
+    return (usedBytes() - before) / (leases.length - first) / 1024;
+  });
+  printTable(`${store}: ${count} held locks, memory of the client`, [
+    ['', 'KiB a lock'],
+    ...Object.entries(sizes),
+  ]);
 }
 
 function usedBytes(): number {
