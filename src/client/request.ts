@@ -422,6 +422,8 @@ export abstract class LockRequest {
       case 'stopWaiting':
         this.#timer?.cancel();
         this.#retries?.cancel();
+        // A held lock would keep them in memory.
+        this.#timer = this.#retries = undefined;
         break;
       case 'resolve':
         if (this.isHeld) this.#grantedAtMs = context.clock.monotonicMs();
