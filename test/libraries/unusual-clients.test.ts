@@ -100,10 +100,12 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
       'S7: after the idle limit of lease.%s, nothing more is written',
       async (call) => {
         const { default: postgresJs } = await import(from);
+        const closed = Promise.withResolvers();
+        const settings = { max: 1, onnotice() {}, onclose: closed.resolve };
         const { db, pawl, database } = await setUp(postgres, ({ url }) =>
           closing(
             new Kysely({
-              dialect: new PostgresJSDialect({ postgres: postgresJs(url, { max: 1, onnotice() {} }) }),
+              dialect: new PostgresJSDialect({ postgres: postgresJs(url, settings) }),
             }),
           ),
         );
@@ -111,6 +113,8 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
         await lease.transaction(db, setTotal(1));
         const work = async (tx) => {
           await database.raise('a', lease.token + 1n);
+          // Version 3 forgets a caller that waits for a connection while it closes.
+          await closed.promise;
           // The pool reconnects for this statement.
           await db.selectFrom('invoice').selectAll().execute();
           await setTotal(666)(tx);
