@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Tests must run nearly every branch of the code in these layers. `npm run coverage` checks this. */
-const PROVED = ['core', 'node', 'client', 'fences'].map((layer) => `src/${layer}/**`);
+const PROVED = ['core', 'node', 'leases', 'recipes', 'client', 'fences'].map((layer) => `src/${layer}/**`);
 
 const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];

@@ -1,6 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { isClockToken, tokenAt, tokenAtExpression } from '../src/clock-token.ts';
+import { isClockToken, tokenAt, tokenAtExpression } from '../src/tokens/clock-token.ts';
 
 const NOW = Date.UTC(2026, 11, 1);
 const DAY = 86_400_000;

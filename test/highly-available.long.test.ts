@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { isPawlError } from '../src/errors.ts';
+import { isPawlError } from '../src/errors/index.ts';
 import { connect } from '../src/index.ts';
 import { haveEtcd } from './engines/etcd-server.ts';
 import { endProcess, freePort, works } from './engines/server-tools.ts';

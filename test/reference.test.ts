@@ -55,7 +55,10 @@ describe('the docs name every', () => {
   });
 
   it('event of a client', () => {
-    expectIn('docs/reference/events.md', inSources('src/client/**/*.ts', /\.emit\('(\w+)'/g));
+    expectIn(
+      'docs/reference/events.md',
+      inSources('src/{client,leases,recipes}/**/*.ts', /\.emit\('(\w+)'/g),
+    );
   });
 
   it("event of a server's log", () => {

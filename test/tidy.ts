@@ -9,98 +9,58 @@ export interface SourceFile {
 const SRC = 'src/';
 const LAB = 'packages/lab/src/';
 
-/** Which other layers each layer may import, besides `builtins` and `warnings`. A layer is a folder or a file directly in `src`. */
+/** The layers that each layer may import. */
+const BASE = ['runtime', 'collections', 'objects', 'tokens'];
+
+/** Which other layers each layer may import, besides {@link BASE}. A layer is a folder in `src`, or its `index.ts`. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  builtins: [],
-  'same-class': [],
-  token: [],
-  'clock-token': ['token'],
-  'option-names': [],
-  'as-json': [],
-  errors: ['same-class', 'option-names', 'as-json'],
+  runtime: [],
+  collections: [],
+  objects: [],
+  tokens: [],
+  errors: [],
   input: ['errors'],
-  core: ['token', 'errors'],
-  'sqlite-driver': ['errors'],
-  machine: [],
-  clock: ['machine'],
-  caches: [],
-  warnings: ['caches'],
-  'transient-map': [],
-  adapters: ['clock'],
-  engines: [
-    'adapters',
-    'input',
-    'sqlite-driver',
-    'core',
-    'clock',
-    'clock-token',
-    'caches',
-    'transient-map',
-    'token',
-    'errors',
-  ],
-  protocol: ['core', 'clock', 'engines', 'token', 'errors'],
-  node: ['core', 'clock', 'caches', 'transient-map', 'engines', 'protocol', 'token', 'errors'],
-  fences: [
-    'adapters',
-    'machine',
-    'caches',
-    'clock',
-    'clock-token',
-    'same-class',
-    'sqlite-driver',
-    'token',
-    'option-names',
-    'as-json',
-  ],
+  core: ['errors'],
+  sqlite: ['errors'],
+  adapters: [],
+  engines: ['adapters', 'input', 'sqlite', 'core', 'errors'],
+  protocol: ['core', 'engines', 'errors'],
+  node: ['core', 'engines', 'protocol', 'errors'],
+  fences: ['adapters', 'sqlite'],
+  leases: ['adapters', 'input', 'core', 'engines', 'node', 'protocol', 'fences', 'errors'],
+  recipes: ['leases', 'adapters', 'core', 'protocol', 'fences', 'errors'],
   client: [
+    'recipes',
+    'leases',
     'adapters',
-    'machine',
     'input',
-    'as-json',
     'core',
-    'clock',
-    'transient-map',
     'engines',
     'node',
     'protocol',
     'fences',
-    'token',
     'errors',
   ],
-  server: [
-    'option-names',
-    'input',
-    'core',
-    'clock',
-    'caches',
-    'transient-map',
-    'engines',
-    'node',
-    'protocol',
-    'client',
-    'token',
-    'errors',
-  ],
-  nest: ['protocol', 'client', 'errors'],
-  testing: ['adapters', 'core', 'clock', 'engines', 'fences', 'client', 'token', 'errors'],
+  server: ['input', 'core', 'engines', 'node', 'protocol', 'leases', 'client', 'errors'],
+  nest: ['protocol', 'leases', 'recipes', 'client', 'errors'],
+  testing: ['adapters', 'core', 'engines', 'fences', 'leases', 'client', 'errors'],
   cli: [
     'node',
     'adapters',
     'input',
-    'sqlite-driver',
+    'sqlite',
     'core',
-    'clock',
     'engines',
     'protocol',
+    'leases',
+    'recipes',
     'client',
     'server',
     'fences',
-    'token',
     'errors',
     'index',
   ],
-  index: ['adapters', 'core', 'clock', 'engines', 'protocol', 'fences', 'client', 'token', 'errors'],
+  index: ['adapters', 'core', 'engines', 'protocol', 'fences', 'leases', 'recipes', 'client', 'errors'],
 };
 
 /** Finds forbidden imports between layers. The lab may import the package `pawl`, but none of its files directly. */
@@ -117,14 +77,14 @@ export function wrongImports({ path, text }: SourceFile): string[] {
   const wrong = [];
   for (const specifier of importsOf(text)) {
     const target = layerOf(fileAt(specifier, path));
-    if (![layer, 'builtins', 'warnings', ...allowed].includes(target))
+    if (![layer, ...BASE, ...allowed].includes(target))
       wrong.push(`${path}: ${layer} may not import ${target}`);
   }
   return wrong;
 }
 
 /** In these layers, even imports of types may not form a circle. */
-const STRICT_LAYERS = ['core', 'protocol', 'node', 'client', 'cli'];
+const STRICT_LAYERS = ['core', 'protocol', 'node', 'leases', 'recipes', 'client', 'cli'];
 
 /** Finds files of the package that import each other, directly or through other files. */
 export function importCircles(files: readonly SourceFile[]): string[] {
@@ -163,7 +123,7 @@ function fileAt(specifier: string, importer: string): string {
 
 /** In the package `pawl`, only `clock.ts` may read the time or set timers. */
 export function wrongTime({ path, text }: SourceFile): string[] {
-  if (!path.startsWith(SRC) || path === `${SRC}clock.ts`) return [];
+  if (!path.startsWith(SRC) || path === `${SRC}runtime/clock.ts`) return [];
   const uses =
     /\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b|(?<![.\w])set(?:Timeout|Interval|Immediate)\(|\bprocess\.(?:hrtime|uptime)\b|node:timers/g;
   return [...text.matchAll(uses)].map(([use]) => `${path}: uses ${use} instead of the clock it was given`);
@@ -172,14 +132,14 @@ export function wrongTime({ path, text }: SourceFile): string[] {
 /** The core must depend only on its input. So it may not use Node's modules, random numbers or the process. */
 export function wrongCore({ path, text }: SourceFile): string[] {
   if (!path.startsWith(`${SRC}core/`)) return [];
-  return [...text.matchAll(/'node:[^']*'|\bMath\.random\b|\bcrypto\b|\bprocess\./g)].map(
-    ([use]) => `${path}: the core may not use ${use}`,
-  );
+  return [
+    ...text.matchAll(/'node:[^']*'|runtime\/(?:clock|machine)|\bMath\.random\b|\bcrypto\b|\bprocess\./g),
+  ].map(([use]) => `${path}: the core may not use ${use}`);
 }
 
 /** In jest, the errors of Node come from another realm, and are no `instanceof Error`. */
 export function wrongErrorCheck({ path, text }: SourceFile): string[] {
-  const isChecked = path.startsWith(SRC) && path !== `${SRC}builtins.ts`;
+  const isChecked = path.startsWith(SRC) && path !== `${SRC}runtime/builtins.ts`;
   return isChecked && /instanceof Error\b/.test(text) ? [`${path}: use isError of builtins.ts`] : [];
 }
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { TransientMap } from '../src/transient-map.ts';
+import { TransientMap } from '../src/collections/transient-map.ts';
 import { minorCollection } from './collections.ts';
 
 describe('a transient map', () => {

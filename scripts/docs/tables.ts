@@ -3,7 +3,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { COMMANDS, type CommandSpec } from '../../src/cli/options.ts';
-import { MOST_SHARDS } from '../../src/client/shard-list.ts';
 import { MAX_HOLDERS } from '../../src/core/holders.ts';
 import { MOST_ERROR_LENGTH } from '../../src/core/jobs.ts';
 import { MAX_NAME_BYTES } from '../../src/core/names.ts';
@@ -19,10 +18,11 @@ import {
   OWNER_BYTES,
 } from '../../src/protocol/arguments.ts';
 import { MOST_AHEAD_MS } from '../../src/protocol/ticks.ts';
+import { MOST_SHARDS } from '../../src/recipes/shards/shard-list.ts';
 import { DEFAULT_LIMITS, serve } from '../../src/server/index.ts';
 import { LONGEST_GRACE_MS } from '../../src/server/options.ts';
 import { MOST_EVENTS } from '../../src/server/overview/timeline.ts';
-import { MAX_TOKEN } from '../../src/token.ts';
+import { MAX_TOKEN } from '../../src/tokens/token.ts';
 import { ROOT, textOf } from '../declarations.ts';
 import { splitDefault } from './docstring.ts';
 import { code, table } from './markdown.ts';
@@ -32,7 +32,7 @@ const number = (value: number | bigint) => value.toLocaleString('en-US');
 const days = (ms: number) => `${number(ms / 86_400_000)} days`;
 
 export function clientEvents(): string {
-  const rows = fieldsOf('client/events.ts', 'PawlEvents').map(({ name, description, node }) => {
+  const rows = fieldsOf('leases/events.ts', 'PawlEvents').map(({ name, description, node }) => {
     const fields = fieldsIn(node).map((field) => code(textOf(field.node).replace('readonly ', '')));
     return [code(name), description, fields.join(', ')];
   });

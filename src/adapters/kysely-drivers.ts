@@ -1,5 +1,5 @@
-import { systemClock } from '../clock.ts';
-import { warnOnce } from '../warnings.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { INSTALL_GUARD, type Row, UNWATCHED } from './sql.ts';
 
 /* Kysely hides its driver. Two drivers for Postgres need help when the server ends an idle transaction. */

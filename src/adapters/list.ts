@@ -1,4 +1,4 @@
-import { warnOnce } from '../warnings.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, type Unsupported, unsupported } from './adapter.ts';
 import { bunRedis } from './bun-redis.ts';
 import { bunSql } from './bun-sql.ts';

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { warnOnce } from '../warnings.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, has, type Unsupported, unsupported } from './adapter.ts';
 import {
   type ConnectionSource,

@@ -1,4 +1,4 @@
-import { warnOnce } from '../warnings.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,

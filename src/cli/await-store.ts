@@ -1,6 +1,6 @@
-import { sleep, systemClock } from '../clock.ts';
 import { type OpenedStore, openStore } from '../engines/store-address.ts';
-import { EngineUnavailableError } from '../errors.ts';
+import { EngineUnavailableError } from '../errors/index.ts';
+import { sleep, systemClock } from '../runtime/clock.ts';
 import type { LogEntry } from '../server/index.ts';
 
 /** The pause after the first attempt, in ms. Each further pause is twice as long, up to {@link LONGEST_PAUSE_MS}. */

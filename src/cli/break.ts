@@ -1,5 +1,5 @@
 import { hostname, userInfo } from 'node:os';
-import { NotHeldError } from '../errors.ts';
+import { NotHeldError } from '../errors/index.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 import { storeName, withPawl } from './store.ts';

@@ -1,5 +1,4 @@
 import { constants } from 'node:os';
-import { UnknownOptionError } from '../errors/unknown-option.ts';
 import {
   AcquireTimeoutError,
   ClosedError,
@@ -21,7 +20,8 @@ import {
   StoreVersionError,
   TtlTooShortError,
   UnauthenticatedError,
-} from '../errors.ts';
+} from '../errors/index.ts';
+import { UnknownOptionError } from '../errors/unknown-option.ts';
 import { FenceBusyError, FenceError, FenceUsageError } from '../fences/errors.ts';
 import { UsageError } from './usage-error.ts';
 

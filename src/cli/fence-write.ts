@@ -1,7 +1,7 @@
-import { isError } from '../builtins.ts';
-import { StoreUnusableError } from '../errors.ts';
+import { StoreUnusableError } from '../errors/index.ts';
 import { fileFence } from '../fences/files/index.ts';
-import { sqliteResultCode } from '../sqlite-driver.ts';
+import { isError } from '../runtime/builtins.ts';
+import { sqliteResultCode } from '../sqlite/driver.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 

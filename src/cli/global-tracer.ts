@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { PawlTracer } from '../client/tracing.ts';
-import { sleep, systemClock } from '../clock.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
+import { sleep, systemClock } from '../runtime/clock.ts';
 
 const API = '@opentelemetry/api';
 /** How long a stopping server waits until its last traces are sent, in ms. */

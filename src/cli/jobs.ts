@@ -1,6 +1,6 @@
-import { systemClock } from '../clock.ts';
 import type { EndedRun } from '../core/job-record.ts';
 import type { JobState } from '../core/jobs.ts';
+import { systemClock } from '../runtime/clock.ts';
 import { EXIT } from './exit-codes.ts';
 import { withLook } from './look.ts';
 import type { Parsed } from './options.ts';

@@ -1,4 +1,4 @@
-import { systemClock } from '../clock.ts';
+import { systemClock } from '../runtime/clock.ts';
 import { EXIT } from './exit-codes.ts';
 import { lockTable } from './lock-table.ts';
 import { withLook } from './look.ts';

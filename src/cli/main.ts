@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { isError } from '../builtins.ts';
-import { isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors/index.ts';
+import { isError } from '../runtime/builtins.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { helpText, noCommand } from './help.ts';
 import { labArguments, runLab } from './legacy/lab.ts';

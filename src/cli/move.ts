@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import { systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { NoStoreError } from '../engines/no-store.ts';
 import { holdersText } from '../errors/holder-text.ts';
-import { HeldError } from '../errors.ts';
+import { HeldError } from '../errors/index.ts';
 import { listLocks } from '../node/inspection.ts';
 import { copyJobs, storedJobs } from '../node/move-jobs.ts';
 import { PAGE } from '../node/reading.ts';
+import { systemClock } from '../runtime/clock.ts';
 import { EXIT } from './exit-codes.ts';
 import { openToRead } from './look.ts';
 import type { Parsed } from './options.ts';

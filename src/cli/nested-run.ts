@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { encodeName } from '../core/names.ts';
-import { isPawlError, type LockHolder } from '../errors.ts';
+import { isPawlError, type LockHolder } from '../errors/index.ts';
 import { UsageError } from './usage-error.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { repeat, systemClock } from '../clock.ts';
+import { repeat, systemClock } from '../runtime/clock.ts';
 
 /** How often to check whether npm's shell still runs, in ms. */
 const LOOK_EVERY_MS = 250;

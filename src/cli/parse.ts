@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { messageOf } from '../engines/failures.ts';
 import { showable } from '../errors/passwords.ts';
-import { parseToken } from '../token.ts';
+import { parseToken } from '../tokens/token.ts';
 import { isHarmlesslyEmpty, withUnits } from './legacy/arguments.ts';
 import { COMMANDS, type CommandName, type CommandSpec, type OptionSpec, type Parsed } from './options.ts';
 import { parseDuration, parseTick } from './times.ts';

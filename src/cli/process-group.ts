@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { isError, withResolvers } from '../builtins.ts';
-import { sleep, systemClock } from '../clock.ts';
 import { showable } from '../errors/passwords.ts';
+import { isError, withResolvers } from '../runtime/builtins.ts';
+import { sleep, systemClock } from '../runtime/clock.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { paintError, print } from './terminal.ts';
 import { printable } from './text.ts';

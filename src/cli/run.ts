@@ -1,8 +1,8 @@
-import type { JobInterval } from '../client/job-schedule.ts';
-import { type Lease, requestOf } from '../client/lease.ts';
-import type { TickResult } from '../client/once-per.ts';
-import { verdict } from '../client/verdict.ts';
 import { tickText } from '../core/ticks.ts';
+import { type Lease, requestOf } from '../leases/lease.ts';
+import { verdict } from '../leases/verdict.ts';
+import type { JobInterval } from '../recipes/jobs/job-schedule.ts';
+import type { TickResult } from '../recipes/jobs/once-per.ts';
 import { EXIT, exitCodeOfSignal } from './exit-codes.ts';
 import { environmentOfNested } from './nested-run.ts';
 import { watchNpmShell } from './npm-shell.ts';

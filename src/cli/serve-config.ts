@@ -1,6 +1,6 @@
 import { isObject } from '../core/record-shapes.ts';
+import { InvalidArgumentError, isPawlError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, isPawlError } from '../errors.ts';
 import { signSequencer } from '../fences/sequencer.ts';
 import { fileOf, readFileOf, refusingFile } from '../input/file.ts';
 import { readJson } from '../input/json.ts';

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { isError } from '../builtins.ts';
-import { sleep, systemClock } from '../clock.ts';
 import { messageOf } from '../engines/failures.ts';
-import { InvalidArgumentError, StoreUnusableError } from '../errors.ts';
+import { InvalidArgumentError, StoreUnusableError } from '../errors/index.ts';
+import { isError } from '../runtime/builtins.ts';
+import { sleep, systemClock } from '../runtime/clock.ts';
 import { type LogEntry, type PawlServer, serve as startServer } from '../server/index.ts';
 import { awaitStore } from './await-store.ts';
 import { EXIT } from './exit-codes.ts';

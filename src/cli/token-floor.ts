@@ -1,7 +1,7 @@
-import { StoreUnusableError } from '../errors.ts';
+import { StoreUnusableError } from '../errors/index.ts';
 import { readAddress } from '../input/address.ts';
 import { forgetBehindNotes } from '../node/refusals.ts';
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 import { EXIT } from './exit-codes.ts';
 import type { Parsed } from './options.ts';
 import { storeName, withStore } from './store.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { systemClock } from '../clock.ts';
+import { systemClock } from '../runtime/clock.ts';
 import { hashToken, type KnownToken, type Right } from '../server/index.ts';
 import { RIGHTS } from '../server/principal.ts';
 import { EXIT } from './exit-codes.ts';

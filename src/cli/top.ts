@@ -1,5 +1,5 @@
-import { type Clock, sleep, systemClock } from '../clock.ts';
 import type { LockState } from '../protocol/service.ts';
+import { type Clock, sleep, systemClock } from '../runtime/clock.ts';
 import { EXIT } from './exit-codes.ts';
 import { type LockTableOptions, lockTable } from './lock-table.ts';
 import { withLook } from './look.ts';

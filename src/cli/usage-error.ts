@@ -1,4 +1,4 @@
-import { PawlError } from '../errors.ts';
+import { PawlError } from '../errors/index.ts';
 
 /** The command line is wrong. The message says what to write. */
 export class UsageError extends PawlError {

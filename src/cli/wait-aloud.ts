@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import type { Pawl } from '../client/pawl.ts';
 import { holdersText } from '../errors/holder-text.ts';
-import type { LockHolder } from '../errors.ts';
+import type { LockHolder } from '../errors/index.ts';
 import { refuseOuterHolder, refuseUnreadable } from './nested-run.ts';
 import { print } from './terminal.ts';
 import { printable } from './text.ts';

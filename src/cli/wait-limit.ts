@@ -1,8 +1,8 @@
-import { withResolvers } from '../builtins.ts';
 import type { Pawl } from '../client/pawl.ts';
-import { OVERTIME_MS } from '../client/retries.ts';
-import { systemClock, type Timer } from '../clock.ts';
-import { AcquireTimeoutError, EngineUnavailableError } from '../errors.ts';
+import { AcquireTimeoutError, EngineUnavailableError } from '../errors/index.ts';
+import { OVERTIME_MS } from '../leases/retries.ts';
+import { withResolvers } from '../runtime/builtins.ts';
+import { systemClock, type Timer } from '../runtime/clock.ts';
 import { type Place, storeName, withPawl } from './store.ts';
 
 /** How long the acquire may wait if connecting has used up `--wait`, in ms. That is enough to get a free lock. */

@@ -1,4 +1,4 @@
-import { EngineUnavailableError } from '../errors.ts';
+import { EngineUnavailableError } from '../errors/index.ts';
 import { Exchange } from '../server/http/exchange.ts';
 import { checkLimits } from '../server/limits.ts';
 import { httpServer, listen } from '../server/listener.ts';

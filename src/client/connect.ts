@@ -5,7 +5,7 @@ import type { PostgresPool, PostgresSource } from '../engines/postgres/connectio
 import type { RedisEngineClient } from '../engines/redis/connection.ts';
 import { warnOfMongodbDatabase, warnOfPostgresSettings } from '../engines/shared-store.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { isServer, readAddress } from '../input/address.ts';
 import { type OpenOptions, open } from './open.ts';
 import type { Pawl } from './pawl.ts';

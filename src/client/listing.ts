@@ -1,12 +1,12 @@
-import { loggable } from '../as-json.ts';
-import { type Clock, sleep } from '../clock.ts';
 import type { JobState } from '../core/jobs.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
+import { answerOf } from '../leases/retries.ts';
+import type { LeaseWork } from '../leases/with-lock.ts';
+import { loggable } from '../objects/as-json.ts';
 import { checkName, LONGEST_PAGE } from '../protocol/arguments.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
-import type { Token } from '../token.ts';
-import { answerOf } from './retries.ts';
-import type { LeaseWork } from './with-lock.ts';
+import { type Clock, sleep } from '../runtime/clock.ts';
+import type { Token } from '../tokens/token.ts';
 
 const OWN_LOCK = 'pawl oldest token';
 /** How long a new holder may be missing in the list of locks after it got its token, in ms. */

@@ -1,6 +1,6 @@
-import type { Clock } from '../clock.ts';
-import { InvalidArgumentError, isPawlError } from '../errors.ts';
-import type { Announcer } from './events.ts';
+import { InvalidArgumentError, isPawlError } from '../errors/index.ts';
+import type { Announcer } from '../leases/events.ts';
+import type { Clock } from '../runtime/clock.ts';
 
 type Attributes = Record<string, string>;
 

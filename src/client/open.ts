@@ -1,10 +1,10 @@
-import type { Clock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { forEitherNames } from '../engines/legacy/writes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import { LockNode } from '../node/lock-node.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { PawlMeter } from './metering.ts';
 import { Pawl } from './pawl.ts';
 import type { PawlTracer } from './tracing.ts';

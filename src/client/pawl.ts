@@ -1,12 +1,10 @@
 import { randomInt } from 'node:crypto';
 import type { RunOutside } from '../adapters/sql.ts';
-import { loggable } from '../as-json.ts';
-import { type Clock, pause, systemClock } from '../clock.ts';
 import type { AskedLock } from '../core/commands.ts';
 import type { JobState } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
-import { InvalidArgumentError, ReentrantAcquireError } from '../errors.ts';
+import { InvalidArgumentError, ReentrantAcquireError } from '../errors/index.ts';
 import type {
   FencedDatabase,
   TokenPlace,
@@ -14,20 +12,11 @@ import type {
   Work,
   WorkResult,
 } from '../fences/transaction.ts';
-import { checkName } from '../protocol/arguments.ts';
-import type { LockService, LockState } from '../protocol/service.ts';
-import { checkTracer } from '../protocol/tracer.ts';
-import type { Token } from '../token.ts';
-import { nullIfHeld } from './acquisition.ts';
-import { type BreakSettings, breakLock } from './break-lock.ts';
-import { type Campaign, type ElectSettings, elect, observe } from './election.ts';
-import { Announcer, type PawlEventName, type PawlEvents } from './events.ts';
-import { type JobInterval, TickWarnings } from './job-schedule.ts';
-import { Lease, LeaseSet } from './lease.ts';
-import { LeaseKeeper } from './lease-keeper.ts';
-import { listJobs, listLocks, oldestToken } from './listing.ts';
-import { Metering, type PawlMeter } from './metering.ts';
-import { type JobContext, type JobSettings, oncePer, type TickResult } from './once-per.ts';
+import { nullIfHeld } from '../leases/acquisition.ts';
+import { type BreakSettings, breakLock } from '../leases/break-lock.ts';
+import { Announcer, type PawlEventName, type PawlEvents } from '../leases/events.ts';
+import { Lease, LeaseSet } from '../leases/lease.ts';
+import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import {
   type AcquireSettings,
   askedLock,
@@ -35,25 +24,14 @@ import {
   checkAsks,
   checkSettings,
   type LockList,
-} from './options.ts';
-import { RefusedWrites } from './refused-writes.ts';
-import type { LockRequest } from './request.ts';
-import { type FinishSettings, requestFinish } from './request-finish.ts';
-import { type ResetSettings, resetJob } from './reset-job.ts';
-import { answerOf } from './retries.ts';
-import { runToEnd, runUnder } from './run-work.ts';
-import { Scopes } from './scope.ts';
-import { type Semaphore, semaphoreOf } from './semaphore.ts';
-import {
-  type AnyFlightSettings,
-  type ComputeSettings,
-  Flights,
-  type SingleUseSettings,
-} from './single-flight.ts';
-import { GroupReplica, type ShardWork, type SpreadContext, type SpreadSettings } from './spread.ts';
-import { type PawlTracer, Tracing } from './tracing.ts';
-import { type WatchSettings, watch } from './watching.ts';
-import type { LeaseWork, LockCall, LockSettings, TryResult } from './with-lock.ts';
+} from '../leases/options.ts';
+import { RefusedWrites } from '../leases/refused-writes.ts';
+import type { LockRequest } from '../leases/request.ts';
+import { type FinishSettings, requestFinish } from '../leases/request-finish.ts';
+import { answerOf } from '../leases/retries.ts';
+import { runToEnd, runUnder } from '../leases/run-work.ts';
+import { Scopes } from '../leases/scope.ts';
+import type { LeaseWork, LockCall, LockSettings, TryResult } from '../leases/with-lock.ts';
 import {
   checkWork,
   isFenced,
@@ -63,7 +41,34 @@ import {
   unlessHeld,
   withOne,
   withSeveral,
-} from './with-lock.ts';
+} from '../leases/with-lock.ts';
+import { loggable } from '../objects/as-json.ts';
+import { checkName } from '../protocol/arguments.ts';
+import type { LockService, LockState } from '../protocol/service.ts';
+import { checkTracer } from '../protocol/tracer.ts';
+import { type Campaign, type ElectSettings, elect, observe } from '../recipes/election/election.ts';
+import {
+  type AnyFlightSettings,
+  type ComputeSettings,
+  Flights,
+  type SingleUseSettings,
+} from '../recipes/flights/single-flight.ts';
+import { type JobInterval, TickWarnings } from '../recipes/jobs/job-schedule.ts';
+import { type JobContext, type JobSettings, oncePer, type TickResult } from '../recipes/jobs/once-per.ts';
+import {
+  GroupReplica,
+  type ShardWork,
+  type SpreadContext,
+  type SpreadSettings,
+} from '../recipes/shards/spread.ts';
+import { type Clock, pause, systemClock } from '../runtime/clock.ts';
+import type { Token } from '../tokens/token.ts';
+import { listJobs, listLocks, oldestToken } from './listing.ts';
+import { Metering, type PawlMeter } from './metering.ts';
+import { type ResetSettings, resetJob } from './reset-job.ts';
+import { type Semaphore, semaphoreOf } from './semaphore.ts';
+import { type PawlTracer, Tracing } from './tracing.ts';
+import { type WatchSettings, watch } from './watching.ts';
 
 /** A work for one lock or for a list of locks. */
 type AnyWork<T> = (lease: never) => T;

@@ -1,7 +1,7 @@
 import { checkOptions } from '../errors/unknown-option.ts';
+import type { ClientContext } from '../leases/context.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
-import type { ClientContext } from './context.ts';
 
 /** Options of `resetJob`. */
 export interface ResetSettings {

@@ -1,8 +1,8 @@
+import { nullIfHeld } from '../leases/acquisition.ts';
+import type { Lease } from '../leases/lease.ts';
+import type { AcquireSettings } from '../leases/options.ts';
+import type { LeaseWork, LockSettings } from '../leases/with-lock.ts';
 import { checkName, checkPermits } from '../protocol/arguments.ts';
-import { nullIfHeld } from './acquisition.ts';
-import type { Lease } from './lease.ts';
-import type { AcquireSettings } from './options.ts';
-import type { LeaseWork, LockSettings } from './with-lock.ts';
 
 /** A semaphore: a lock that can have up to `permits` leases at the same time. */
 export interface Semaphore {

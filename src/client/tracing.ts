@@ -1,7 +1,8 @@
-import { isError } from '../builtins.ts';
 import type { AskedLock } from '../core/commands.ts';
 import type { Owner } from '../core/records.ts';
-import { isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors/index.ts';
+import type { CheckedSettings } from '../leases/options.ts';
+import type { LockRequest } from '../leases/request.ts';
 import { OWNER_BYTES } from '../protocol/arguments.ts';
 import type { LockService } from '../protocol/service.ts';
 import {
@@ -12,8 +13,7 @@ import {
   TRACEPARENT,
   writeTraceparent,
 } from '../protocol/tracer.ts';
-import type { CheckedSettings } from './options.ts';
-import type { LockRequest } from './request.ts';
+import { isError } from '../runtime/builtins.ts';
 
 export type { PawlSpan, PawlTracer } from '../protocol/tracer.ts';
 

@@ -1,10 +1,10 @@
-import { loggable } from '../as-json.ts';
-import { type Clock, pause } from '../clock.ts';
+import { ClosedError, isPawlError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { ClosedError, isPawlError } from '../errors.ts';
+import { checkSignal } from '../leases/options.ts';
+import { loggable } from '../objects/as-json.ts';
 import { checkDuration } from '../protocol/arguments.ts';
 import type { LockState } from '../protocol/service.ts';
-import { checkSignal } from './options.ts';
+import { type Clock, pause } from '../runtime/clock.ts';
 
 /** Options of `watch` and `observe`. */
 export interface WatchSettings {

@@ -1,4 +1,4 @@
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 import { requestKey } from './names.ts';
 import type { Holder, Mode, Owner, Tick } from './records.ts';
 

@@ -1,4 +1,4 @@
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 import type { AskedLock, Grant, RequestId } from './commands.ts';
 import { type Draft, type DraftLock, MAX_OTHER_SESSIONS } from './draft.ts';
 import { markOf, startRun } from './jobs.ts';

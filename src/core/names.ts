@@ -1,7 +1,7 @@
 /** Makes the keys under which locks, waiters and requests are stored. */
 
-import { StoreCorruptError } from '../errors.ts';
-import { MAX_TOKEN, type Token } from '../token.ts';
+import { StoreCorruptError } from '../errors/index.ts';
+import { MAX_TOKEN, type Token } from '../tokens/token.ts';
 
 const encoder = new TextEncoder();
 /** Characters that {@link encodeName} leaves as they are. */

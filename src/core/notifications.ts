@@ -1,4 +1,4 @@
-import { parseToken } from '../token.ts';
+import { parseToken } from '../tokens/token.ts';
 import type { Grant, Notification } from './commands.ts';
 import { hasNotificationFields } from './record-shapes.ts';
 import type { Version } from './records.ts';

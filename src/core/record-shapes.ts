@@ -1,4 +1,4 @@
-import { parseToken } from '../token.ts';
+import { parseToken } from '../tokens/token.ts';
 import { BREAK_PREFIX } from './names.ts';
 
 /** Checks the fields of stored records, so that Pawl does not use data that another program wrote. */

@@ -1,5 +1,5 @@
-import { StoreCorruptError, StoreVersionError } from '../errors.ts';
-import { parseToken, type Token } from '../token.ts';
+import { StoreCorruptError, StoreVersionError } from '../errors/index.ts';
+import { parseToken, type Token } from '../tokens/token.ts';
 import { upgradeLock, upgradeRequest, upgradeWaiter } from './legacy/records.ts';
 import {
   type Fields,

@@ -1,5 +1,5 @@
-import type { Clock } from '../clock.ts';
-import { ClosedError } from '../errors.ts';
+import { ClosedError } from '../errors/index.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type {
   CommitResult,
   ConditionalWrite,

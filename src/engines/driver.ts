@@ -1,5 +1,5 @@
-import { isWorkerd } from '../builtins.ts';
-import { StoreUnusableError } from '../errors.ts';
+import { StoreUnusableError } from '../errors/index.ts';
+import { isWorkerd } from '../runtime/builtins.ts';
 
 /*
  * Loads the optional drivers. Each `import()` has a literal name, and is awaited inside `try`. Only in this form do all bundlers

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../clock.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 
 /**
  * Longest pause between two searches for ended sessions while a client waits for a lock, in ms. A session with a shorter TTL

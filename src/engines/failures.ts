@@ -1,6 +1,6 @@
-import { isError } from '../builtins.ts';
-import { type Clock, within } from '../clock.ts';
-import { EngineUnavailableError, type ErrorOutcome } from '../errors.ts';
+import { EngineUnavailableError, type ErrorOutcome } from '../errors/index.ts';
+import { isError } from '../runtime/builtins.ts';
+import { type Clock, within } from '../runtime/clock.ts';
 import type { CommitResult } from './engine.ts';
 
 /* How engines handle a store that refuses or does not answer. */

@@ -1,4 +1,4 @@
-import { StoreCorruptError, StoreVersionError } from '../errors.ts';
+import { StoreCorruptError, StoreVersionError } from '../errors/index.ts';
 
 /* An engine checks the format of the stored data before it uses a store. */
 

@@ -1,4 +1,4 @@
-import { type Clock, within } from '../clock.ts';
+import { type Clock, within } from '../runtime/clock.ts';
 
 /** A connection that was silent for longer than this may be dead, in ms. The renewals of the default TTL come more often. */
 export const TRUSTED_MS = 4000;

@@ -1,4 +1,4 @@
-import { StoreUnusableError } from '../errors.ts';
+import { StoreUnusableError } from '../errors/index.ts';
 
 /** An engine with the option `readOnly` found nothing of Pawl at its address, and may not create it. */
 export class NoStoreError extends StoreUnusableError {

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../clock.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 
 /** Pause before the first attempt to reconnect, in ms. The pause doubles after each attempt that fails. */
 const FIRST_PAUSE_MS = 50;

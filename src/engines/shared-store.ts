@@ -2,7 +2,7 @@
  * Warns where two environments, such as staging and production, may share a store although their settings differ. The meaning of
  * these settings cannot change: processes of a release would then use another store.
  */
-import { warnOnce } from '../warnings.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 
 /** Parameters of an address that other tools use to keep environments apart, without `_` and in lower case. */
 const IGNORED = {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { EngineUnavailableError } from '../errors.ts';
+import { EngineUnavailableError } from '../errors/index.ts';
 import type { Engine, Finding } from './engine.ts';
 
 const KEY = 'check/trial';

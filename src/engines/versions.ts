@@ -1,5 +1,5 @@
-import { InvalidArgumentError } from '../errors.ts';
-import { MAX_TOKEN } from '../token.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
+import { MAX_TOKEN } from '../tokens/token.ts';
 import type { Version } from './engine.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { errorAsJson } from '../as-json.ts';
-import { shareAcrossCopies } from '../same-class.ts';
+import { errorAsJson } from '../objects/as-json.ts';
+import { shareAcrossCopies } from '../objects/same-class.ts';
 
 /**
  * Says whether a failed operation may have happened anyway. `definite`: it did not happen. `indefinite`: it may have happened. To

@@ -1,5 +1,5 @@
-import { InvalidArgumentError, PawlError } from '../errors.ts';
-import { unknownOption } from '../option-names.ts';
+import { unknownOption } from '../objects/option-names.ts';
+import { InvalidArgumentError, PawlError } from './index.ts';
 
 /** There is no option with this name. The message lists the valid names. */
 export class UnknownOptionError extends PawlError {

@@ -1,6 +1,6 @@
-import { systemClock } from '../clock.ts';
-import { isClockToken } from '../clock-token.ts';
-import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../token.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { isClockToken } from '../tokens/clock-token.ts';
+import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../tokens/token.ts';
 import {
   FenceUsageError,
   InvalidSequencerError,

@@ -1,7 +1,7 @@
-import { errorAsJson } from '../as-json.ts';
-import { isError } from '../builtins.ts';
-import { shareAcrossCopies } from '../same-class.ts';
-import type { Token } from '../token.ts';
+import { errorAsJson } from '../objects/as-json.ts';
+import { shareAcrossCopies } from '../objects/same-class.ts';
+import { isError } from '../runtime/builtins.ts';
+import type { Token } from '../tokens/token.ts';
 
 /* Fences also work without the rest of Pawl, so they have their own errors. These have the same fields as Pawl's other errors. */
 

@@ -1,5 +1,5 @@
 import { databaseError } from '../adapters/errors.ts';
-import { parseToken } from '../token.ts';
+import { parseToken } from '../tokens/token.ts';
 import type { Checks } from './bearer.ts';
 import { FenceError, MissingTokenError } from './errors.ts';
 import { staleToken } from './stale-token.ts';

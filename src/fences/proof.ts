@@ -1,4 +1,4 @@
-import { warnOnce } from '../warnings.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { FenceUsageError } from './errors.ts';
 
 /**

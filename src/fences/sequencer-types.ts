@@ -1,4 +1,4 @@
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 
 /* The main entry point reaches these types, so they name no type of Node. */
 

@@ -1,5 +1,5 @@
 import { createHmac, createPublicKey, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
-import { isToken, parseToken } from '../token.ts';
+import { isToken, parseToken } from '../tokens/token.ts';
 import type { SignedToken } from './bearer.ts';
 import { FenceUsageError, InvalidSequencerError } from './errors.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';

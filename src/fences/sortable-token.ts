@@ -1,4 +1,4 @@
-import { MAX_TOKEN, parseToken, type Token } from '../token.ts';
+import { MAX_TOKEN, parseToken, type Token } from '../tokens/token.ts';
 
 /** The number of digits of the highest token. */
 export const DIGITS = MAX_TOKEN.toString().length;

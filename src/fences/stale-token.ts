@@ -1,4 +1,4 @@
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 import { StaleTokenError } from './errors.ts';
 
 /** A lease with this method hears of each write that a fence refuses. The symbol is the same in every copy of Pawl. */

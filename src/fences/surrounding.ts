@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { disableStorage } from '../builtins.ts';
+import { disableStorage } from '../runtime/builtins.ts';
 import type { Bearer, Check } from './bearer.ts';
 import { FenceUsageError } from './errors.ts';
 

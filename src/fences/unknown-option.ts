@@ -1,4 +1,4 @@
-import { unknownOption } from '../option-names.ts';
+import { unknownOption } from '../objects/option-names.ts';
 import { FenceUsageError } from './errors.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { withoutPassword } from '../errors/passwords.ts';
-import { InvalidArgumentError } from '../errors.ts';
 
 /** A URL without surrounding spaces, and with its scheme in lower case. Drivers use TLS only for a scheme in lower case. */
 export interface UrlAddress {

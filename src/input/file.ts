@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
+import { StoreUnusableError } from '../errors/index.ts';
 import { showable } from '../errors/passwords.ts';
-import { StoreUnusableError } from '../errors.ts';
 import type { Refuse } from './text.ts';
 
 const CAUSES: Readonly<Record<string, string>> = {

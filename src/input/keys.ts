@@ -13,7 +13,7 @@ import {
   type KeyObject,
   X509Certificate,
 } from 'node:crypto';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { linesOf, textOf } from './text.ts';
 
 /** @returns all certificates as PEM. @throws InvalidArgumentError unless there is one at least, and all can be read. */

@@ -3,7 +3,7 @@
  * works with its CommonJS and its ES module releases.
  */
 
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 
 /** What `reflect-metadata` adds to `Reflect`. Nest loads it. */
 interface Metadata {

@@ -1,10 +1,10 @@
-import { checkInterval, type JobInterval, warnOfUnalignedCalls } from '../client/job-schedule.ts';
-import type { Lease } from '../client/lease.ts';
-import { JOB_OPTIONS, type JobSettings } from '../client/once-per.ts';
 import { Pawl } from '../client/pawl.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import type { Lease } from '../leases/lease.ts';
 import { checkName } from '../protocol/arguments.ts';
+import { checkInterval, type JobInterval, warnOfUnalignedCalls } from '../recipes/jobs/job-schedule.ts';
+import { JOB_OPTIONS, type JobSettings } from '../recipes/jobs/once-per.ts';
 import { copyMetadata, hasInterval, injectIntoProperty } from './metadata.ts';
 
 /** The interval of the job, and the options of `Pawl.oncePer`. */

@@ -1,6 +1,6 @@
 import { type ConnectOptions, connect, type Where } from '../client/connect.ts';
 import { Pawl } from '../client/pawl.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { injectIntoConstructor } from './metadata.ts';
 
 /** The arguments of `connect`. */

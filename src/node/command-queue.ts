@@ -1,4 +1,4 @@
-import { groupBy } from '../builtins.ts';
+import { groupBy } from '../runtime/builtins.ts';
 import type { Pending, Touch } from './submission.ts';
 
 /** Locks and requests that earlier commands use. Later commands on them must wait. */

@@ -1,12 +1,12 @@
 import { randomInt } from 'node:crypto';
-import { dropOldest } from '../caches.ts';
-import { type Clock, sleep, soon } from '../clock.ts';
+import { dropOldest } from '../collections/caches.ts';
 import type { Command, OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
 import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
-import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors.ts';
+import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors/index.ts';
 import type { Reply } from '../protocol/service.ts';
+import { type Clock, sleep, soon } from '../runtime/clock.ts';
 import { CommandQueue, groupByTouch } from './command-queue.ts';
 import { LastKnown } from './last-known.ts';
 import { load, type Reading, whyUnreadable } from './reading.ts';

@@ -2,7 +2,7 @@ import type { FinishCommand, RequestId } from '../core/commands.ts';
 import { lockKey, requestKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter, type Holder } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
-import { isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors/index.ts';
 import type { AnswerOf, CallOf } from '../protocol/calls.ts';
 import type { Committer } from './committer.ts';
 import { holdersOf } from './inspection.ts';

@@ -29,7 +29,7 @@ import {
 } from '../core/records.ts';
 import { lastDoneTick } from '../core/ticks.ts';
 import type { ConditionalWrite, Engine, Entry } from '../engines/engine.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import type { CallOf } from '../protocol/calls.ts';
 import type { HolderState, LockState } from '../protocol/service.ts';
 import { inHalves, jobIn, listAll, PAGE } from './reading.ts';

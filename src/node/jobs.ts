@@ -1,4 +1,3 @@
-import { turn } from '../clock.ts';
 import { withoutExpired } from '../core/holders.ts';
 import { type JobState, jobState } from '../core/jobs.ts';
 import { encodeName, JOB_PREFIX, jobKey, lockKey, nameOfKey } from '../core/names.ts';
@@ -6,6 +5,7 @@ import { decodeLock } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
 import { LONGEST_PAGE } from '../protocol/arguments.ts';
 import type { AnswerOf, CallOf } from '../protocol/calls.ts';
+import { turn } from '../runtime/clock.ts';
 import { endedOf } from './inspection.ts';
 import { inHalves, jobIn } from './reading.ts';
 

@@ -1,4 +1,5 @@
-import { remember } from '../caches.ts';
+import { remember } from '../collections/caches.ts';
+import { TransientMap } from '../collections/transient-map.ts';
 import {
   type Known,
   type Loaded,
@@ -7,7 +8,6 @@ import {
   NO_LOCK,
   NO_REQUEST,
 } from '../core/draft.ts';
-import { TransientMap } from '../transient-map.ts';
 import type { Pending } from './submission.ts';
 
 /** The maximum number of locks in the cache. The number of requests has the same limit. */

@@ -1,11 +1,11 @@
-import type { Clock, Timer } from '../clock.ts';
+import { TransientMap } from '../collections/transient-map.ts';
 import { type KeyedRequest, keyOf, type RequestId } from '../core/commands.ts';
 import { breakKey } from '../core/names.ts';
 import { decodeBreak, decodeRequest, type Version } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
-import { ClosedError } from '../errors.ts';
+import { ClosedError } from '../errors/index.ts';
 import type { GrantedLock } from '../protocol/service.ts';
-import { TransientMap } from '../transient-map.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import { inHalves } from './reading.ts';
 
 /** The node subscribes to its inbox when a lock has been held for this long, in ms. */

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { type Clock, systemClock } from '../clock.ts';
 import type {
   AcquireCommand,
   AcquireOutcome,
@@ -14,12 +13,13 @@ import { requestKey } from '../core/names.ts';
 import { decodeNotification } from '../core/notifications.ts';
 import type { Version } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
-import { SessionEndedError } from '../errors.ts';
+import { SessionEndedError } from '../errors/index.ts';
 import { checkNotPermit } from '../protocol/arguments.ts';
 import type { AnswerOf, CallOf, LockCall, LockMethod } from '../protocol/calls.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import type { GrantedLock, LockService, Reply, SignGrant } from '../protocol/service.ts';
 import { checkNotAhead, otherUnitError } from '../protocol/ticks.ts';
+import { type Clock, systemClock } from '../runtime/clock.ts';
 import { Committer } from './committer.ts';
 import { requestFinish } from './finish-requests.ts';
 import { findHolder, holderState, positionOf } from './inspection.ts';

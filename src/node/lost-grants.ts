@@ -1,7 +1,7 @@
-import type { Clock, Timer } from '../clock.ts';
 import { LOST_PREFIX, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
 import { decodeLost, type LostGrant, parse } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import { listAll } from './reading.ts';
 
 /** How many records of lost locks the store keeps. Older records are deleted. */

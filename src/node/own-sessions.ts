@@ -1,4 +1,4 @@
-import { remember } from '../caches.ts';
+import { remember } from '../collections/caches.ts';
 
 /** The maximum number of sessions that are counted. */
 const MOST_SESSIONS = 1000;

@@ -1,6 +1,6 @@
-import type { Clock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import type { AnswerOf, CallOf } from '../protocol/calls.ts';
+import type { Clock } from '../runtime/clock.ts';
 import { inspectLock, listLocks } from './inspection.ts';
 import { listJobs } from './jobs.ts';
 import { readTroubles } from './troubles.ts';

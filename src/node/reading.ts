@@ -3,7 +3,7 @@ import { decodeJob } from '../core/job-record.ts';
 import { jobKey, lockKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { startLockDelays } from './legacy/lock-delays.ts';
 import type { Pending } from './submission.ts';
 

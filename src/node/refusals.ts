@@ -2,7 +2,7 @@ import { BEHIND_PREFIX, behindKey, nameOfKey, REFUSED_PREFIX, refusedKey } from 
 import { parse, stringify } from '../core/records.ts';
 import type { ConditionalWrite, Engine, Entry } from '../engines/engine.ts';
 import type { AnswerOf, CallOf } from '../protocol/calls.ts';
-import { parseToken, type Token } from '../token.ts';
+import { parseToken, type Token } from '../tokens/token.ts';
 import { endedOf, holdersOf } from './inspection.ts';
 import { deleteAll, keepNewest, refusalTime } from './lost-grants.ts';
 import { listAll } from './reading.ts';

@@ -1,4 +1,4 @@
-import { remember } from '../caches.ts';
+import { remember } from '../collections/caches.ts';
 import { requestKey, requestOfKey, requestPrefix } from '../core/names.ts';
 import { decodeRequest } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';

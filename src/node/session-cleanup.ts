@@ -1,7 +1,7 @@
-import type { Clock } from '../clock.ts';
 import { requestOfKey, requestPrefix } from '../core/names.ts';
 import { decodeRequest } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { Committer } from './committer.ts';
 import { LossHistory } from './lost-grants.ts';
 

@@ -1,6 +1,6 @@
-import type { Clock } from '../clock.ts';
 import { withoutExpired } from '../core/holders.ts';
 import type { Engine } from '../engines/engine.ts';
+import type { Clock } from '../runtime/clock.ts';
 import { endedOf } from './inspection.ts';
 import { allJobs, hasFailed } from './jobs.ts';
 import { type Loss, readLosses } from './lost-grants.ts';

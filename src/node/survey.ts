@@ -1,4 +1,3 @@
-import { type Clock, turn } from '../clock.ts';
 import { IDLE } from '../core/draft.ts';
 import { withoutExpired } from '../core/holders.ts';
 import type { JobState } from '../core/jobs.ts';
@@ -21,6 +20,7 @@ import {
 } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
 import type { HolderState } from '../protocol/service.ts';
+import { type Clock, turn } from '../runtime/clock.ts';
 import { endedOf, holderState, WAITERS_SHOWN } from './inspection.ts';
 import { allJobs } from './jobs.ts';
 import { type Loss, lossesOf, readLosses } from './lost-grants.ts';

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../clock.ts';
+import { TransientMap } from '../collections/transient-map.ts';
 import {
   type AcquireCommand,
   type Grant,
@@ -10,8 +10,8 @@ import {
 import { lockKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
-import { StoreCorruptError } from '../errors.ts';
-import { TransientMap } from '../transient-map.ts';
+import { StoreCorruptError } from '../errors/index.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import { inHalves } from './reading.ts';
 
 /** How many waiting requests the node looks up in the store at a time. The other requests follow next time. */

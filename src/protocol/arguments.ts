@@ -3,8 +3,8 @@ import { nameProblem } from '../core/names.ts';
 import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import type { Engine, EngineGuarantees } from '../engines/engine.ts';
-import { InvalidArgumentError, TtlTooShortError } from '../errors.ts';
-import { isPermitResource } from '../token.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../errors/index.ts';
+import { isPermitResource } from '../tokens/token.ts';
 
 /** Checks of arguments. Client and server both use them. */
 

@@ -1,7 +1,7 @@
 import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
-import { InvalidArgumentError } from '../errors.ts';
-import { parseToken, type Token } from '../token.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
+import { parseToken, type Token } from '../tokens/token.ts';
 import { checkDuration, checkName, checkOwner, isWhole, LONGEST_MS } from './arguments.ts';
 
 /** Describes one type of value in messages: how to read, check, write and document such a value. */

@@ -1,6 +1,6 @@
+import * as errors from '../errors/index.ts';
 import { UnknownOptionError } from '../errors/unknown-option.ts';
-import * as errors from '../errors.ts';
-import { parseToken } from '../token.ts';
+import { parseToken } from '../tokens/token.ts';
 
 /** An error as JSON. It has the fields of every error, and the further fields of the error's class. */
 export interface ErrorMessage {

@@ -2,7 +2,7 @@
 
 import { type JobState, MOST_ERROR_LENGTH } from '../core/jobs.ts';
 import type { Tick } from '../core/records.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { LAST_DATE_MS, LONGEST_INTERVAL_MS } from './arguments.ts';
 import * as k from './codecs.ts';
 

@@ -1,4 +1,4 @@
-import { requireFrom } from '../builtins.ts';
+import { requireFrom } from '../runtime/builtins.ts';
 
 let loading: Promise<typeof import('ws')> | undefined;
 

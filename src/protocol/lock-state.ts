@@ -1,6 +1,6 @@
 import type { JobState } from '../core/jobs.ts';
 import type { BreakRecord, Mode, Owner } from '../core/records.ts';
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 
 /** A holder of a lock. */
 export interface HolderState {

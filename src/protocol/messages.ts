@@ -1,5 +1,5 @@
 import { isObject } from '../core/record-shapes.ts';
-import { InvalidArgumentError, ProtocolVersionError } from '../errors.ts';
+import { InvalidArgumentError, ProtocolVersionError } from '../errors/index.ts';
 import { type AnswerOf, CALLS, type Call, grant, guarantees, laterTickMs, type Method } from './calls.ts';
 import * as k from './codecs.ts';
 import { time } from './jobs.ts';

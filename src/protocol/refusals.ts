@@ -1,6 +1,6 @@
 /** The errors for the answers that refuse an acquire. */
 
-import * as errors from '../errors.ts';
+import * as errors from '../errors/index.ts';
 import type { AnswerOf } from './calls.ts';
 
 type Refusal = Exclude<AnswerOf<'acquire'>, { kind: 'granted' | 'queued' }>;

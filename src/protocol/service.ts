@@ -1,6 +1,6 @@
 import type { Mode } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 import type { AnswerOf, grant, LockCall } from './calls.ts';
 import type { ValueOf } from './codecs.ts';
 import type { SessionEvent } from './messages.ts';

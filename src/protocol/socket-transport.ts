@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws';
-import { beforeNextEvent, turn } from '../clock.ts';
+import { beforeNextEvent, turn } from '../runtime/clock.ts';
 import { Arrivals, type Transport } from './transport.ts';
 
 export class SocketTransport extends Arrivals implements Transport {

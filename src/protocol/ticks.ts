@@ -1,5 +1,5 @@
 import { tickText, unitOf } from '../core/ticks.ts';
-import { InvalidArgumentError, type PawlError, TickDoneError } from '../errors.ts';
+import { InvalidArgumentError, type PawlError, TickDoneError } from '../errors/index.ts';
 import { isWhole, LAST_DATE_MS } from './arguments.ts';
 import type { SessionEvent } from './messages.ts';
 

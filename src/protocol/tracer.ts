@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 
 /*
  * The functions of a tracer of `@opentelemetry/api` that Pawl uses. Pawl declares them itself, so that users need this package

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Clock } from '../clock.ts';
-import { UnauthenticatedError } from '../errors.ts';
-import { warnOnce } from '../warnings.ts';
+import { UnauthenticatedError } from '../errors/index.ts';
+import type { Clock } from '../runtime/clock.ts';
+import { warnOnce } from '../runtime/warnings.ts';
 import { checkClients } from './known-clients.ts';
 import { Principal, type Rights } from './principal.ts';
 

@@ -1,12 +1,12 @@
-import type { Clock } from '../clock.ts';
 import type { RequestId } from '../core/commands.ts';
-import { isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors/index.ts';
 import type { LockNode, NodeCall } from '../node/lock-node.ts';
 import { checkTtl, LONGEST_PAGE } from '../protocol/arguments.ts';
 import { type AnswerOf, type CallOf, lockState } from '../protocol/calls.ts';
 import { recordedAuthor } from '../protocol/recorded-author.ts';
 import { REFUSALS } from '../protocol/refusals.ts';
 import type { GrantedLock } from '../protocol/service.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { ExportedLeases } from './exported-leases.ts';
 import type { Exchange } from './http/exchange.ts';
 import type { Log } from './log.ts';

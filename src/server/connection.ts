@@ -1,6 +1,4 @@
-import { isError } from '../builtins.ts';
-import type { Timer } from '../clock.ts';
-import { InvalidArgumentError, isPawlError, type PawlError, UnauthenticatedError } from '../errors.ts';
+import { InvalidArgumentError, isPawlError, type PawlError, UnauthenticatedError } from '../errors/index.ts';
 import type { Call } from '../protocol/calls.ts';
 import { writeError } from '../protocol/errors.ts';
 import {
@@ -15,6 +13,8 @@ import {
 } from '../protocol/messages.ts';
 import { Outbox } from '../protocol/outbox.ts';
 import { CLOSE_CODES, type Transport } from '../protocol/transport.ts';
+import { isError } from '../runtime/builtins.ts';
+import type { Timer } from '../runtime/clock.ts';
 import { ConnectionQueue } from './admission.ts';
 import type { ServerContext } from './context.ts';
 import { Protocol1 } from './legacy/protocol-1.ts';

@@ -1,6 +1,6 @@
 import { nameProblem } from '../core/names.ts';
 import { isObject } from '../core/record-shapes.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { RIGHTS } from './principal.ts';
 
 type Checks = Readonly<Record<string, readonly [expected: string, fits: (value: unknown) => boolean]>>;

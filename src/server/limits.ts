@@ -1,6 +1,6 @@
 import { isObject } from '../core/record-shapes.ts';
+import { InvalidArgumentError, LimitError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError, LimitError } from '../errors.ts';
 import { checkWhole } from '../protocol/arguments.ts';
 
 /** How much a server accepts, so that no client can overload it. */

@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { withResolvers } from '../builtins.ts';
+import { withResolvers } from '../runtime/builtins.ts';
 import type { CheckedOptions } from './options.ts';
 
 /** An HTTP or HTTPS server with the limits on connections and requests. */

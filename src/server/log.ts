@@ -1,5 +1,5 @@
-import { isError } from '../builtins.ts';
-import type { Clock } from '../clock.ts';
+import { isError } from '../runtime/builtins.ts';
+import type { Clock } from '../runtime/clock.ts';
 
 /** The severity of a log entry. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';

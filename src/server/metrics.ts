@@ -1,5 +1,5 @@
-import { remember } from '../caches.ts';
-import { isPawlError } from '../errors.ts';
+import { remember } from '../collections/caches.ts';
+import { isPawlError } from '../errors/index.ts';
 import { Activity } from './overview/activity.ts';
 
 /**

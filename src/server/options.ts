@@ -1,14 +1,14 @@
 import { createSecureContext } from 'node:tls';
-import { type Clock, systemClock } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { messageOf } from '../engines/failures.ts';
 import { forEitherNames } from '../engines/legacy/writes.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../errors.ts';
 import { readCertificates, readKeyOf } from '../input/keys.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
 import { checkTracer, type PawlTracer } from '../protocol/tracer.ts';
+import { type Clock, systemClock } from '../runtime/clock.ts';
 import { Authenticator, type KnownClient } from './authenticator.ts';
 import { isLoopback } from './http/origin.ts';
 import { checkLimits, type Limits } from './limits.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import type { Clock } from '../clock.ts';
-import { ForbiddenError, UnauthenticatedError } from '../errors.ts';
+import { ForbiddenError, UnauthenticatedError } from '../errors/index.ts';
 import { labelOf } from '../node/session-ids.ts';
+import type { Clock } from '../runtime/clock.ts';
 
 /**
  * `acquire`: acquire, release and hand over locks. `read`: inspect, list and watch. `break`: take a lock from its holder.

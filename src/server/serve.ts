@@ -1,8 +1,8 @@
 import type { RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { within } from '../clock.ts';
-import { InvalidArgumentError } from '../errors.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import { loadWs } from '../protocol/load-ws.ts';
+import { within } from '../runtime/clock.ts';
 import type { KnownClient } from './authenticator.ts';
 import { serverContext } from './context.ts';
 import { FixedLeases } from './http/fixed-leases.ts';

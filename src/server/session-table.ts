@@ -1,9 +1,9 @@
-import type { Clock, Timer } from '../clock.ts';
+import { TransientMap } from '../collections/transient-map.ts';
 import type { RequestId } from '../core/commands.ts';
 import { ttlOf } from '../node/session-ids.ts';
 import type { SessionEvent } from '../protocol/messages.ts';
 import type { LockService } from '../protocol/service.ts';
-import { TransientMap } from '../transient-map.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import { checkLimit, type Limits } from './limits.ts';
 import type { Principal } from './principal.ts';
 import type { ServerCall } from './server-call.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 
 /** The shortest time for which a result is used again, in ms. */
 const GOOD_FOR_MS = 500;

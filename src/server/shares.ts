@@ -1,4 +1,4 @@
-import { LimitError } from '../errors.ts';
+import { LimitError } from '../errors/index.ts';
 import { checkLimit, type Limits } from './limits.ts';
 import { ANYBODY, type Principal } from './principal.ts';
 

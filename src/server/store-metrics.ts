@@ -1,7 +1,7 @@
-import { type Clock, within } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
 import { readTotals, type StoreTotals } from '../node/store-totals.ts';
 import { RECENT_MS } from '../node/troubles.ts';
+import { type Clock, within } from '../runtime/clock.ts';
 import type { ServerMetrics } from './metrics.ts';
 import { sharedRead } from './shared-read.ts';
 import type { StoreProbe } from './store-probe.ts';

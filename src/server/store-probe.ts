@@ -1,8 +1,8 @@
-import { isError } from '../builtins.ts';
-import { type Clock, within } from '../clock.ts';
 import type { Engine } from '../engines/engine.ts';
-import { EngineUnavailableError } from '../errors.ts';
+import { EngineUnavailableError } from '../errors/index.ts';
 import { newSessionId } from '../node/session-ids.ts';
+import { isError } from '../runtime/builtins.ts';
+import { type Clock, within } from '../runtime/clock.ts';
 import type { ServerMetrics } from './metrics.ts';
 
 /** How long the result of a probe is used again, in ms. */

@@ -1,6 +1,4 @@
-import { isError } from '../builtins.ts';
-import type { Clock } from '../clock.ts';
-import { isPawlError } from '../errors.ts';
+import { isPawlError } from '../errors/index.ts';
 import type { LockCall } from '../protocol/calls.ts';
 import { REFUSALS } from '../protocol/refusals.ts';
 import type { GrantedLock } from '../protocol/service.ts';
@@ -14,6 +12,8 @@ import {
   TRACEPARENT,
   type TraceContext,
 } from '../protocol/tracer.ts';
+import { isError } from '../runtime/builtins.ts';
+import type { Clock } from '../runtime/clock.ts';
 import { statusOf } from './http/problem.ts';
 import type { Log } from './log.ts';
 import type { Answer, ServerCall } from './server-call.ts';

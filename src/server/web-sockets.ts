@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { WebSocket, WebSocketServer } from 'ws';
-import { repeat, type Timer } from '../clock.ts';
-import { InvalidArgumentError, UnauthenticatedError } from '../errors.ts';
+import { InvalidArgumentError, UnauthenticatedError } from '../errors/index.ts';
 import { SocketTransport } from '../protocol/socket-transport.ts';
 import { CLOSE_CODES, SESSION_PATH, SUBPROTOCOL } from '../protocol/transport.ts';
+import { repeat, type Timer } from '../runtime/clock.ts';
 import { ClientConnection } from './connection.ts';
 import type { ServerContext } from './context.ts';
 import { checkOrigin } from './http/origin.ts';

@@ -1,5 +1,5 @@
-import { groupBy } from '../builtins.ts';
-import type { Token } from '../token.ts';
+import { groupBy } from '../runtime/builtins.ts';
+import type { Token } from '../tokens/token.ts';
 
 /** An exclusive grant, as its client saw it. Times are in ms of a clock that all clients share. */
 export interface GrantSeen {

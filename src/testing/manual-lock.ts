@@ -4,7 +4,7 @@ import type { LoadedLock, LoadedRequest } from '../core/draft.ts';
 import { lockKey, requestKey, requestOfKey, requestPrefix, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter, type Version } from '../core/records.ts';
 import { MemoryStore } from '../engines/memory/store.ts';
-import type { Token } from '../token.ts';
+import type { Token } from '../tokens/token.ts';
 
 export { MemoryStore };
 

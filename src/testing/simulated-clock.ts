@@ -1,5 +1,5 @@
 import { nextTick } from 'node:process';
-import type { Clock, Timer } from '../clock.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 
 interface Pending {
   dueMs: number;

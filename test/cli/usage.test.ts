@@ -22,7 +22,7 @@ import {
   StoreUnusableError,
   StoreVersionError,
   TtlTooShortError,
-} from '../../src/errors.ts';
+} from '../../src/errors/index.ts';
 import { Bench, PAWL } from './cli.ts';
 
 const bench = new Bench();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { PawlEventName } from '../../src/client/events.ts';
-import { LeaseLostError } from '../../src/errors.ts';
+import { LeaseLostError } from '../../src/errors/index.ts';
 import { Fence } from '../../src/fences/index.ts';
+import type { PawlEventName } from '../../src/leases/events.ts';
 import { World } from './world.ts';
 
 const parsed = (value: unknown) => JSON.parse(JSON.stringify(value));

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/client/open.ts';
-import type { AcquireSettings } from '../../src/client/options.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import type { AcquireSettings } from '../../src/leases/options.ts';
 import { memoryEngine } from '../../src/testing/index.ts';
 import { World } from './world.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Lease } from '../../src/client/lease.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 import { World } from './world.ts';
 
 function stopped({ signal }: Lease): Promise<void> {

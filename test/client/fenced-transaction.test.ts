@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import type { Lease } from '../../src/client/lease.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { memoryFence, nodeFence } from '../../src/fences/http/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import type { FencedDatabase } from '../../src/fences/transaction.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 import { World } from './world.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Pawl } from '../../src/client/pawl.ts';
-import { InvalidArgumentError, ServerFaultError } from '../../src/errors.ts';
+import { InvalidArgumentError, ServerFaultError } from '../../src/errors/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import type { Method } from '../../src/protocol/calls.ts';
 import type { LockService, SignGrant } from '../../src/protocol/service.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { sleep } from '../../src/clock.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 /** A world, and a body that the test writes. */

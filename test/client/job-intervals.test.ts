@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { sleep } from '../../src/clock.ts';
 import type { JobSettings } from '../../src/index.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { type Process, World } from './world.ts';
 
 const MINUTE = 60_000;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { sleep } from '../../src/clock.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 const fail = (error: unknown) => () => Promise.reject(error);

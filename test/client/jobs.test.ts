@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
 import type { TickResult } from '../../src/index.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });

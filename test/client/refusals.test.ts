@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AcquireSettings } from '../../src/client/options.ts';
+import type { AcquireSettings } from '../../src/leases/options.ts';
 import { World } from './world.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });
@@ -36,7 +36,7 @@ describe('what acquire refuses', () => {
     const world = new World();
     const engine = { minTtlMs: 100 };
     const { pawl } = world.process();
-    const { checkSettings } = await import('../../src/client/options.ts');
+    const { checkSettings } = await import('../../src/leases/options.ts');
     expect(() => checkSettings({ ttlMs: 99 }, { ...pawl.guarantees, ...engine })).toThrow(
       expect.objectContaining({ code: 'PAWL_TTL_TOO_SHORT', minTtlMs: 100 }),
     );

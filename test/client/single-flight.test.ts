@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { sleep } from '../../src/clock.ts';
 import { StaleTokenError } from '../../src/fences/errors.ts';
 import { memoryOnceStore } from '../../src/fences/once/index.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 const codeOf = (call) => call.catch((error) => error.code ?? error.message);

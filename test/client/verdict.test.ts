@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { verdict } from '../../src/client/verdict.ts';
-import { sleep } from '../../src/clock.ts';
+import { verdict } from '../../src/leases/verdict.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 const DEMANDS = ['alone', 'fenced', 'whole', 'term'];

@@ -3,7 +3,7 @@ import { open } from '../../src/client/open.ts';
 import { Pawl } from '../../src/client/pawl.ts';
 import { RemoteService } from '../../src/client/remote/remote-service.ts';
 import type { Engine } from '../../src/engines/engine.ts';
-import type { PawlError } from '../../src/errors.ts';
+import type { PawlError } from '../../src/errors/index.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
 import { serverContext } from '../../src/server/context.ts';
 import { checkLimits } from '../../src/server/limits.ts';

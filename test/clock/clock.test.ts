@@ -2,10 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { uptime } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { SystemClock, sleep, systemClock } from '../../src/clock.ts';
+import { SystemClock, sleep, systemClock } from '../../src/runtime/clock.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 
-const source = fileURLToPath(new URL('../../src/clock.ts', import.meta.url));
+const source = fileURLToPath(new URL('../../src/runtime/clock.ts', import.meta.url));
 
 describe('the clock of this machine', () => {
   it('tells the time since boot, the same in every process, and never an earlier one', async () => {

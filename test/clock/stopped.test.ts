@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { SystemClock } from '../../src/clock.ts';
+import { SystemClock } from '../../src/runtime/clock.ts';
 
 /** How long the process stops before its next read of the uptime, and how long after it, in ms. */
 const stops: number[] = [];

@@ -27,7 +27,7 @@ import {
   type RequestRecord,
   type Waiter,
 } from '../../src/core/records.ts';
-import { MAX_TOKEN } from '../../src/token.ts';
+import { MAX_TOKEN } from '../../src/tokens/token.ts';
 
 const corrupt = (what: string) =>
   expect.objectContaining({ code: 'PAWL_STORE_CORRUPT', message: expect.stringContaining(what) });

@@ -4,7 +4,7 @@
  */
 
 import { type EtcdEngineOptions, etcdEngine } from '../../src/engines/etcd/index.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 
 async function attempt(options: EtcdEngineOptions): Promise<object> {
   try {

@@ -1,10 +1,10 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { EtcdServer as Member } from '../../packages/lab/src/torture/servers/etcd.ts';
 import { open } from '../../src/client/open.ts';
-import { systemClock } from '../../src/clock.ts';
 import { EtcdConnection } from '../../src/engines/etcd/connection.ts';
 import { etcdFindings } from '../../src/engines/etcd/findings.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { write } from '../../src/testing/conformance/subject.ts';
 import { EtcdServer, gateway, haveEtcd } from './etcd-server.ts';
 import { freePort } from './server-tools.ts';

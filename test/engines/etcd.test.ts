@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../src/client/open.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
-import { isToken, MAX_TOKEN } from '../../src/token.ts';
+import { isToken, MAX_TOKEN } from '../../src/tokens/token.ts';
 import { CalledNode } from '../node/caller.ts';
 import { EtcdServer, gateway, haveEtcd, newPrefix } from './etcd-server.ts';
 import { outliveForeignMessages } from './foreign-messages.ts';

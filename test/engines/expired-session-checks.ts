@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
-import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { type Clock, systemClock } from '../../src/runtime/clock.ts';
 import { write } from '../../src/testing/conformance/subject.ts';
 
 /* Checks of expired sessions, shared by the engines that keep sessions as records. */

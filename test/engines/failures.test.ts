@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CommitResult } from '../../src/engines/engine.ts';
 import { allOrError } from '../../src/engines/failures.ts';
-import { ClosedError, EngineUnavailableError } from '../../src/errors.ts';
+import { ClosedError, EngineUnavailableError } from '../../src/errors/index.ts';
 
 const refused = new EngineUnavailableError('refused', 'definite');
 const lost = new EngineUnavailableError('no answer', 'indefinite');

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { tokenAt } from '../../src/clock-token.ts';
 import { etcdEngine } from '../../src/engines/etcd/index.ts';
 import { NoStoreError } from '../../src/engines/no-store.ts';
 import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { mustCommit, put, valueAt } from '../../src/testing/conformance/subject.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { PREVIOUS } from '../releases/release.ts';
 import { EtcdServer, gateway, haveEtcd } from './etcd-server.ts';
 import { clockBut, HOUR_MS } from './expired-session-checks.ts';

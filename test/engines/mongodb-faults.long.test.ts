@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
-import { systemClock } from '../../src/clock.ts';
 import { STALLED_MS } from '../../src/engines/mongodb/eviction.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { haveMongodb } from '../fences/mongodb-server.ts';
 import {

@@ -1,9 +1,9 @@
 import { MongoClient } from 'mongodb';
 import { onTestFinished } from 'vitest';
-import { type Clock, systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { Connection } from '../../src/engines/mongodb/connection.ts';
 import { mongodbEngine } from '../../src/engines/mongodb/index.ts';
+import { type Clock, systemClock } from '../../src/runtime/clock.ts';
 import { MongodbReplicaSet } from '../fences/mongodb-server.ts';
 
 /** A replica set that gives each test its own database. At the end, it closes everything that the tests opened. */

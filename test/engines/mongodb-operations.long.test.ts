@@ -1,10 +1,10 @@
 import { ClientSession, MongoClient } from 'mongodb';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { open } from '../../src/client/open.ts';
-import { tokenAt } from '../../src/clock-token.ts';
 import { ownClient } from '../../src/engines/mongodb/own-client.ts';
 import { NoStoreError } from '../../src/engines/no-store.ts';
 import { commit, mustCommit, put, valueAt } from '../../src/testing/conformance/subject.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { haveMongodb, MongodbReplicaSet } from '../fences/mongodb-server.ts';
 import { HOUR_MS, LONG_MS } from './expired-session-checks.ts';
 import { MongodbFixture } from './mongodb-fixture.ts';

@@ -1,7 +1,7 @@
 import { type Connection, createConnection } from 'mysql2/promise';
-import type { Clock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { mysqlEngine } from '../../src/engines/mysql/index.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import { haveMariadb, MariadbServer } from '../fences/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../fences/mysql-server.ts';
 

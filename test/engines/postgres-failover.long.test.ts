@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
-import { tokenAt } from '../../src/clock-token.ts';
 import type { Engine, Version } from '../../src/engines/engine.ts';
 import { openStore } from '../../src/engines/store-address.ts';
 import { commit, mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { sufferFailovers } from '../fault-injection/failovers.ts';
 import { followsThePrimary } from './new-primary.ts';
 import { PostgresPair } from './postgres-pair.ts';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { Pool, type PoolConfig } from 'pg';
-import type { Clock } from '../../src/clock.ts';
 import type { ConditionalWrite, Engine } from '../../src/engines/engine.ts';
 import { postgresEngine } from '../../src/engines/postgres/index.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import { SECOND } from '../releases/release.ts';
 
 /** A `PostgresDatabase`, or a `PostgresServer` with its default database. */

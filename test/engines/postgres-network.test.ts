@@ -1,9 +1,9 @@
 import { Client } from 'pg';
 import postgresJs from 'postgres';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { SystemClock } from '../../src/clock.ts';
 import { postgresEngine } from '../../src/engines/postgres/index.ts';
 import { connect } from '../../src/index.ts';
+import { SystemClock } from '../../src/runtime/clock.ts';
 import { Gateway } from './gateway.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { PostgresFixture, put } from './postgres-fixture.ts';

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
-import { tokenAt } from '../../src/clock-token.ts';
 import { postgresEngine } from '../../src/engines/postgres/index.ts';
 import { schemaSql } from '../../src/engines/postgres/schema.ts';
 import { mustCommit } from '../../src/testing/conformance/subject.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { PREVIOUS } from '../releases/release.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { PostgresFixture, prepareAsPreviousRelease, put } from './postgres-fixture.ts';

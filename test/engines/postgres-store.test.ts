@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
-import { systemClock } from '../../src/clock.ts';
 import { encodeLock } from '../../src/core/records.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { Connections } from '../../src/engines/postgres/connections.ts';
 import { prepareSchema } from '../../src/engines/postgres/preparation.ts';
 import { STEPS } from '../../src/engines/postgres/schema.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { look, PostgresFixture, put } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';

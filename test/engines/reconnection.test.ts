@@ -1,10 +1,10 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { Pool } from 'pg';
 import { expect, it } from 'vitest';
-import { systemClock } from '../../src/clock.ts';
 import { ownPool } from '../../src/engines/postgres/connection.ts';
 import { Connections } from '../../src/engines/postgres/connections.ts';
 import { KeptConnection } from '../../src/engines/postgres/kept-connection.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { freePort } from './server-tools.ts';
 
 it('one attempt at a time opens a lost connection again, however many calls failed meanwhile', async () => {

@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
 import {
   CALLS_AFTER_JUMP,
   endsAfterJumpBack,

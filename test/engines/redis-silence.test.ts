@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { systemClock } from '../../src/clock.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { Gateway } from './gateway.ts';
 import { RedisFixture } from './redis-fixture.ts';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { tokenAt } from '../../src/clock-token.ts';
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { PREVIOUS, RELEASES, SECOND } from '../releases/release.ts';
 import { PATIENT } from './expired-session-checks.ts';
 import { RedisFixture } from './redis-fixture.ts';

@@ -1,8 +1,8 @@
 import type { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { SystemClock, sleep, systemClock } from '../../src/clock.ts';
 import * as engine from '../../src/engines/redlock/index.ts';
 import { Fence, StaleTokenError } from '../../src/fences/index.ts';
+import { SystemClock, sleep, systemClock } from '../../src/runtime/clock.ts';
 import { haveRedis } from './redis-server.ts';
 import {
   acquire,

@@ -2,7 +2,7 @@
 
 import type { ConditionalWrite } from '../../src/engines/engine.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 
 const nothing: ConditionalWrite = { conditions: [], alive: [], puts: [], deletes: [], messages: [] };
 

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, onTestFinished } from 'vitest';
-import { type Clock, systemClock, type Timer } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { type SqliteEngineOptions, sqliteEngine } from '../../src/engines/sqlite/index.ts';
+import { type Clock, systemClock, type Timer } from '../../src/runtime/clock.ts';
 import { mustCommit, write } from '../../src/testing/conformance/subject.ts';
 
 const directories: string[] = [];

@@ -2,9 +2,9 @@ import { chmodSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } 
 import { dirname } from 'node:path';
 import { backup, DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { tokenAt } from '../../src/clock-token.ts';
 import { schemaSql } from '../../src/engines/sqlite/schema.ts';
 import { connect } from '../../src/index.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { PREVIOUS } from '../releases/release.ts';
 import { MachineClock, newPath, open, put, write } from './sqlite-fixture.ts';
 import { seeEachOther } from './two-clients.ts';

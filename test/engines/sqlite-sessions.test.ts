@@ -3,8 +3,8 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bootIdAt } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { bootIdAt } from '../../src/runtime/clock.ts';
 import { MachineClock, newPath, open, put, until, write } from './sqlite-fixture.ts';
 
 const HOUR_MS = 3_600_000;

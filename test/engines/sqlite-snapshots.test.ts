@@ -1,10 +1,10 @@
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
-import { systemClock } from '../../src/clock.ts';
 import { BusyRetry } from '../../src/engines/sqlite/busy-retry.ts';
 import { SqliteConnection } from '../../src/engines/sqlite/connection.ts';
 import { Snapshots } from '../../src/engines/sqlite/snapshots.ts';
-import { ClosedError } from '../../src/errors.ts';
+import { ClosedError } from '../../src/errors/index.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 
 /** Takes snapshots of a database in memory, and counts the transactions. */
 function snapshots() {

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteConnection } from '../../src/engines/sqlite/connection.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
-import { MAX_TOKEN } from '../../src/token.ts';
+import { MAX_TOKEN } from '../../src/tokens/token.ts';
 import { MachineClock, newPath, open, put, until, write } from './sqlite-fixture.ts';
 
 /** Takes SQLite's lock for writing, as another process could do. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { sleep } from '../../src/clock.ts';
 import { StoreClock, type TimedAnswer } from '../../src/engines/store-clock.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { type SimulatedClock, SimulatedTime } from '../../src/testing/index.ts';
 
 const TTL_MS = 10_000;

@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
-import type { Lease } from '../../src/client/lease.ts';
 import { open } from '../../src/client/open.ts';
 import type { Pawl } from '../../src/client/pawl.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 
 /** Checks that two clients with separate nodes see each other's locks, queues and tokens. Closes both engines at the end. */
 export async function seeEachOther(one: Engine, other: Engine): Promise<void> {

@@ -5,11 +5,11 @@ import {
   ZooKeeperServer as PlainZooKeeper,
   TICK_MS,
 } from '../../packages/lab/src/torture/servers/zookeeper.ts';
-import { systemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { type ZooKeeperEngineOptions, zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { MainConnection } from '../../src/engines/zookeeper/main-connection.ts';
 import { readZooKeeperOptions } from '../../src/engines/zookeeper/options.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { freePort, havePackage } from './server-tools.ts';
 
 /** Shortest TTL on the tests' servers, in ms. */

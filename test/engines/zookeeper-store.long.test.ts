@@ -17,7 +17,7 @@ import {
   setOperation,
 } from '../../src/engines/zookeeper/protocol.ts';
 import { write } from '../../src/testing/conformance/subject.ts';
-import { isToken, MAX_TOKEN } from '../../src/token.ts';
+import { isToken, MAX_TOKEN } from '../../src/tokens/token.ts';
 import { works } from './server-tools.ts';
 import { haveZooKeeper, MAX_TTL_MS, MIN_TTL_MS, pathOf, ZooKeeperStores } from './zookeeper-server.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Lease } from '../../src/client/lease.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 import { World } from '../client/world.ts';
 import { acquireMessage, ask, client, greeted, running } from '../server/setup.ts';
 

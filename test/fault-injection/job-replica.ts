@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Pool } from 'pg';
 import { connect } from '../../src/client/connect.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 import type { ReplicaTask } from './jobs.ts';
 
 const { address, firstTickMs, intervalMs, ticks, ttlMs, workMs }: ReplicaTask = JSON.parse(

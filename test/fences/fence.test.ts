@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 import { Fence } from '../../src/fences/index.ts';
 
 describe('the fence in memory', () => {

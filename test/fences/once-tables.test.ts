@@ -8,7 +8,7 @@ import * as present from '../../src/fences/once/index.ts';
 import { mysqlOnceSql } from '../../src/fences/once/mysql-store.ts';
 import { postgresOnceSql } from '../../src/fences/once/postgres-table.ts';
 import { sqliteOnceSql } from '../../src/fences/once/sqlite-store.ts';
-import { warnOnce } from '../../src/warnings.ts';
+import { warnOnce } from '../../src/runtime/warnings.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { PREVIOUS } from '../releases/release.ts';

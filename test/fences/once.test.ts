@@ -10,7 +10,6 @@ import { MongoClient } from 'mongodb';
 import { createPool, type Pool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { systemClock } from '../../src/clock.ts';
 import {
   memoryOnceStore,
   mongodbOnceStore,
@@ -21,6 +20,7 @@ import {
   postgresOnceStore,
   sqliteOnceStore,
 } from '../../src/fences/once/index.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';

@@ -1,12 +1,12 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { DatabaseSync } from 'node:sqlite';
 import { Redis } from 'ioredis';
-import type { Lease } from '../../src/client/lease.ts';
 import { fileFence } from '../../src/fences/files/index.ts';
 import { fencedFetch } from '../../src/fences/http/index.ts';
 import { StaleTokenError } from '../../src/fences/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 
 /** An account for tests in which a process is paused. It can be written with and without the fence. */
 export interface Account {

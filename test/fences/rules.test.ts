@@ -1,7 +1,6 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { tokenAt } from '../../src/clock-token.ts';
 import {
   type BearerRules,
   checkFinished,
@@ -17,6 +16,7 @@ import { bearerOf, problemOf } from '../../src/fences/http/index.ts';
 import { type Bearer, MAX_TOKEN } from '../../src/fences/index.ts';
 import { signSequencer } from '../../src/fences/sequencer.ts';
 import { highestInColumn, settleColumn } from '../../src/fences/sql.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 
 const key = createSecretKey(randomBytes(32));
 const signed = signSequencer(key, { lock: 'x', mode: 'exclusive', slot: 0, token: 900n });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Pawl } from '../../src/client/pawl.ts';
 import { RemoteService } from '../../src/client/remote/remote-service.ts';
 import { memoryEngine, memoryGuarantees } from '../../src/engines/memory/index.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 import type { Transport } from '../../src/protocol/transport.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
 import { serverContext } from '../../src/server/context.ts';

@@ -3,9 +3,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { COMMANDS, type CommandName } from '../../src/cli/options.ts';
 import { parseCommand } from '../../src/cli/parse.ts';
 import { UsageError } from '../../src/cli/usage-error.ts';
-import { readHandover, writeHandover } from '../../src/client/handover.ts';
 import { addressParts } from '../../src/engines/store-address.ts';
-import { InvalidArgumentError } from '../../src/errors.ts';
+import { InvalidArgumentError } from '../../src/errors/index.ts';
+import { readHandover, writeHandover } from '../../src/leases/handover.ts';
 import { mutatedBytes } from './mutations.ts';
 
 const RUNS = 1000;

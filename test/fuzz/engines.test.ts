@@ -10,7 +10,7 @@ import { inOrder, pathOfKey } from '../../src/engines/zookeeper/keys.ts';
 import { decodeMarker, Layout } from '../../src/engines/zookeeper/layout.ts';
 import { partsOf } from '../../src/engines/zookeeper/main-connection.ts';
 import { decodeWelcome, OPERATION } from '../../src/engines/zookeeper/protocol.ts';
-import { EngineUnavailableError, StoreCorruptError } from '../../src/errors.ts';
+import { EngineUnavailableError, StoreCorruptError } from '../../src/errors/index.ts';
 import { mutatedBytes, mutatedText } from './mutations.ts';
 import { readOr } from './read-or.ts';
 

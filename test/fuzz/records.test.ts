@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { lockKey, nameOfKey, nameProblem, requestOfKey } from '../../src/core/names.ts';
 import { decodeNotification, encodeNotification } from '../../src/core/notifications.ts';
 import * as records from '../../src/core/records.ts';
-import { StoreCorruptError } from '../../src/errors.ts';
-import { isToken, MAX_TOKEN } from '../../src/token.ts';
+import { StoreCorruptError } from '../../src/errors/index.ts';
+import { isToken, MAX_TOKEN } from '../../src/tokens/token.ts';
 import { anyJson, mutatedText } from './mutations.ts';
 
 const RUNS = 700;

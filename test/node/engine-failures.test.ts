@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/core/write.ts';
 import type { CommitResult, ConditionalWrite, Engine } from '../../src/engines/engine.ts';
-import { InvalidArgumentError } from '../../src/errors.ts';
+import { InvalidArgumentError } from '../../src/errors/index.ts';
 import { Committer } from '../../src/node/committer.ts';
 import { LastKnown } from '../../src/node/last-known.ts';
 import { touchOf } from '../../src/node/submission.ts';

@@ -13,7 +13,7 @@ import {
   writeSessionEvent,
 } from '../../src/protocol/messages.ts';
 import type { GrantedLock } from '../../src/protocol/service.ts';
-import { MAX_TOKEN } from '../../src/token.ts';
+import { MAX_TOKEN } from '../../src/tokens/token.ts';
 
 /** Names and signatures with unusual characters. */
 const ODD = ['plain', 'a"b', 'back\\slash', 'line\n\u2028', '{"x":1}', '\u0000', 'Ö😀', '__proto__'];

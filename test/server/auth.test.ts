@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { UnauthenticatedError } from '../../src/errors.ts';
+import { UnauthenticatedError } from '../../src/errors/index.ts';
 import { Authenticator } from '../../src/server/authenticator.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
 import { serverContext } from '../../src/server/context.ts';

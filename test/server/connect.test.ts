@@ -7,7 +7,7 @@ import { WebSocketServer } from 'ws';
 import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/client/open.ts';
 import { MemoryStore, memoryEngine, memoryGuarantees } from '../../src/engines/memory/index.ts';
-import type { PawlError } from '../../src/errors.ts';
+import type { PawlError } from '../../src/errors/index.ts';
 import { client, running, until } from './setup.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });

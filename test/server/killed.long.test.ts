@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
-import { OutcomeUnknownError } from '../../src/errors.ts';
+import { OutcomeUnknownError } from '../../src/errors/index.ts';
 import { ServerProcess } from '../fault-injection/server-process.ts';
 import { client, greeted, running, until } from './setup.ts';
 

@@ -2,7 +2,7 @@ import { onTestFinished } from 'vitest';
 import { Pawl } from '../../src/client/pawl.ts';
 import { RemoteService } from '../../src/client/remote/remote-service.ts';
 import { memoryGuarantees } from '../../src/engines/memory/index.ts';
-import { UnauthenticatedError } from '../../src/errors.ts';
+import { UnauthenticatedError } from '../../src/errors/index.ts';
 import type { Transport, TransportEvents } from '../../src/protocol/transport.ts';
 import { ClientConnection } from '../../src/server/connection.ts';
 import { type ServerContext, serverContext } from '../../src/server/context.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
-import * as errors from '../../src/errors.ts';
+import * as errors from '../../src/errors/index.ts';
 import type { Call } from '../../src/protocol/calls.ts';
 import { readError, writeError } from '../../src/protocol/errors.ts';
 import { readAnswer, readCall, writeAnswer, writeCall } from '../../src/protocol/messages.ts';

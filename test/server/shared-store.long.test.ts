@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
-import { SystemClock } from '../../src/clock.ts';
 import { openStore } from '../../src/engines/store-address.ts';
+import { SystemClock } from '../../src/runtime/clock.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { EtcdServer, haveEtcd } from '../engines/etcd-server.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';

@@ -1,6 +1,6 @@
-import type { Lease } from '../../src/client/lease.ts';
-import { sleep } from '../../src/clock.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
+import type { Lease } from '../../src/leases/lease.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import type { FaultKind } from './fault-kinds.ts';
 import type { SimulatedProcess } from './process.ts';
 import { Violation } from './timeline.ts';

@@ -1,4 +1,4 @@
-import type { Lease } from '../../src/client/lease.ts';
+import type { Lease } from '../../src/leases/lease.ts';
 import type { SimulatedTime } from '../../src/testing/index.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Granted, StoredAcquire, WatchedStore } from './stored-acquires.ts';

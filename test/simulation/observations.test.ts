@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lockKey, requestKey } from '../../src/core/names.ts';
 import { encodeLock, type Holder } from '../../src/core/records.ts';
-import { AcquireTimeoutError, HeldError, SessionEndedError } from '../../src/errors.ts';
+import { AcquireTimeoutError, HeldError, SessionEndedError } from '../../src/errors/index.ts';
 import { checkLinearizable, SimulatedTime } from '../../src/testing/index.ts';
 import { type About, Observations, type ObservedAcquire } from './observations.ts';
 import { WatchedStore } from './stored-acquires.ts';

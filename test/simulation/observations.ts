@@ -1,4 +1,4 @@
-import { AcquireTimeoutError, HeldError } from '../../src/errors.ts';
+import { AcquireTimeoutError, HeldError } from '../../src/errors/index.ts';
 import type { AcquireOperation, Operation, SimulatedTime } from '../../src/testing/index.ts';
 import type { Granted, StoredAcquire, WatchedStore } from './stored-acquires.ts';
 

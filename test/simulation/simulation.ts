@@ -1,4 +1,4 @@
-import { newRequestId } from '../../src/client/request.ts';
+import { newRequestId } from '../../src/leases/request.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';

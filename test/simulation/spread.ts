@@ -1,7 +1,7 @@
 import { once } from 'node:events';
-import { sleep } from '../../src/clock.ts';
-import { isPawlError } from '../../src/errors.ts';
+import { isPawlError } from '../../src/errors/index.ts';
 import { Fence } from '../../src/fences/index.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { MemoryStore, SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { faultsOf } from './fault-kinds.ts';

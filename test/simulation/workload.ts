@@ -1,7 +1,7 @@
-import type { Lease, LeaseSet } from '../../src/client/lease.ts';
-import { sleep } from '../../src/clock.ts';
-import { HeldError, isPawlError } from '../../src/errors.ts';
+import { HeldError, isPawlError } from '../../src/errors/index.ts';
 import { Fence, StaleTokenError } from '../../src/fences/index.ts';
+import type { Lease, LeaseSet } from '../../src/leases/lease.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import type { GrantSeen, SimulatedTime } from '../../src/testing/index.ts';
 import type { Chance } from './chance.ts';
 import type { StoreWatcher } from './invariants.ts';

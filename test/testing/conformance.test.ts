@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SystemClock } from '../../src/clock.ts';
 import type { Engine } from '../../src/engines/engine.ts';
+import { SystemClock } from '../../src/runtime/clock.ts';
 import { runCheck } from '../../src/testing/conformance/index.ts';
 import { conformanceChecks, MemoryStore, memoryEngine } from '../../src/testing/index.ts';
 

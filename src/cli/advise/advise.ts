@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { type Clock, repeat, systemClock } from '../../clock.ts';
 import type { Engine, EngineGuarantees } from '../../engines/engine.ts';
-import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../../errors/index.ts';
 import { readFileOf } from '../../input/file.ts';
 import { decodeText, linesOf } from '../../input/text.ts';
+import { type Clock, repeat, systemClock } from '../../runtime/clock.ts';
 import { EXIT } from '../exit-codes.ts';
 import type { Parsed } from '../options.ts';
 import { withStore } from '../store.ts';

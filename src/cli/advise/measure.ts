@@ -1,4 +1,4 @@
-import { sleep, systemClock } from '../../clock.ts';
+import { sleep, systemClock } from '../../runtime/clock.ts';
 import { readStealMs, readThrottling, type Throttling, throttlingBetween } from './kernel.ts';
 
 /** The length of one timer, in ms. If the timer fires late, the program was paused. */

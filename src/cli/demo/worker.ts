@@ -3,13 +3,13 @@
  * JSON. It sends reports to its parent process.
  */
 import { existsSync } from 'node:fs';
-import type { Lease } from '../../client/lease.ts';
 import { open } from '../../client/open.ts';
 import { sqliteEngine } from '../../engines/sqlite/index.ts';
-import { LeaseLostError } from '../../errors.ts';
+import { LeaseLostError } from '../../errors/index.ts';
 import { StaleTokenError } from '../../fences/index.ts';
 import { sqliteFence } from '../../fences/sqlite/index.ts';
-import { openSqlite } from '../../sqlite-driver.ts';
+import type { Lease } from '../../leases/lease.ts';
+import { openSqlite } from '../../sqlite/driver.ts';
 import type { Report, Task } from './story.ts';
 
 const task: Task = JSON.parse(process.argv[2] ?? '{}');

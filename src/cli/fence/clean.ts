@@ -1,6 +1,6 @@
 import type { Pawl } from '../../client/pawl.ts';
 import type { HolderState } from '../../protocol/service.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { openToRead } from '../look.ts';
 import type { Parsed } from '../options.ts';
 import { type Place, storeName, withPawl } from '../store.ts';

@@ -1,5 +1,5 @@
 import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { UsageError } from '../usage-error.ts';
 
 interface OnceRecords {

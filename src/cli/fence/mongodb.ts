@@ -1,9 +1,9 @@
-import { isError } from '../../builtins.ts';
 import { clientFor } from '../../engines/mongodb/from-address.ts';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import { mongodbFence } from '../../fences/mongodb/index.ts';
 import { parseSortable } from '../../fences/sortable-token.ts';
 import type { UrlAddress } from '../../input/address.ts';
+import { isError } from '../../runtime/builtins.ts';
 import { type GuardedDatabase, withoutGuards } from './guarded-database.ts';
 
 /** Opens a database of MongoDB, calls `work`, and closes it. */

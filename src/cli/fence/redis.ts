@@ -1,9 +1,9 @@
 import { messageOf } from '../../engines/failures.ts';
 import { clientFor } from '../../engines/redis/from-address.ts';
-import { isPawlError, StoreUnusableError } from '../../errors.ts';
+import { isPawlError, StoreUnusableError } from '../../errors/index.ts';
 import { isTokenKey } from '../../fences/redis/keys.ts';
 import type { UrlAddress } from '../../input/address.ts';
-import { parseToken } from '../../token.ts';
+import { parseToken } from '../../tokens/token.ts';
 
 const KEYS_AT_ONCE = 1000;
 

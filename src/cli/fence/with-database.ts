@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs';
-import { isError } from '../../builtins.ts';
 import { loadPg } from '../../engines/driver.ts';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import { FenceError } from '../../fences/errors.ts';
 import { DEFAULT_SCHEMA } from '../../fences/postgres/schema.ts';
 import { checkFenceTable, DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import { hasTable } from '../../fences/sqlite/client.ts';
 import { checkDriverUrl, readAddress, wrongAddress } from '../../input/address.ts';
-import { openSqlite } from '../../sqlite-driver.ts';
+import { isError } from '../../runtime/builtins.ts';
+import { openSqlite } from '../../sqlite/driver.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
 
 /** The forms of a database address that `pawl fence` accepts. Error messages show this text. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 
 /** Turns the arguments of `pawl` into those of `pawl-lab`. `undefined` if they are not for the lab. */
 export function labArguments([first, ...rest]: readonly string[]): readonly string[] | undefined {

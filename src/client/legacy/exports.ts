@@ -2,9 +2,9 @@
 
 import type { Engine } from '../../engines/engine.ts';
 import { describe as describeValue } from '../../errors/describe.ts';
+import type { LeaseState } from '../../leases/request.ts';
 import { type OpenOptions as Options, open as openClient } from '../open.ts';
 import type { Pawl } from '../pawl.ts';
-import type { LeaseState } from '../request.ts';
 
 /** @deprecated Use `ConnectOptions`. */
 export type OpenOptions = Options;

@@ -1,8 +1,8 @@
-import { isWorkerd } from '../../builtins.ts';
-import { type Clock, systemClock, within } from '../../clock.ts';
+import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors.ts';
 import { urlsIn, wrongAddress } from '../../input/address.ts';
+import { isWorkerd } from '../../runtime/builtins.ts';
+import { type Clock, systemClock, within } from '../../runtime/clock.ts';
 import type { PawlMeter } from '../metering.ts';
 import { Pawl } from '../pawl.ts';
 import type { PawlTracer } from '../tracing.ts';

@@ -1,4 +1,4 @@
-import { EngineUnavailableError, ForbiddenError, UnauthenticatedError } from '../../errors.ts';
+import { EngineUnavailableError, ForbiddenError, UnauthenticatedError } from '../../errors/index.ts';
 
 /** How long the client waits for a new connection, in ms. */
 export const HANDSHAKE_LIMIT_MS = 3000;

@@ -1,5 +1,3 @@
-import { withResolvers } from '../../builtins.ts';
-import type { Clock, Timer } from '../../clock.ts';
 import type { EngineGuarantees } from '../../engines/engine.ts';
 import {
   ClosedError,
@@ -8,7 +6,8 @@ import {
   type PawlError,
   ProtocolVersionError,
   UnauthenticatedError,
-} from '../../errors.ts';
+} from '../../errors/index.ts';
+import { retry } from '../../leases/retries.ts';
 import type { AnswerOf, Call } from '../../protocol/calls.ts';
 import { readError } from '../../protocol/errors.ts';
 import {
@@ -22,7 +21,8 @@ import {
 } from '../../protocol/messages.ts';
 import type { LockService } from '../../protocol/service.ts';
 import { CLOSE_CODES, type Closing, type Transport } from '../../protocol/transport.ts';
-import { retry } from '../retries.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 import { Requests } from './requests.ts';
 
 /** How long the client waits for the server's first message on a new connection, in ms. */

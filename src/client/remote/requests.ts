@@ -1,10 +1,10 @@
-import type { Clock, Timer } from '../../clock.ts';
-import { EngineUnavailableError, type ErrorOutcome, type PawlError } from '../../errors.ts';
+import { EngineUnavailableError, type ErrorOutcome, type PawlError } from '../../errors/index.ts';
 import type { AnswerOf, Call } from '../../protocol/calls.ts';
 import { readError, writeError } from '../../protocol/errors.ts';
 import { type Hello, type Message, readAnswer, writeCall } from '../../protocol/messages.ts';
 import { Outbox } from '../../protocol/outbox.ts';
 import type { Transport } from '../../protocol/transport.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 
 /** How often the client checks for late answers and for a silent server, in ms. */
 const LOOK_EVERY_MS = 250;

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
 import type { ClientOptions } from 'ws';
-import { withResolvers } from '../../builtins.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
 import { fileOf } from '../../input/file.ts';
 import { readCertificates, readKeyOf } from '../../input/keys.ts';
 import { loadWs } from '../../protocol/load-ws.ts';
 import { SocketTransport } from '../../protocol/socket-transport.ts';
 import { SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
 import { HANDSHAKE_LIMIT_MS, refusal, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 

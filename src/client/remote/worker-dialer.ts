@@ -1,6 +1,6 @@
-import { beforeNextEvent, type Clock, turn } from '../../clock.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { Arrivals, SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
+import { beforeNextEvent, type Clock, turn } from '../../runtime/clock.ts';
 import { HANDSHAKE_LIMIT_MS, refusal, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 

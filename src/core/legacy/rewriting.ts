@@ -1,4 +1,4 @@
-import { StoreCorruptError } from '../../errors.ts';
+import { StoreCorruptError } from '../../errors/index.ts';
 import { LOCK_PREFIX } from '../names.ts';
 import {
   decodeLock,

@@ -1,5 +1,5 @@
 import { MAX_OTHER_SESSIONS } from '../../core/draft.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
 import { allOrError } from '../failures.ts';
 import type { EtcdConnection } from './connection.ts';

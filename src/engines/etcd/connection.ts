@@ -1,6 +1,6 @@
 import type { CallOptions, ChannelCredentials, Client, ClientDuplexStream, Metadata } from '@grpc/grpc-js';
-import type { Clock } from '../../clock.ts';
-import { ClosedError } from '../../errors.ts';
+import { ClosedError } from '../../errors/index.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';

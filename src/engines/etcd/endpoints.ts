@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { isError } from '../../builtins.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { isError } from '../../runtime/builtins.ts';
 
 /** The certificates for TLS and mutual TLS with etcd. */
 export interface EtcdTls {

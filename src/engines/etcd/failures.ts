@@ -1,6 +1,6 @@
 import type { ServiceError } from '@grpc/grpc-js';
-import { isError } from '../../builtins.ts';
-import { type PawlError, StoreUnusableError } from '../../errors.ts';
+import { type PawlError, StoreUnusableError } from '../../errors/index.ts';
+import { isError } from '../../runtime/builtins.ts';
 import { unavailable } from '../failures.ts';
 
 /** The gRPC status codes that Pawl uses. */

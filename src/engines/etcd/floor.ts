@@ -1,5 +1,5 @@
-import { tokenAt } from '../../clock-token.ts';
-import { StoreCorruptError } from '../../errors.ts';
+import { StoreCorruptError } from '../../errors/index.ts';
+import { tokenAt } from '../../tokens/clock-token.ts';
 import type { Version } from '../engine.ts';
 import { checkVersionFloor, wholeNumber } from '../versions.ts';
 import type { EtcdConnection } from './connection.ts';

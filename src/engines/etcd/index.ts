@@ -1,6 +1,6 @@
-import { type Clock, systemClock } from '../../clock.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { type Clock, systemClock } from '../../runtime/clock.ts';
 import { BaseEngine } from '../base-engine.ts';
 import { loadGrpc } from '../driver.ts';
 import type { Engine } from '../engine.ts';

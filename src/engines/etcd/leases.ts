@@ -1,8 +1,8 @@
 import { createHash, randomInt } from 'node:crypto';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { type Resolvers, withResolvers } from '../../builtins.ts';
-import type { Clock, Timer } from '../../clock.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
+import { type Resolvers, withResolvers } from '../../runtime/builtins.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { TRUSTED_MS } from '../last-answer.ts';
 import type { EtcdConnection, Method } from './connection.ts';

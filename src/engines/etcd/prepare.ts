@@ -1,4 +1,4 @@
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import { checkFormat } from '../format.ts';
 import { NoStoreError } from '../no-store.ts';
 import type { EtcdConnection } from './connection.ts';

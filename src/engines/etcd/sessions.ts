@@ -1,4 +1,4 @@
-import { EngineUnavailableError, TtlTooShortError } from '../../errors.ts';
+import { EngineUnavailableError, TtlTooShortError } from '../../errors/index.ts';
 import type { EtcdConnection } from './connection.ts';
 import { codeOf } from './failures.ts';
 import type { Layout } from './layout.ts';

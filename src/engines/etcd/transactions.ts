@@ -1,4 +1,4 @@
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import type { EtcdConnection, Method } from './connection.ts';
 import {
   type Compare,

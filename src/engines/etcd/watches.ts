@@ -1,6 +1,6 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { type Resolvers, withResolvers } from '../../builtins.ts';
-import type { Timer } from '../../clock.ts';
+import { type Resolvers, withResolvers } from '../../runtime/builtins.ts';
+import type { Timer } from '../../runtime/clock.ts';
 import { endOf } from '../key-ranges.ts';
 import { leaveToReconnection, Reconnection } from '../reconnection.ts';
 import type { EtcdConnection, Method } from './connection.ts';

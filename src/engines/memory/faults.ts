@@ -1,5 +1,5 @@
-import { type Clock, sleep } from '../../clock.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 
 /** The methods of a memory engine that can fail in tests. */
 export type EngineMethod =

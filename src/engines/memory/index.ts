@@ -1,6 +1,6 @@
-import { type Clock, systemClock, type Timer } from '../../clock.ts';
+import { ClosedError, EngineUnavailableError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, EngineUnavailableError } from '../../errors.ts';
+import { type Clock, systemClock, type Timer } from '../../runtime/clock.ts';
 import type {
   CommitResult,
   ConditionalWrite,

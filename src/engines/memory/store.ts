@@ -1,5 +1,5 @@
-import { soon } from '../../clock.ts';
-import { TransientMap } from '../../transient-map.ts';
+import { TransientMap } from '../../collections/transient-map.ts';
+import { soon } from '../../runtime/clock.ts';
 import {
   type CommitResult,
   type ConditionalWrite,

@@ -1,5 +1,5 @@
 import type { Document } from 'mongodb';
-import { EngineUnavailableError, StoreUnusableError } from '../../errors.ts';
+import { EngineUnavailableError, StoreUnusableError } from '../../errors/index.ts';
 import { CREATION_LIMIT_MS, unavailable } from '../failures.ts';
 import { checkFormat } from '../format.ts';
 import { NoStoreError } from '../no-store.ts';

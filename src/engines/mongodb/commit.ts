@@ -1,8 +1,8 @@
 import { randomInt } from 'node:crypto';
 import type { Document } from 'mongodb';
-import { tokenAt } from '../../clock-token.ts';
-import { StoreUnusableError } from '../../errors.ts';
-import { MAX_TOKEN } from '../../token.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
+import { tokenAt } from '../../tokens/clock-token.ts';
+import { MAX_TOKEN } from '../../tokens/token.ts';
 import {
   type CommitResult,
   type ConditionalWrite,

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { ClientSession, Document, MongoClient } from 'mongodb';
-import { isError } from '../../builtins.ts';
-import { type Clock, sleep, within } from '../../clock.ts';
-import { ClosedError } from '../../errors.ts';
+import { ClosedError } from '../../errors/index.ts';
+import { isError } from '../../runtime/builtins.ts';
+import { type Clock, sleep, within } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf, unavailable } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
 import { Reconnection } from '../reconnection.ts';

@@ -1,7 +1,7 @@
 import type { Document, MongoClient } from 'mongodb';
 import type { Driver } from '../../adapters/mongodb.ts';
 import { abortOther } from '../../adapters/mongodb-abort.ts';
-import { type Clock, sleep } from '../../clock.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 import { messageOf } from '../failures.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
 import { send } from './send.ts';

@@ -1,4 +1,9 @@
-import { type ErrorOutcome, InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors.ts';
+import {
+  type ErrorOutcome,
+  InvalidArgumentError,
+  PawlError,
+  StoreUnusableError,
+} from '../../errors/index.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 export const UNAUTHORIZED = 13;

@@ -1,5 +1,5 @@
 import type { Document } from 'mongodb';
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type { Message, Version } from '../engine.ts';
 import { inTime } from '../failures.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';

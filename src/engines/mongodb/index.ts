@@ -1,9 +1,9 @@
 import type { MongoClient } from 'mongodb';
 import { handleOf } from '../../adapters/list.ts';
 import { isCollectionName, isDatabaseName } from '../../adapters/mongodb.ts';
-import { type Clock, systemClock } from '../../clock.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { type Clock, systemClock } from '../../runtime/clock.ts';
 import { checkMongodb } from '../driver.ts';
 import type {
   CommitResult,

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Document } from 'mongodb';
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { CLEAN_UP_MS, type ExpirySearch, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { StoreClock } from '../store-clock.ts';
 import {

@@ -1,4 +1,4 @@
-import { groupBy } from '../../builtins.ts';
+import { groupBy } from '../../runtime/builtins.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
 import { type Database, failIf, transaction } from './database.ts';
 import { isMarked } from './schema.ts';

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Connection as Driver } from 'mysql2';
-import { isWorkerd } from '../../builtins.ts';
-import type { Clock } from '../../clock.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
+import { isWorkerd } from '../../runtime/builtins.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { loadMysql2 } from '../driver.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
-import { withResolvers } from '../../builtins.ts';
-import { type Clock, within } from '../../clock.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS, CREATION_LIMIT_MS } from '../failures.ts';
 import type { Settings } from './address.ts';
 import { Connection, NoAnswerError, type Rows, USUAL_IDLE_LIMIT } from './connection.ts';

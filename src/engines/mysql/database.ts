@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { type Clock, sleep } from '../../clock.ts';
-import { ClosedError } from '../../errors.ts';
+import { ClosedError } from '../../errors/index.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 import { type Rows, USUAL_IDLE_LIMIT } from './connection.ts';
 import type { Connections, Lane } from './connections.ts';
 import { DEADLOCK, errnoOf, isOutdated, toPawlError } from './failures.ts';

@@ -1,4 +1,4 @@
-import { groupBy } from '../../builtins.ts';
+import { groupBy } from '../../runtime/builtins.ts';
 import type { Entry } from '../engine.ts';
 import type { Bounds } from '../key-ranges.ts';
 import type { Database } from './database.ts';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors.ts';
+import { InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors/index.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 export const DEADLOCK = 1213;

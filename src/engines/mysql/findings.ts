@@ -1,4 +1,4 @@
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import type { Finding } from '../engine.ts';
 import type { Database } from './database.ts';
 import { errnoOf, NOT_ALLOWED } from './failures.ts';

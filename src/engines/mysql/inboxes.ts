@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { ExpiryFeed } from '../expiry-feed.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
 import { TRUSTED_MS } from '../last-answer.ts';

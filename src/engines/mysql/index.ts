@@ -1,6 +1,6 @@
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
-import { type Clock, systemClock } from '../../clock.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
+import { type Clock, systemClock } from '../../runtime/clock.ts';
 import {
   type CommitResult,
   type ConditionalWrite,

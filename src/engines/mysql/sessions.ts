@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { CLEAN_UP_MS, type ExpirySearch, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { boundsOf } from '../key-ranges.ts';
 import { StoreClock } from '../store-clock.ts';

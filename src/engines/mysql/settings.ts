@@ -1,5 +1,5 @@
 import { handleOf, sourceOf } from '../../adapters/list.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { type Settings, settingsOfAddress } from './address.ts';
 
 /** The engine copies all options but these. So it logs in as the application does, also with the options of a later driver. */

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 
 /** A text as an SQL literal of bytes. No collation, character set or `sql_mode` changes its meaning. */
 export function bytes(text: string | Buffer): string {

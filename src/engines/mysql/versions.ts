@@ -1,4 +1,4 @@
-import { TOKENS_PER_MS, tokenAtExpression } from '../../clock-token.ts';
+import { TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 import type { Version } from '../engine.ts';
 import { LEAST_JUMP } from '../versions.ts';
 import { type Database, transaction } from './database.ts';

@@ -1,4 +1,4 @@
-import { type Clock, within } from '../../clock.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import type { PostgresClient } from './connection.ts';
 
 /** Longest time to wait until Postgres has taken a cancel request, in ms. */

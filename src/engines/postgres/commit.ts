@@ -1,4 +1,4 @@
-import { groupBy } from '../../builtins.ts';
+import { groupBy } from '../../runtime/builtins.ts';
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 
 /** The answer of the SQL function `commit`. With `behind` or `doubtful`, Postgres has committed nothing. */

@@ -1,7 +1,7 @@
 import { isPlainPool } from '../../adapters/legacy/plain-sql.ts';
 import { handleOf, type OrmClient, sourceOf } from '../../adapters/list.ts';
 import type { ConnectionSource } from '../../adapters/sql.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { loadPg } from '../driver.ts';
 import { ANSWER_LIMIT_MS, messageOf } from '../failures.ts';
 import { borrowedPool, type PostgresClient as LentClient } from './legacy/borrowed-pool.ts';

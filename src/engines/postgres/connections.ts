@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { messageOf } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
 import { cancelStatement } from './cancel.ts';

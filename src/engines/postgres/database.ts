@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../clock.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 import { unavailable } from '../failures.ts';
 import { StoreClock, type TimedAnswer } from '../store-clock.ts';
 import type { Query } from './connection.ts';

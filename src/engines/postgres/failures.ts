@@ -1,5 +1,5 @@
-import { isError } from '../../builtins.ts';
-import { PawlError, StoreUnusableError } from '../../errors.ts';
+import { PawlError, StoreUnusableError } from '../../errors/index.ts';
+import { isError } from '../../runtime/builtins.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 /** Pawl's own SQLSTATE code: the isolation level is too strict, so a transaction may not see the latest commits. */

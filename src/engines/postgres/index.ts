@@ -1,6 +1,6 @@
-import { type Clock, sleep, systemClock } from '../../clock.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { type Clock, sleep, systemClock } from '../../runtime/clock.ts';
 import {
   type CommitResult,
   type ConditionalWrite,

@@ -1,4 +1,4 @@
-import { StoreVersionError } from '../../errors.ts';
+import { StoreVersionError } from '../../errors/index.ts';
 import type { Query } from './connection.ts';
 import { functionName } from './functions.ts';
 import { select } from './uncached.ts';

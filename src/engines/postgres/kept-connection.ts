@@ -1,4 +1,4 @@
-import { type Clock, within } from '../../clock.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import { Reconnection } from '../reconnection.ts';
 import type { Query } from './connection.ts';
 import type { Connections } from './connections.ts';

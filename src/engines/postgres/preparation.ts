@@ -1,5 +1,5 @@
-import { type Clock, sleep } from '../../clock.ts';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 import { unavailable } from '../failures.ts';
 import { NoStoreError } from '../no-store.ts';
 import type { Query } from './connection.ts';

@@ -1,4 +1,4 @@
-import { TOKENS_PER_MS, tokenAtExpression } from '../../clock-token.ts';
+import { TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 
 /*
  * Versions come from a sequence, which must keep up with the clock. `setval` could set it back, if others took versions between

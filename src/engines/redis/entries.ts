@@ -1,4 +1,4 @@
-import { StoreCorruptError } from '../../errors.ts';
+import { StoreCorruptError } from '../../errors/index.ts';
 import type { Entry } from '../engine.ts';
 import { endOf, startOf } from '../key-ranges.ts';
 

@@ -1,4 +1,4 @@
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import { messageOf, unavailable } from '../failures.ts';
 
 /** If Redis answers with one of these errors, the script has certainly changed nothing. Redis 6 puts its own text before some. */

@@ -1,5 +1,5 @@
 import type { Redis } from 'ioredis';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import { checkDriverUrl, PERCENT_ENCODED, type UrlAddress, wrongAddress } from '../../input/address.ts';
 import { loadIoredis } from '../driver.ts';
 import type { OpenedStore } from '../store-address.ts';

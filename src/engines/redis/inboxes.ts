@@ -1,5 +1,5 @@
 import type { RedisHandle, Subscriber } from '../../adapters/redis.ts';
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { ChannelInboxes, leaveToThePoll } from '../inboxes.ts';
 import { LastAnswer } from '../last-answer.ts';
 

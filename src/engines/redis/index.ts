@@ -1,9 +1,9 @@
 import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
-import { preparingOnce } from '../../caches.ts';
-import { type Clock, systemClock, within } from '../../clock.ts';
+import { preparingOnce } from '../../collections/caches.ts';
+import { ClosedError, InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError } from '../../errors.ts';
+import { type Clock, systemClock, within } from '../../runtime/clock.ts';
 import {
   type CommitResult,
   type ConditionalWrite,

@@ -1,5 +1,5 @@
 import { isRefusal, type OwnConnection, type RedisHandle } from '../../adapters/redis.ts';
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { inTime } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
 import { isFromReplica } from './failures.ts';

@@ -1,4 +1,4 @@
-import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../clock-token.ts';
+import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 import { CLEAN_UP_MS, PROMPT_MS, TAKEN_AT_ONCE } from '../expiry-feed.ts';
 import { LEAST_JUMP } from '../versions.ts';
 

@@ -1,8 +1,8 @@
 import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
 import { nameProblem } from '../../core/names.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
 import { TOKEN_PREFIX } from './keys.ts';
 
 /** Longest TTL and longest wait that are allowed, in ms: 30 days. */

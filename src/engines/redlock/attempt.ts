@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import type { Clock } from '../../clock.ts';
-import { EngineUnavailableError, StoreCorruptError } from '../../errors.ts';
-import { MAX_TOKEN, parseToken, type Token } from '../../token.ts';
+import { EngineUnavailableError, StoreCorruptError } from '../../errors/index.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { MAX_TOKEN, parseToken, type Token } from '../../tokens/token.ts';
 import type { Instances } from './instances.ts';
 import { RedlockLease, releaseEverywhere } from './lease.ts';
 import { CONFIRM, readDone, TAKE } from './scripts.ts';

@@ -1,5 +1,5 @@
 import { type RedisHandle, runScript, scanKeys } from '../../adapters/redis.ts';
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { inTime, messageOf, unavailable } from '../failures.ts';
 import type { Layout } from './keys.ts';
 import { FORGET } from './scripts.ts';

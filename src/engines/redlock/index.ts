@@ -1,7 +1,7 @@
 import type { NodeRedis } from '../../adapters/node-redis.ts';
-import { type Clock, pause, systemClock } from '../../clock.ts';
+import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../errors.ts';
+import { type Clock, pause, systemClock } from '../../runtime/clock.ts';
 import type { EngineGuarantees } from '../engine.ts';
 import { REDLOCK_RETRY_DELAY_MS, redlockGuarantees } from '../guarantees.ts';
 import {

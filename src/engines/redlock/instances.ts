@@ -1,7 +1,7 @@
 import type { RedisHandle } from '../../adapters/redis.ts';
-import { isError } from '../../builtins.ts';
-import type { Clock } from '../../clock.ts';
-import { EngineUnavailableError, type ErrorOutcome } from '../../errors.ts';
+import { EngineUnavailableError, type ErrorOutcome } from '../../errors/index.ts';
+import { isError } from '../../runtime/builtins.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type { Keys } from './keys.ts';
 
 /**

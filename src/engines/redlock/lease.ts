@@ -1,6 +1,6 @@
-import type { Clock } from '../../clock.ts';
-import { EngineUnavailableError, LeaseLostError, NotHeldError } from '../../errors.ts';
-import type { Token } from '../../token.ts';
+import { EngineUnavailableError, LeaseLostError, NotHeldError } from '../../errors/index.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Token } from '../../tokens/token.ts';
 import type { Instances } from './instances.ts';
 import { EXTEND, RELEASE, readDone } from './scripts.ts';
 import { Validity } from './validity.ts';

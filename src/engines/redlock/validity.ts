@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 
 /**
  * How far two clocks may drift apart during a TTL, in ms. As in the Redlock algorithm, this is 1 % of the TTL, plus 2 ms because

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
-import { type Clock, sleep } from '../../clock.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
+import { type Clock, sleep } from '../../runtime/clock.ts';
 import { isBusy } from './failures.ts';
 
 /**

@@ -1,6 +1,6 @@
-import { tokenAt } from '../../clock-token.ts';
-import { StoreUnusableError } from '../../errors.ts';
-import { MAX_TOKEN } from '../../token.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
+import { tokenAt } from '../../tokens/clock-token.ts';
+import { MAX_TOKEN } from '../../tokens/token.ts';
 import { type CommitResult, type ConditionalWrite, whyRefused } from '../engine.ts';
 import type { Entries } from './entries.ts';
 import type { Inboxes } from './inboxes.ts';

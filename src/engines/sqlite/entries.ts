@@ -1,5 +1,5 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { TransientMap } from '../../transient-map.ts';
+import { TransientMap } from '../../collections/transient-map.ts';
 import type { Entry, ReadQuery, ReadResult, Version } from '../engine.ts';
 import { boundsOf } from '../key-ranges.ts';
 

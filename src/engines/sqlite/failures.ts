@@ -4,8 +4,8 @@ import {
   isPawlError,
   StoreCorruptError,
   StoreUnusableError,
-} from '../../errors.ts';
-import { sqliteResultCode } from '../../sqlite-driver.ts';
+} from '../../errors/index.ts';
+import { sqliteResultCode } from '../../sqlite/driver.ts';
 import { messageOf } from '../failures.ts';
 
 /** SQLite's primary result codes that Pawl handles. See https://sqlite.org/rescode.html */

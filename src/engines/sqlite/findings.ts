@@ -1,5 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite';
-import { StoreUnusableError } from '../../errors.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import type { Finding } from '../engine.ts';
 import { checkAccess, nameOf } from './opening.ts';
 

@@ -1,5 +1,5 @@
 import type { StatementSync } from 'node:sqlite';
-import { type Clock, soon, type Timer } from '../../clock.ts';
+import { type Clock, soon, type Timer } from '../../runtime/clock.ts';
 import type { Message, Version } from '../engine.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
 import type { SqliteConnection } from './connection.ts';

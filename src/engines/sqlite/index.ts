@@ -1,6 +1,6 @@
-import { type Clock, isSameBoot, SystemClock, systemClock } from '../../clock.ts';
+import { ClosedError, InvalidArgumentError, StoreUnusableError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { ClosedError, InvalidArgumentError, StoreUnusableError } from '../../errors.ts';
+import { type Clock, isSameBoot, SystemClock, systemClock } from '../../runtime/clock.ts';
 import type {
   CommitResult,
   ConditionalWrite,

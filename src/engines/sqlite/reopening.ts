@@ -1,4 +1,4 @@
-import { ClosedError } from '../../errors.ts';
+import { ClosedError } from '../../errors/index.ts';
 import type {
   CommitResult,
   ConditionalWrite,

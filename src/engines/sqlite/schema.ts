@@ -1,5 +1,5 @@
 import type { DatabaseSync } from 'node:sqlite';
-import { StoreCorruptError, StoreUnusableError, StoreVersionError } from '../../errors.ts';
+import { StoreCorruptError, StoreUnusableError, StoreVersionError } from '../../errors/index.ts';
 import { hasColumn, upgradeToRevision1 } from './legacy/tables.ts';
 
 /**

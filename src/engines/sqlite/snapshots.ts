@@ -1,4 +1,4 @@
-import { turn } from '../../clock.ts';
+import { turn } from '../../runtime/clock.ts';
 import type { BusyRetry } from './busy-retry.ts';
 import type { SqliteConnection } from './connection.ts';
 import { isBusy, storeError } from './failures.ts';

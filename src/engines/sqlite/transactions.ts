@@ -1,6 +1,6 @@
 import type { StatementSync } from 'node:sqlite';
-import { type Clock, isSameBoot, turn } from '../../clock.ts';
-import { ClosedError } from '../../errors.ts';
+import { ClosedError } from '../../errors/index.ts';
+import { type Clock, isSameBoot, turn } from '../../runtime/clock.ts';
 import type { Message, Version } from '../engine.ts';
 import type { BusyRetry } from './busy-retry.ts';
 import type { SqliteConnection } from './connection.ts';

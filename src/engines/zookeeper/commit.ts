@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
-import { withResolvers } from '../../builtins.ts';
-import { sleep } from '../../clock.ts';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { sleep } from '../../runtime/clock.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRefused } from '../engine.ts';
 import { allOrError } from '../failures.ts';
 import { refused, unavailable } from './failures.ts';

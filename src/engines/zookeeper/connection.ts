@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
-import { withResolvers } from '../../builtins.ts';
-import { type Clock, soon, type Timer } from '../../clock.ts';
-import type { EngineUnavailableError } from '../../errors.ts';
+import type { EngineUnavailableError } from '../../errors/index.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { type Clock, soon, type Timer } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
 import { unavailable } from './failures.ts';

@@ -1,8 +1,8 @@
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { withResolvers } from '../../builtins.ts';
-import { sleep } from '../../clock.ts';
-import { EngineUnavailableError } from '../../errors.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { sleep } from '../../runtime/clock.ts';
 import { messageOf } from '../failures.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';

@@ -1,4 +1,4 @@
-import { remember } from '../../caches.ts';
+import { remember } from '../../collections/caches.ts';
 import type { Entry, ReadQuery, ReadResult } from '../engine.ts';
 import { unavailable } from './failures.ts';
 import { Floor } from './floor.ts';

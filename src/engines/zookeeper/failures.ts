@@ -1,4 +1,4 @@
-import type { EngineUnavailableError, ErrorOutcome } from '../../errors.ts';
+import type { EngineUnavailableError, ErrorOutcome } from '../../errors/index.ts';
 import * as failures from '../failures.ts';
 import { codeInWords } from './protocol.ts';
 

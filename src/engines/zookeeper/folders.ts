@@ -1,4 +1,4 @@
-import { dropOldest } from '../../caches.ts';
+import { dropOldest } from '../../collections/caches.ts';
 import { foldersAbove } from './keys.ts';
 import type { Layout } from './layout.ts';
 import type { MainConnection } from './main-connection.ts';

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { InboxListener } from '../inboxes.ts';
 import { leaveToReconnection } from '../reconnection.ts';
 import { refused } from './failures.ts';

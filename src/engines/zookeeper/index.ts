@@ -1,4 +1,4 @@
-import { preparingOnce } from '../../caches.ts';
+import { preparingOnce } from '../../collections/caches.ts';
 import { BaseEngine } from '../base-engine.ts';
 import type { Engine } from '../engine.ts';
 import { zookeeperGuaranteesFor } from '../guarantees.ts';

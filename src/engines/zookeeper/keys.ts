@@ -1,4 +1,4 @@
-import { StoreCorruptError } from '../../errors.ts';
+import { StoreCorruptError } from '../../errors/index.ts';
 
 /**
  * Converts the keys of entries to paths of ZooKeeper nodes. A key `a/b` becomes a node `b` in a folder `a`. So keys can be listed

@@ -1,4 +1,4 @@
-import { StoreCorruptError, StoreUnusableError } from '../../errors.ts';
+import { StoreCorruptError, StoreUnusableError } from '../../errors/index.ts';
 import { checkFormat } from '../format.ts';
 import { NoStoreError } from '../no-store.ts';
 import { refused } from './failures.ts';

@@ -1,5 +1,5 @@
-import { type Clock, type Timer, within } from '../../clock.ts';
-import { EngineUnavailableError, InvalidArgumentError } from '../../errors.ts';
+import { EngineUnavailableError, InvalidArgumentError } from '../../errors/index.ts';
+import { type Clock, type Timer, within } from '../../runtime/clock.ts';
 import { ANSWER_LIMIT_MS, inTime, messageOf } from '../failures.ts';
 import { leaveToReconnection, Reconnection } from '../reconnection.ts';
 import type { Reply, ZooKeeperConnection } from './connection.ts';

@@ -1,8 +1,8 @@
 import type { ConnectionOptions } from 'node:tls';
-import { type Clock, systemClock } from '../../clock.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
 import { readCertificates } from '../../input/keys.ts';
+import { type Clock, systemClock } from '../../runtime/clock.ts';
 import { ZOOKEEPER_MIN_TTL_MS } from '../guarantees.ts';
 import type { Acl } from './protocol.ts';
 import { type Access, parseConnect, Servers } from './servers.ts';

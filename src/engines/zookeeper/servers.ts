@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
-import { InvalidArgumentError } from '../../errors.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 
 export interface Server {
   readonly host: string;

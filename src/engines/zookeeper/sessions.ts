@@ -1,4 +1,4 @@
-import { InvalidArgumentError, TtlTooShortError } from '../../errors.ts';
+import { InvalidArgumentError, TtlTooShortError } from '../../errors/index.ts';
 import { ANSWER_LIMIT_MS } from '../failures.ts';
 import { ZooKeeperConnection } from './connection.ts';
 import { dial } from './dial.ts';

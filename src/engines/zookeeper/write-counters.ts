@@ -1,4 +1,4 @@
-import { remember } from '../../caches.ts';
+import { remember } from '../../collections/caches.ts';
 import type { Version } from '../engine.ts';
 
 /** The maximum number of keys in the cache for each write counter. */

@@ -8,7 +8,7 @@ import {
   type DynamodbWritten,
   driverOf,
 } from '../../adapters/dynamodb.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,

@@ -1,9 +1,9 @@
 import { lstatSync, readlinkSync, realpathSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { isError } from '../../builtins.ts';
-import { sleep, systemClock } from '../../clock.ts';
-import type { Token } from '../../token.ts';
+import { isError } from '../../runtime/builtins.ts';
+import { sleep, systemClock } from '../../runtime/clock.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkRules, claimOf } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { staleToken } from '../stale-token.ts';

@@ -11,9 +11,9 @@ import {
   statSync,
 } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
-import { hasPermissionModel } from '../../machine.ts';
-import { openSqlite, sqliteResultCode } from '../../sqlite-driver.ts';
-import { parseToken, type Token } from '../../token.ts';
+import { hasPermissionModel } from '../../runtime/machine.ts';
+import { openSqlite, sqliteResultCode } from '../../sqlite/driver.ts';
+import { parseToken, type Token } from '../../tokens/token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
 import { FenceUsageError, FenceVersionError } from '../errors.ts';
 import { hasTable, whenFree } from '../sqlite/client.ts';

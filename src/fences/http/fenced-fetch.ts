@@ -1,4 +1,4 @@
-import { parseToken } from '../../token.ts';
+import { parseToken } from '../../tokens/token.ts';
 import { type Bearer, tokenOf } from '../bearer.ts';
 import { ON_REFUSED, staleToken } from '../stale-token.ts';
 import { FENCING_TOKEN } from './header.ts';

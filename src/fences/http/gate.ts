@@ -1,4 +1,4 @@
-import { withResolvers } from '../../builtins.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
 import { type Bearer, checkResource } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFenceOptions } from '../unknown-option.ts';

@@ -1,4 +1,4 @@
-import { parseToken } from '../../token.ts';
+import { parseToken } from '../../tokens/token.ts';
 import type { Bearer } from '../bearer.ts';
 
 /** The name of the request header that contains the token, signed or unsigned. */

@@ -1,4 +1,4 @@
-import { isError } from '../../builtins.ts';
+import { isError } from '../../runtime/builtins.ts';
 import type { Bearer } from '../bearer.ts';
 
 /** Tells the client why a fence refused its request, in the format of RFC 9457. */

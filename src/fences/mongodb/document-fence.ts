@@ -1,5 +1,5 @@
 import { failureOf, isCollection, type MongoCollection, type MongoDocument } from '../../adapters/mongodb.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkLayout, unreadableState } from '../layout.ts';

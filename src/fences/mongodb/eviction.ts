@@ -1,6 +1,6 @@
 import type { Driver } from '../../adapters/mongodb.ts';
 import { abortOther } from '../../adapters/mongodb-abort.ts';
-import { warnOnce } from '../../warnings.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
 import type { Stored } from './tokens.ts';
 
 /** Ends transactions that keep a fence's document although their holder's lease is over. */

@@ -10,8 +10,8 @@ import {
   type MongoSession,
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
-import { remember } from '../../caches.ts';
-import type { Token } from '../../token.ts';
+import { remember } from '../../collections/caches.ts';
+import type { Token } from '../../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,

@@ -6,9 +6,9 @@ import {
   type MongoSession,
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
-import { dropOldest } from '../../caches.ts';
-import { systemClock } from '../../clock.ts';
-import type { Token } from '../../token.ts';
+import { dropOldest } from '../../collections/caches.ts';
+import { systemClock } from '../../runtime/clock.ts';
+import type { Token } from '../../tokens/token.ts';
 import type { Claim } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { warnOfLostTokens } from '../proof.ts';

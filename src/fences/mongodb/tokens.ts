@@ -5,7 +5,7 @@ import {
   type MongoWritten,
 } from '../../adapters/mongodb.ts';
 import { type TransactionId, transactionOf } from '../../adapters/mongodb-abort.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Claim, refusal } from '../bearer.ts';
 import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
 import { noProof } from '../proof.ts';

@@ -2,7 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient, SqlTransactionOf } from '../../adapters/list.ts';
 import type { MysqlClient, MysqlPool, MysqlPoolConnection } from '../../adapters/mysql2.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkToken } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import type { IdleOptions } from '../idle-limit.ts';

@@ -1,7 +1,7 @@
 import { has } from '../../adapters/adapter.ts';
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlClient, MysqlPool } from '../../adapters/mysql2.ts';
-import { warnOnce } from '../../warnings.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import {
   checkColumns,

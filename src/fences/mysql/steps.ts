@@ -1,6 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
-import { systemClock } from '../../clock.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import { ownWrite } from '../own-write.ts';
 import { firstText, firstToken } from '../sql.ts';
 import type { Steps } from '../sql-transaction.ts';

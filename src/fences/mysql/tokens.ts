@@ -1,6 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
-import { systemClock, within } from '../../clock.ts';
+import { systemClock, within } from '../../runtime/clock.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { forgetFenceCalls, noteFenceCall } from '../fence-calls.ts';

@@ -1,4 +1,4 @@
-import { warnOnce } from '../../warnings.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
 
 /**
  * Notices that the records of a store are gone. Beside them, each store keeps one marker with an id of its own. Whatever empties or

@@ -1,7 +1,7 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
-import { preparingOnce } from '../../caches.ts';
+import { preparingOnce } from '../../collections/caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { despiteDeadlocks, mysqlHandle } from '../mysql/client.ts';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { has } from '../../adapters/adapter.ts';
-import { warnOnce } from '../../warnings.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
 import { checkFenceOptions } from '../unknown-option.ts';

@@ -1,7 +1,7 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
-import { preparingOnce } from '../../caches.ts';
+import { preparingOnce } from '../../collections/caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { DURABLY, postgresHandle } from '../postgres/client.ts';
 import { MarkerWatch } from './marker.ts';

@@ -1,4 +1,4 @@
-import { isError } from '../../builtins.ts';
+import { isError } from '../../runtime/builtins.ts';
 
 /*
  * A result is stored as JSON, and `undefined` as an empty text. Tabs mark a result that JSON could not hold. They are white space

@@ -1,6 +1,6 @@
 import type { Row, SqlHandle } from '../../adapters/sql.ts';
-import { unknownOption } from '../../option-names.ts';
-import { warnOnce } from '../../warnings.ts';
+import { unknownOption } from '../../objects/option-names.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
 import { FenceUsageError } from '../errors.ts';
 import { QUALIFIED_NAME, textsOf } from '../sql.ts';
 import type { BeginOptions, OnceState } from './store.ts';

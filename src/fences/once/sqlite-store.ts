@@ -1,5 +1,5 @@
 import type { Row } from '../../adapters/sql.ts';
-import { isError } from '../../builtins.ts';
+import { isError } from '../../runtime/builtins.ts';
 import { checkFormat } from '../format.ts';
 import { firstText } from '../sql.ts';
 import { atomically, definitionOf, inTransaction, pragma, type SqliteDatabase } from '../sqlite/client.ts';

@@ -1,7 +1,7 @@
 import type { OrmClient, PostgresDriver, SqlTransactionOf } from '../../adapters/list.ts';
 import type { PostgresPool, PostgresPoolClient } from '../../adapters/pg.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkToken } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
 import type { IdleOptions } from '../idle-limit.ts';

@@ -1,6 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside, SqlStatements } from '../../adapters/sql.ts';
-import { systemClock, within } from '../../clock.ts';
+import { systemClock, within } from '../../runtime/clock.ts';
 import { FenceBusyError, FenceUsageError, FenceVersionError } from '../errors.ts';
 import { checkFormat, FORMAT, formatComment } from '../format.ts';
 import { warnOfLostTokens } from '../proof.ts';

@@ -1,7 +1,7 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside, SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
-import { dropOldest } from '../../caches.ts';
-import { parseToken } from '../../token.ts';
+import { dropOldest } from '../../collections/caches.ts';
+import { parseToken } from '../../tokens/token.ts';
 import { type Check, type Checks, type Claim, checkResource, checkRules, claimOf } from '../bearer.ts';
 import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';

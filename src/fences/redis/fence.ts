@@ -7,7 +7,7 @@ import {
   runScript,
   scanKeys,
 } from '../../adapters/redis.ts';
-import { parseToken, type Token } from '../../token.ts';
+import { parseToken, type Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, checkToken, claimOf } from '../bearer.ts';
 import {
   FenceBusyError,

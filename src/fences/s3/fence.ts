@@ -1,5 +1,5 @@
 import { failureOf, isAnswer } from '../../adapters/aws-failure.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { ContentionError, FenceUsageError, WriteUnknownError } from '../errors.ts';
 import { noProof } from '../proof.ts';

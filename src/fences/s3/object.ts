@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { parseToken, type Token } from '../../token.ts';
+import { parseToken, type Token } from '../../tokens/token.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkLayout, LAYOUT } from '../layout.ts';
 import type { S3Head } from './client.ts';

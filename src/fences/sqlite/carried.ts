@@ -1,4 +1,4 @@
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import { FenceUsageError } from '../errors.ts';
 import { hasTable, type SqliteDatabase } from './client.ts';
 import { guardTables } from './guard-tables.ts';

@@ -1,6 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { Row, SqliteDatabase } from '../../adapters/sql.ts';
-import { sqliteResultCode } from '../../sqlite-driver.ts';
+import { sqliteResultCode } from '../../sqlite/driver.ts';
 import { FenceBusyError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { firstText } from '../sql.ts';

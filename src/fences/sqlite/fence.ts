@@ -1,5 +1,5 @@
 import type { Row } from '../../adapters/sql.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { OutgoingHttpHeaders } from 'node:http';
-import { requireFrom } from '../../builtins.ts';
+import { requireFrom } from '../../runtime/builtins.ts';
 
 const TYPES = {
   html: 'text/html; charset=utf-8',

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { isObject } from '../../core/record-shapes.ts';
-import { InvalidArgumentError, LimitError } from '../../errors.ts';
+import { InvalidArgumentError, LimitError } from '../../errors/index.ts';
 import { readJson } from '../../input/json.ts';
 import { HttpError, problemOf } from './problem.ts';
 

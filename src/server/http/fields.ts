@@ -1,7 +1,7 @@
 import { isObject } from '../../core/record-shapes.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { UnknownOptionError } from '../../errors/unknown-option.ts';
-import { InvalidArgumentError } from '../../errors.ts';
-import { unknownOption } from '../../option-names.ts';
+import { unknownOption } from '../../objects/option-names.ts';
 import type { Fields, Values } from '../../protocol/codecs.ts';
 import type { Exchange } from './exchange.ts';
 import type { Route } from './routes.ts';

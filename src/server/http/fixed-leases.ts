@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { repeat, type Timer } from '../../clock.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
-import { InvalidArgumentError, SessionEndedError } from '../../errors.ts';
+import { InvalidArgumentError, SessionEndedError } from '../../errors/index.ts';
 import { labelOf, PURPOSES, type SessionPurpose, ttlOf } from '../../node/session-ids.ts';
 import type { CallOf } from '../../protocol/calls.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
+import { repeat, type Timer } from '../../runtime/clock.ts';
 import type { ServerContext } from '../context.ts';
 import { legacySessionOf, requestIdOf } from '../legacy/two-call.ts';
 import { ANYBODY } from '../principal.ts';

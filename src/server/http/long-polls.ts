@@ -1,14 +1,14 @@
-import { withResolvers } from '../../builtins.ts';
-import { OVERTIME_MS } from '../../client/retries.ts';
-import { repeat, within } from '../../clock.ts';
 import type { RequestId } from '../../core/commands.ts';
 import type { Engine } from '../../engines/engine.ts';
-import { AcquireTimeoutError, OutcomeUnknownError, SessionEndedError } from '../../errors.ts';
+import { AcquireTimeoutError, OutcomeUnknownError, SessionEndedError } from '../../errors/index.ts';
+import { OVERTIME_MS } from '../../leases/retries.ts';
 import { holdersOf, storedRequestOf } from '../../node/inspection.ts';
 import type { AnswerOf, CallOf } from '../../protocol/calls.ts';
 import { refusalOf } from '../../protocol/refusals.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
 import { tickErrorOf } from '../../protocol/ticks.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { repeat, within } from '../../runtime/clock.ts';
 import type { ServerContext } from '../context.ts';
 import type { Principal } from '../principal.ts';
 import { ServerCall } from '../server-call.ts';

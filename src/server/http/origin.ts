@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { ForbiddenError } from '../../errors.ts';
+import { ForbiddenError } from '../../errors/index.ts';
 
 /** Whether `host` (without port and brackets) is this machine. */
 export function isLoopback(host: string): boolean {

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { InvalidArgumentError, LimitError } from '../../errors.ts';
+import { InvalidArgumentError, LimitError } from '../../errors/index.ts';
 import { type ErrorMessage, writeError } from '../../protocol/errors.ts';
 import type { CheckedLimits } from '../limits.ts';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { Clock, Timer } from '../../clock.ts';
 import type { Engine, Entry } from '../../engines/engine.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 
 const PREFIX = 'call/';
 /** How often the records of ended sessions are deleted, in ms. */

@@ -1,5 +1,5 @@
-import { DEFAULT_TTL_MS } from '../../client/options.ts';
-import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../errors.ts';
+import { InvalidArgumentError, NotHeldError, SessionEndedError } from '../../errors/index.ts';
+import { DEFAULT_TTL_MS } from '../../leases/options.ts';
 import { LONGEST_PAGE } from '../../protocol/arguments.ts';
 import {
   type AnswerOf,

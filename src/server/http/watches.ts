@@ -1,7 +1,7 @@
 import { watch } from '../../client/watching.ts';
-import { repeat } from '../../clock.ts';
 import { lockState } from '../../protocol/calls.ts';
 import type { LockState } from '../../protocol/service.ts';
+import { repeat } from '../../runtime/clock.ts';
 import type { ServerContext } from '../context.ts';
 import type { Principal } from '../principal.ts';
 import { Shares } from '../shares.ts';

@@ -1,4 +1,4 @@
-import { dropOldest } from '../../caches.ts';
+import { dropOldest } from '../../collections/caches.ts';
 import type { RequestId } from '../../core/commands.ts';
 import { requestKey } from '../../core/names.ts';
 import { isObject } from '../../core/record-shapes.ts';

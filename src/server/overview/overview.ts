@@ -1,5 +1,3 @@
-import { groupBy } from '../../builtins.ts';
-import type { Clock } from '../../clock.ts';
 import { replicasLock, shardPrefix } from '../../core/groups.ts';
 import type { JobState } from '../../core/jobs.ts';
 import type { Engine } from '../../engines/engine.ts';
@@ -23,6 +21,8 @@ import {
   troublesIn,
   troublesOf,
 } from '../../node/troubles.ts';
+import { groupBy } from '../../runtime/builtins.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type { ServerMetrics } from '../metrics.ts';
 import { ANYBODY, type Principal } from '../principal.ts';
 import { sharedRead } from '../shared-read.ts';

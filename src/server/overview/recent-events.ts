@@ -1,5 +1,5 @@
 import type { Owner } from '../../core/records.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 
 /** The maximum number of events to keep, for all locks together. */
 const KEPT = 16_384;

@@ -1,6 +1,6 @@
 import type { Owner } from '../../core/records.ts';
 import type { CloseLook } from '../../node/survey.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import type { LockEvent } from './answers.ts';
 import type { ServerEvent } from './recent-events.ts';
 

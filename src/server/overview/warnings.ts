@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { groupBy } from '../../builtins.ts';
 import type { JobState } from '../../core/jobs.ts';
 import type { Owner } from '../../core/records.ts';
 import type { SurveyedLock } from '../../node/survey.ts';
 import { gravityOf } from '../../node/troubles.ts';
 import { TRACEPARENT } from '../../protocol/tracer.ts';
 import type { Trouble } from '../../protocol/troubles.ts';
+import { groupBy } from '../../runtime/builtins.ts';
 
 /** A lock, and why it needs attention. */
 export interface Judged {

@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
-import { SystemClock } from '../../clock.ts';
 import type { Engine } from '../../engines/engine.ts';
+import { SystemClock } from '../../runtime/clock.ts';
 import { type Check, commit, mustCommit, newId, put, type Trial, until, valueAt, write } from './subject.ts';
 
 /** On a busy machine, the end of a session may be reported this much later than promised, in ms. */

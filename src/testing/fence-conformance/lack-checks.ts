@@ -1,6 +1,6 @@
 import { equal, ok } from 'node:assert/strict';
 import { inspect } from 'node:util';
-import { isPawlError } from '../../errors.ts';
+import { isPawlError } from '../../errors/index.ts';
 import { fence, inOwnTransaction } from './fence-call-checks.ts';
 import { cutDuringWork, SHORT_TTL_MS } from './network-checks.ts';
 import type { FenceFeature } from './subject.ts';

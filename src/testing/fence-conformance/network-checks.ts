@@ -1,6 +1,6 @@
 import { ok } from 'node:assert/strict';
 import { inspect } from 'node:util';
-import type { Lease } from '../../client/lease.ts';
+import type { Lease } from '../../leases/lease.ts';
 import type { FenceClient } from './subject.ts';
 import {
   expectRetryable,

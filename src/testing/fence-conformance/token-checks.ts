@@ -1,5 +1,5 @@
 import { deepEqual, equal } from 'node:assert/strict';
-import { MAX_TOKEN } from '../../token.ts';
+import { MAX_TOKEN } from '../../tokens/token.ts';
 import { type FenceCheck, increment, RESOURCE, refused, transact } from './trial.ts';
 
 /** Each is a placeholder, a quote or a pattern somewhere, or equals another one under some collation. */

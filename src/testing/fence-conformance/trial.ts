@@ -1,14 +1,14 @@
 import { equal, fail, ok } from 'node:assert/strict';
 import { inspect } from 'node:util';
-import { withResolvers } from '../../builtins.ts';
-import type { Lease } from '../../client/lease.ts';
 import { open } from '../../client/open.ts';
 import type { Pawl } from '../../client/pawl.ts';
-import { sleep, systemClock, within } from '../../clock.ts';
 import { memoryEngine } from '../../engines/memory/index.ts';
-import { isPawlError } from '../../errors.ts';
+import { isPawlError } from '../../errors/index.ts';
 import { isPromise } from '../../fences/bearer.ts';
-import type { Token } from '../../token.ts';
+import type { Lease } from '../../leases/lease.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { sleep, systemClock, within } from '../../runtime/clock.ts';
+import type { Token } from '../../tokens/token.ts';
 import { FaultProxy } from './proxy.ts';
 import type { FenceClient, FenceFeature, FenceRoute, FenceSubject } from './subject.ts';
 

@@ -1,6 +1,6 @@
-import { groupBy } from '../../builtins.ts';
-import { InvalidArgumentError, PawlError } from '../../errors.ts';
-import type { Token } from '../../token.ts';
+import { InvalidArgumentError, PawlError } from '../../errors/index.ts';
+import { groupBy } from '../../runtime/builtins.ts';
+import type { Token } from '../../tokens/token.ts';
 import { LockModel, type LockStep } from './lock-model.ts';
 import type { Model } from './model.ts';
 import {

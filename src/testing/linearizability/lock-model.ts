@@ -1,6 +1,6 @@
-import { groupBy } from '../../builtins.ts';
 import { MAX_HOLDERS } from '../../core/holders.ts';
 import type { Mode } from '../../core/records.ts';
+import { groupBy } from '../../runtime/builtins.ts';
 import {
   describeState,
   type LockState,

@@ -1,5 +1,5 @@
 import type { Mode } from '../../core/records.ts';
-import type { Token } from '../../token.ts';
+import type { Token } from '../../tokens/token.ts';
 import type { AcquireOperation } from './operations.ts';
 
 /** A session that holds the lock. */

@@ -1,7 +1,7 @@
 import type { Mode } from '../../core/records.ts';
 import { describe } from '../../errors/describe.ts';
-import { InvalidArgumentError } from '../../errors.ts';
-import { isToken, type Token } from '../../token.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
+import { isToken, type Token } from '../../tokens/token.ts';
 
 /**
  * When an operation was called and answered, in ms. All clients must use the same clock. The operation happened at one moment

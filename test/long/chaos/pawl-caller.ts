@@ -1,5 +1,5 @@
-import type { Lease } from '../../../src/client/lease.ts';
 import type { Pawl } from '../../../src/client/pawl.ts';
+import type { Lease } from '../../../src/leases/lease.ts';
 import type { Ask, Caller, Held } from './caller.ts';
 
 /** Pawl's own client. It uses the store directly, or one of Pawl's servers. */

@@ -1,6 +1,6 @@
 import { rewriteRecord } from '../../../core/legacy/rewriting.ts';
 import { LOCK_PREFIX } from '../../../core/names.ts';
-import { EngineUnavailableError } from '../../../errors.ts';
+import { EngineUnavailableError } from '../../../errors/index.ts';
 import { endOf } from '../../key-ranges.ts';
 import type { EtcdConnection } from '../connection.ts';
 import { ofOneRevision } from '../entries.ts';

@@ -1,5 +1,5 @@
 import { type RedisHandle, refusalOf, runScript } from '../../../adapters/redis.ts';
-import { StoreUnusableError } from '../../../errors.ts';
+import { StoreUnusableError } from '../../../errors/index.ts';
 
 /*
  * Through some clients, the releases stored their keys without the client's `keyPrefix`. Their processes may still use such a

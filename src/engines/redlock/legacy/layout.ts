@@ -1,5 +1,5 @@
 import { encodeName } from '../../../core/names.ts';
-import { InvalidArgumentError } from '../../../errors.ts';
+import { InvalidArgumentError } from '../../../errors/index.ts';
 import type { Layout } from '../keys.ts';
 
 /** The keys of the release 4c317ed. @throws InvalidArgumentError */

@@ -1,0 +1,361 @@
+/**
+ * The errors that Pawl throws. There is one class for each case that a caller can react to. `docs/reference/errors.md` lists them.
+ * To recognise an error, compare its `code`, not its class. If a program has two copies of Pawl, their classes differ, but the
+ * codes are the same.
+ */
+
+import { loggable } from '../objects/as-json.ts';
+import { describe } from './describe.ts';
+import { holdersText, type LockHolder } from './holder-text.ts';
+import { type ErrorOutcome, PawlError } from './pawl-error.ts';
+
+export type { LockHolder } from './holder-text.ts';
+export { type ErrorOutcome, isPawlError, PawlError } from './pawl-error.ts';
+export * from './server.ts';
+
+/** A parameter has the wrong type or is out of range. */
+export class InvalidArgumentError extends PawlError {
+  static override readonly name: string = 'InvalidArgumentError';
+  readonly code = 'PAWL_INVALID_ARGUMENT';
+  /** The parameter, such as `ttlMs`. */
+  readonly parameter: string;
+
+  /** @param expected describes the accepted values. @param received the value that was passed. */
+  constructor(parameter: string, expected: string, received: unknown) {
+    super(`${parameter} must be ${expected}, but was ${describe(received)}.`);
+    this.parameter = parameter;
+  }
+}
+
+/**
+ * The TTL or the lock-delay is shorter than the store supports. The lock-delay is how long a lock stays closed after its holder
+ * was lost.
+ */
+export class TtlTooShortError extends PawlError {
+  static override readonly name: string = 'TtlTooShortError';
+  readonly code = 'PAWL_TTL_TOO_SHORT';
+  readonly minTtlMs: number;
+
+  constructor(parameter: string, askedMs: number, minTtlMs: number, engine: string) {
+    super(
+      `${parameter} is ${askedMs} ms, but the ${engine} engine needs at least ${minTtlMs} ms. Use a longer time.`,
+    );
+    this.minTtlMs = minTtlMs;
+  }
+}
+
+abstract class NotGrantedError extends PawlError {
+  static override readonly name: string = 'NotGrantedError';
+  override readonly retryable = true;
+  readonly lock: string;
+  readonly #holders: readonly LockHolder[];
+
+  constructor(message: string, lock: string, holders: readonly LockHolder[]) {
+    super(message);
+    this.lock = lock;
+    this.#holders = loggable(holders);
+  }
+
+  /** Who holds the lock. Empty if the holders are not known, or if the caller has no right to read them. */
+  get holders(): readonly LockHolder[] {
+    return this.#holders;
+  }
+
+  override toJSON(): Record<string, unknown> {
+    return { ...super.toJSON(), holders: this.#holders };
+  }
+}
+
+/** The lock is not free, and the caller did not want to wait. */
+export class HeldError extends NotGrantedError {
+  static override readonly name: string = 'HeldError';
+  readonly code = 'PAWL_HELD';
+
+  constructor(lock: string, holders?: readonly LockHolder[]);
+  /** @deprecated Pass the holders. */
+  constructor(lock: string, detail?: string);
+  constructor(lock: string, given: readonly LockHolder[] | string = []) {
+    const [holders, detail] =
+      typeof given === 'string'
+        ? [[], `; ${given}`]
+        : [given, '. This was the only attempt, since waitMs is 0'];
+    super(
+      `Lock "${lock}" is held by ${holdersText(holders)}${detail}. Wait longer or try again.`,
+      lock,
+      holders,
+    );
+  }
+}
+
+/** The lock was not granted within the time limit. The request has left the queue. */
+export class AcquireTimeoutError extends NotGrantedError {
+  static override readonly name: string = 'AcquireTimeoutError';
+  readonly code = 'PAWL_ACQUIRE_TIMEOUT';
+  readonly waitedMs: number;
+
+  constructor(lock: string, waitedMs: number, holders: readonly LockHolder[] = []) {
+    const held = `it is still held by ${holdersText(holders)}`;
+    super(`Lock "${lock}" was not granted within ${waitedMs} ms; ${held}.`, lock, holders);
+    this.waitedMs = waitedMs;
+  }
+}
+
+/** The caller's `AbortSignal` ended the acquire. `cause` is the reason of the signal. */
+export class AcquireAbortedError extends PawlError {
+  static override readonly name: string = 'AcquireAbortedError';
+  readonly code = 'PAWL_ACQUIRE_ABORTED';
+  readonly lock: string;
+
+  constructor(lock: string, reason: unknown) {
+    super(`The acquire of lock "${lock}" was aborted by its signal.`, { cause: reason });
+    this.lock = lock;
+  }
+}
+
+/** Too many clients already wait for the lock. The limit is `maxWaiters`, or `limits.waitersPerLock` of a server. */
+export class QueueFullError extends PawlError {
+  static override readonly name: string = 'QueueFullError';
+  readonly code = 'PAWL_QUEUE_FULL';
+  override readonly retryable = true;
+  readonly lock: string;
+  readonly limit: number;
+
+  constructor(lock: string, limit: number) {
+    super(
+      `Lock "${lock}" already has ${limit} waiters, which is the limit. Try again later, or raise maxWaiters (in a server: limits.waitersPerLock).`,
+    );
+    this.lock = lock;
+    this.limit = limit;
+  }
+}
+
+/**
+ * The name is already in use as something else. For example, it is a lock and not a semaphore, or a semaphore with another number
+ * of permits.
+ */
+export class LockShapeError extends PawlError {
+  static override readonly name: string = 'LockShapeError';
+  readonly code = 'PAWL_LOCK_SHAPE';
+  readonly lock: string;
+
+  constructor(lock: string, present: string, asked: string) {
+    super(
+      `"${lock}" is in use as ${present}, but was requested as ${asked}. Use the same shape, or another name.`,
+    );
+    this.lock = lock;
+  }
+}
+
+/** The caller has used this request id before, for other locks or for another mode (exclusive or shared). */
+export class RequestMismatchError extends PawlError {
+  static override readonly name: string = 'RequestMismatchError';
+  readonly code = 'PAWL_REQUEST_MISMATCH';
+
+  constructor(requestId: string) {
+    super(`Request id "${requestId}" was used before for other locks or modes. Use a new one.`);
+  }
+}
+
+/**
+ * The acquire with this request id has ended. It was cancelled, or its lock was released or broken.
+ * The request id cannot be used again.
+ */
+export class RequestFinishedError extends PawlError {
+  static override readonly name: string = 'RequestFinishedError';
+  readonly code = 'PAWL_REQUEST_FINISHED';
+
+  constructor(requestId: string, how: string) {
+    super(`Request id "${requestId}" is finished (${how}). Use a new id to acquire again.`);
+  }
+}
+
+/** A scheduled job has already run for this time (a tick), or for a later one. So the job's lock is not granted. */
+export class TickDoneError extends PawlError {
+  static override readonly name: string = 'TickDoneError';
+  readonly code = 'PAWL_TICK_DONE';
+  readonly lock: string;
+  /** Set if the tick is skipped because a later one is done: that later tick. This tick may never have run. */
+  readonly laterTickMs: number | undefined;
+
+  constructor(lock: string, laterTickMs?: number) {
+    super(
+      laterTickMs === undefined
+        ? `This tick of the job "${lock}" is done; there is nothing to do until the next tick.`
+        : `This tick of the job "${lock}" is skipped, because the later tick ${laterTickMs} is done. If that tick is wrong, reset the job.`,
+    );
+    this.lock = lock;
+    this.laterTickMs = laterTickMs;
+  }
+}
+
+/** The store did not answer, or answered with an error. This does not mean that the lock is held. */
+export class EngineUnavailableError extends PawlError {
+  static override readonly name: string = 'EngineUnavailableError';
+  readonly code = 'PAWL_ENGINE_UNAVAILABLE';
+  override readonly retryable = true;
+  override readonly outcome: ErrorOutcome;
+
+  constructor(message: string, outcome: ErrorOutcome, options?: ErrorOptions) {
+    super(message, options);
+    this.outcome = outcome;
+  }
+}
+
+/**
+ * Pawl could not find out whether an acquire or a release took effect. In both cases, the lock is free when the client's session
+ * ends.
+ */
+export class OutcomeUnknownError extends PawlError {
+  static override readonly name: string = 'OutcomeUnknownError';
+  readonly code = 'PAWL_OUTCOME_UNKNOWN';
+  override readonly outcome: ErrorOutcome = 'indefinite';
+  override readonly retryable = true;
+
+  constructor(what: string, options?: ErrorOptions) {
+    super(
+      `It is unknown whether ${what} took effect. Repeat it with the same request id, or let the session end.`,
+      options,
+    );
+  }
+}
+
+/**
+ * The lease ended although its holder did not release it. It expired, it was broken, its `maxHoldMs` was over, or the client's
+ * session ended.
+ */
+export class LeaseLostError extends PawlError {
+  static override readonly name: string = 'LeaseLostError';
+  readonly code = 'PAWL_LEASE_LOST';
+  /** `indefinite` if the work under the lock finished, or was cut off by `maxHoldMs`: then its writes may be stored. */
+  override readonly outcome: ErrorOutcome;
+  /** True if a write of the lease was refused, so nothing was written. */
+  override readonly retryable: boolean;
+  readonly lock: string;
+  readonly token: bigint;
+  /** Whether the work under the lock finished although the lease was lost. Only `withLock` and similar functions set this. */
+  readonly finished: boolean;
+  /** The result of the work under the lock, if the work finished. */
+  readonly value: unknown;
+
+  constructor(
+    lock: string,
+    token: bigint,
+    reason: string,
+    options: ErrorOptions & {
+      finished?: boolean;
+      value?: unknown;
+      retryable?: boolean;
+      outcome?: ErrorOutcome;
+    } = {},
+  ) {
+    const { finished = false, retryable = false } = options;
+    const work = finished ? ' The work finished, and its writes may be stored.' : '';
+    super(
+      `The lease on "${lock}" (token ${token}) was lost: ${reason}.${work} Another client may hold the lock now.`,
+      options,
+    );
+    this.outcome = options.outcome ?? (finished ? 'indefinite' : 'definite');
+    this.retryable = retryable;
+    this.lock = lock;
+    this.token = token;
+    this.finished = finished;
+    this.value = options.value;
+  }
+}
+
+/**
+ * No renewal of the lease has succeeded for half of its TTL, so the lease may end soon. Stop your work. You can still release the
+ * lease.
+ */
+export class LeaseAtRiskError extends PawlError {
+  static override readonly name: string = 'LeaseAtRiskError';
+  readonly code = 'PAWL_LEASE_AT_RISK';
+  readonly lock: string;
+  readonly token: bigint;
+
+  constructor(lock: string, token: bigint, sinceMs: number, ttlMs: number, options?: ErrorOptions) {
+    super(
+      `The lease on "${lock}" (token ${token}) is at risk: no renewal for ${Math.round(sinceMs)} ms of its ${ttlMs} ms TTL. Stop the work that needs the lock.`,
+      options,
+    );
+    this.lock = lock;
+    this.token = token;
+  }
+}
+
+/** The client's session ended before the client got the lock. */
+export class SessionEndedError extends PawlError {
+  static override readonly name: string = 'SessionEndedError';
+  readonly code = 'PAWL_SESSION_ENDED';
+  override readonly retryable = true;
+
+  constructor(detail: string) {
+    super(`The session ended: ${detail}. Acquire again: this opens a new session.`);
+  }
+}
+
+/** Nobody holds the lock with this token now. So the lock cannot be released, broken or handed over. */
+export class NotHeldError extends PawlError {
+  static override readonly name: string = 'NotHeldError';
+  readonly code = 'PAWL_NOT_HELD';
+  readonly lock: string;
+
+  constructor(lock: string, detail: string) {
+    super(`Lock "${lock}" is not held by this grant: ${detail}.`);
+    this.lock = lock;
+  }
+}
+
+/** Code that already holds a lock tried to acquire it again, which would deadlock. */
+export class ReentrantAcquireError extends PawlError {
+  static override readonly name: string = 'ReentrantAcquireError';
+  readonly code = 'PAWL_REENTRANT_ACQUIRE';
+  readonly lock: string;
+
+  constructor(lock: string, advice = 'pass { reentrant: true } to share that lease') {
+    super(
+      `The surrounding withLock holds "${lock}", so this call could never get it. To avoid it, ${advice}.`,
+    );
+    this.lock = lock;
+  }
+}
+
+/** The program used an object of Pawl after it was closed, such as a client or an engine. */
+export class ClosedError extends PawlError {
+  static override readonly name: string = 'ClosedError';
+  readonly code = 'PAWL_CLOSED';
+
+  constructor(what: string) {
+    super(`${what} was closed. Open a new one.`);
+  }
+}
+
+/** A newer version of Pawl has written the data in the store. This version cannot read the data. */
+export class StoreVersionError extends PawlError {
+  static override readonly name: string = 'StoreVersionError';
+  readonly code = 'PAWL_STORE_VERSION';
+
+  constructor(where: string, found: number, supported: number) {
+    super(`${where} has format ${found}, but this Pawl only reads up to ${supported}. Upgrade Pawl.`);
+  }
+}
+
+/** The store contains data that Pawl did not write. */
+export class StoreCorruptError extends PawlError {
+  static override readonly name: string = 'StoreCorruptError';
+  readonly code = 'PAWL_STORE_CORRUPT';
+
+  constructor(where: string, detail: string, options?: ErrorOptions) {
+    super(`${where} is corrupt: ${detail}. Restore it from a backup, then raise the token floor.`, options);
+  }
+}
+
+/** The store cannot be used. For example, it is a directory, it is read-only, or it is not a database. */
+export class StoreUnusableError extends PawlError {
+  static override readonly name: string = 'StoreUnusableError';
+  readonly code = 'PAWL_STORE_UNUSABLE';
+
+  constructor(where: string, detail: string, options?: ErrorOptions) {
+    super(`${where} cannot be used: ${detail.replace(/\.$/, '')}.`, options);
+  }
+}

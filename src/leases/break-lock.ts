@@ -1,0 +1,52 @@
+import { InvalidArgumentError, NotHeldError } from '../errors/index.ts';
+import { checkOptions } from '../errors/unknown-option.ts';
+import { checkName } from '../protocol/arguments.ts';
+import { isAuthor } from '../protocol/recorded-author.ts';
+import { isToken } from '../tokens/token.ts';
+import type { ClientContext } from './context.ts';
+import { answerOf } from './retries.ts';
+
+/** Options of `breakLock`, which forces the release of a lock. */
+export interface BreakSettings {
+  /** The token of the holder that must lose the lock. If another client has the lock by now, that client keeps it. */
+  readonly token: bigint;
+  /** The number of the holder, as `inspect` shows it. Required if several holders have the same token, as in a shared lock. */
+  readonly slot?: number;
+  /** Why you break the lock. `inspect` shows this text. 1 to 512 bytes. */
+  readonly reason: string;
+  /** Who breaks the lock. `inspect` shows this text. A Pawl server also adds the name of your client. 1 to 512 bytes. */
+  readonly by?: string;
+}
+
+/**
+ * Takes a lock away from its holder by force.
+ *
+ * @throws NotHeldError if nobody holds the lock with that token; InvalidArgumentError
+ */
+export async function breakLock(
+  { service, clock }: Pick<ClientContext, 'service' | 'clock'>,
+  name: string,
+  settings: BreakSettings,
+): Promise<void> {
+  checkName(name);
+  checkOptions(settings, { token: 1, slot: 1, reason: 1, by: 1 });
+  const { token, slot, reason, by = `process ${process.pid}` } = settings;
+  if (!isToken(token)) throw new InvalidArgumentError('token', 'the token of the grant, a bigint', token);
+  if (slot !== undefined && !Number.isSafeInteger(slot))
+    throw new InvalidArgumentError('slot', 'a whole number', slot);
+  checkName(reason, 'reason');
+  checkName(by, 'by');
+  let attempts = 0;
+  const outcome = await answerOf(clock, () => {
+    attempts += 1;
+    return service.ask({ method: 'breakHold', name, token, slot, reason, by });
+  });
+  if (outcome.kind === 'broken') return;
+  // If the first attempt got no answer, it may have succeeded. The record of the last forced release shows whether it did.
+  const { lastBreak } =
+    attempts > 1
+      ? await answerOf(clock, () => service.ask({ method: 'inspect', name }))
+      : { lastBreak: null };
+  if (lastBreak?.token !== token || lastBreak.reason !== reason || !isAuthor(lastBreak.by, by))
+    throw new NotHeldError(name, `no holder has token ${token}`);
+}

@@ -1,0 +1,15 @@
+import type { RunOutside } from '../adapters/sql.ts';
+import type { LockService } from '../protocol/service.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { Announcer } from './events.ts';
+import type { RefusedWrites } from './refused-writes.ts';
+
+/** What all parts of one client share. */
+export interface ClientContext {
+  readonly service: LockService;
+  readonly clock: Clock;
+  readonly announcer: Announcer;
+  readonly refusedWrites: RefusedWrites;
+  /** Runs a statement in the store, if that is a Postgres database. */
+  readonly runInPostgres?: RunOutside | undefined;
+}

@@ -1,0 +1,51 @@
+import { InvalidArgumentError } from '../errors/index.ts';
+import { checkOptions } from '../errors/unknown-option.ts';
+import { checkName } from '../protocol/arguments.ts';
+import type { AnswerOf, CallOf } from '../protocol/calls.ts';
+import { isToken } from '../tokens/token.ts';
+import type { ClientContext } from './context.ts';
+import { answerOf } from './retries.ts';
+
+/** Options of `requestFinish`. Without them, it asks all present holders. */
+export interface FinishSettings {
+  /** Asks only the holder with this token. If another client has the lock by now, that client is not asked. */
+  readonly token?: bigint | undefined;
+  /** Asks only the holder with this number, as `inspect` shows it. */
+  readonly slot?: number | undefined;
+}
+
+type Context = Pick<ClientContext, 'service' | 'clock'>;
+
+/** Asks holders to finish. See `Pawl.requestFinish`. @returns how many were asked */
+export async function requestFinish(
+  context: Context,
+  name: string,
+  settings: FinishSettings,
+): Promise<number> {
+  checkName(name);
+  checkOptions(settings, { token: 1, slot: 1 });
+  const { token, slot } = settings;
+  if (token !== undefined && !isToken(token))
+    throw new InvalidArgumentError('token', 'the token of the grant, a bigint', token);
+  if (slot !== undefined && !(Number.isSafeInteger(slot) && slot >= 0))
+    throw new InvalidArgumentError('slot', 'a whole number', slot);
+  const send = () =>
+    sendFinishRequest(context, { method: 'requestFinish', name, token, slot }, 'requestFinish');
+  // Without a token, a second attempt could reach the next holder.
+  const { asked } = await (token === undefined ? send() : answerOf(context.clock, send));
+  return asked.length;
+}
+
+/** @param feature what the user must do without, if the server does not know the call */
+export async function sendFinishRequest(
+  { service }: Context,
+  call: CallOf<'requestFinish'>,
+  feature: string,
+): Promise<AnswerOf<'requestFinish'>> {
+  try {
+    return await service.ask(call);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError && error.parameter === 'method')) throw error;
+    throw new InvalidArgumentError(feature, 'left out until the Pawl server is upgraded', 'used');
+  }
+}

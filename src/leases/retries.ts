@@ -1,0 +1,109 @@
+import { randomInt } from 'node:crypto';
+import { AcquireAbortedError, PawlError } from '../errors/index.ts';
+import type { Reply } from '../protocol/service.ts';
+import { type Clock, type Timer, within } from '../runtime/clock.ts';
+
+/**
+ * The pause before the first retry, in ms. Each further pause is twice as long, up to {@link LONGEST_PAUSE_MS}. A random part is
+ * added, so that not all clients retry at the same time after an outage.
+ */
+const FIRST_PAUSE_MS = 25;
+const LONGEST_PAUSE_MS = 1000;
+/** How often a call is retried if the client does not know whether the call succeeded. */
+const RETRIES = 3;
+/** For how long a call without an answer is retried, in ms. */
+const ANSWER_LIMIT_MS = 5000;
+
+/**
+ * How long a failed acquire may go on after its wait has ended, in ms. It cancels its request in this time. With the caller's own
+ * steps, this stays below the second that L5 allows.
+ */
+export const OVERTIME_MS = 800;
+
+/**
+ * Whether to retry after a temporary error. Called before the pause and again after the pause.
+ *
+ * @param tries how many attempts have failed
+ */
+export type RetryPolicy = (error: PawlError, tries: number) => boolean;
+
+/**
+ * Sends a call, and retries after temporary errors. All retries of a client happen here (C5).
+ *
+ * @param attempt sends the call. A retry sends the same ids and tokens, so the call has no second effect.
+ * @param reply gets the answer, or the error of the last attempt
+ * @returns stops the retries. `reply` still gets the result of an attempt that is under way.
+ */
+export function retry<T>(
+  clock: Clock,
+  attempt: () => Promise<T>,
+  mayRetry: RetryPolicy,
+  reply: Reply<T>,
+): Timer {
+  let tries = 0;
+  let isCancelled = false;
+  let pause: Timer | undefined;
+  const send = () => void attempt().then((answer) => reply.answered(answer), onError);
+  const onError = (error: unknown) => {
+    tries += 1;
+    const goesOn = () =>
+      !isCancelled && error instanceof PawlError && error.retryable && mayRetry(error, tries);
+    if (!goesOn()) return reply.failed(error);
+    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (tries - 1), LONGEST_PAUSE_MS);
+    const resume = () => (goesOn() ? send() : reply.failed(error));
+    pause = clock.setTimer(randomInt(pauseMs, Math.ceil(pauseMs * 1.5) + 1), resume, { keepProcess: false });
+  };
+  send();
+  return {
+    cancel: () => {
+      isCancelled = true;
+      pause?.cancel();
+    },
+  };
+}
+
+/** Like {@link retry}, but returns a promise. */
+export function settle<T>(clock: Clock, attempt: () => Promise<T>, mayRetry: RetryPolicy): Promise<T> {
+  return new Promise((answered, failed) => retry(clock, attempt, mayRetry, { answered, failed }));
+}
+
+/** Whether to retry a call if the client does not know whether the call succeeded. */
+export function isWorthARetry(tries: number): boolean {
+  return tries <= RETRIES;
+}
+
+/** Retries for up to 5 s from now, if the client does not know whether the call succeeded. */
+export function whileUnknown(clock: Clock): RetryPolicy {
+  const untilMs = clock.monotonicMs() + ANSWER_LIMIT_MS;
+  let isUnknown = false;
+  return (error, tries) => {
+    isUnknown ||= error.outcome === 'indefinite';
+    return isUnknown && isWorthARetry(tries) && clock.monotonicMs() < untilMs;
+  };
+}
+
+/** Sends a call and returns the answer. Retries by {@link whileUnknown}. */
+export function answerOf<T>(clock: Clock, attempt: () => Promise<T>): Promise<T> {
+  // The caller waits, so the process must keep running between two attempts.
+  const running = clock.setTimer(NEVER_MS, () => {});
+  return settle(clock, attempt, whileUnknown(clock)).finally(() => running.cancel());
+}
+
+/** A delay of about 35 years, in ms. A timer with this delay keeps the process running until it is cancelled. */
+export const NEVER_MS = 2 ** 40;
+
+/**
+ * Like {@link within}, for a step of an acquire.
+ *
+ * @throws AcquireAbortedError if the caller's signal aborts first
+ */
+export async function withinOrAborted<T>(
+  clock: Clock,
+  limitMs: number,
+  work: Promise<T>,
+  { lock, signal }: { readonly lock: string; readonly signal: AbortSignal | undefined },
+): Promise<{ value: T } | undefined> {
+  const answer = await within(clock, limitMs, work, signal);
+  if (answer === undefined && signal?.aborted === true) throw new AcquireAbortedError(lock, signal.reason);
+  return answer;
+}

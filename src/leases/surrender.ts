@@ -1,0 +1,56 @@
+import { LONGEST_MS } from '../protocol/arguments.ts';
+import type { CallOf } from '../protocol/calls.ts';
+import { sleep } from '../runtime/clock.ts';
+import type { ClientContext } from './context.ts';
+import type { CheckedSettings } from './options.ts';
+import type { Grants } from './request-state.ts';
+import { answerOf } from './retries.ts';
+
+interface CutOffLease {
+  readonly context: ClientContext;
+  readonly session: { cancel(call: CallOf<'cancel'>): Promise<void> };
+  readonly settings: CheckedSettings;
+  readonly grants: Grants;
+  readonly forget: boolean;
+  readonly cancelCall: CallOf<'cancel'>;
+}
+
+/**
+ * Gives up the locks of a lease whose `maxHoldMs` is over. Its work may still write, so they pass on only after the lock-delay.
+ * Meanwhile they are in a session that nobody renews. So neither `close()` nor the end of the process cuts the delay short, and a
+ * pause does not prolong it beyond L1.
+ *
+ * @returns resolves when the client's own session no longer has the locks. Never rejects.
+ */
+export async function surrender(lease: CutOffLease): Promise<void> {
+  const { context, settings, grants, forget, cancelCall } = lease;
+  const { service, clock } = context;
+  const { lockDelayMs, owner } = settings;
+  if (lockDelayMs === 0) return lease.session.cancel(cancelCall);
+  const delay = sleep(clock, lockDelayMs, { keepProcess: false });
+  const { session, request } = cancelCall;
+  try {
+    const ttlMs = Math.min(settings.ttlMs + lockDelayMs, LONGEST_MS);
+    const parking = await answerOf(clock, () => service.ask({ method: 'openSession', ttlMs }));
+    // Tells the server that this client does not use the new session.
+    service.listen(parking, () => {})();
+    // If this fails, the session expires by itself.
+    delay.then(() => service.ask({ method: 'closeSession', session: parking })).catch(() => {});
+    const to = { session: parking, request: 'cut off' };
+    const call = {
+      method: 'transfer',
+      session,
+      request,
+      grants,
+      to,
+      owner,
+      forget,
+      keepToken: true,
+    } as const;
+    if ((await answerOf(clock, () => service.ask(call))).kind === 'transferred') return;
+  } catch {
+    // The client's own session keeps the locks for the delay.
+  }
+  await delay;
+  await lease.session.cancel(cancelCall);
+}

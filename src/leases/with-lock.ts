@@ -1,0 +1,249 @@
+import type { AskedLock } from '../core/commands.ts';
+import {
+  AcquireAbortedError,
+  AcquireTimeoutError,
+  HeldError,
+  InvalidArgumentError,
+  ReentrantAcquireError,
+} from '../errors/index.ts';
+import { checkFlag } from '../protocol/arguments.ts';
+import type { Clock } from '../runtime/clock.ts';
+import { JointLeaseSet } from './joint-lease-set.ts';
+import { type Lease, type LeaseSet, leaseOn, leaseSetOn, requestOf } from './lease.ts';
+import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
+import type { LockRequest } from './request.ts';
+import { NEVER_MS, withinOrAborted } from './retries.ts';
+import { type RunSettings, runUnder } from './run-work.ts';
+import type { Scopes, Surrounding } from './scope.ts';
+import { verdict } from './verdict.ts';
+
+/** Options of `withLock` and `transaction`. */
+export interface LockSettings extends AcquireSettings {
+  /**
+   * Only matters if this call is inside the work of another `withLock` call for the same lock. If true, the inner call uses the
+   * lease of the outer call. If false, the inner call throws an error. Default: false.
+   */
+  readonly reentrant?: boolean | undefined;
+  /**
+   * Set this to true if the resource checks the token of all your writes, and the work reads its data in `lease.transaction`.
+   * Then the resource refuses late writes. So the work may go on after the lease was lost, and the loss is not an error.
+   */
+  readonly fenced?: boolean | undefined;
+}
+
+export const LOCK_OPTIONS: Readonly<Record<keyof LockSettings, 1>> = {
+  ...ACQUIRE_OPTIONS,
+  reentrant: 1,
+  fenced: 1,
+};
+
+/**
+ * Reads the option `fenced`.
+ *
+ * @throws InvalidArgumentError
+ */
+export function isFenced(settings: Pick<LockSettings, 'fenced'> | undefined): boolean {
+  const fenced = settings?.fenced ?? false;
+  checkFlag('fenced', fenced);
+  return fenced;
+}
+
+/** `ran` says whether the work ran. If not, another client held the lock. */
+export type TryResult<T> = { readonly ran: true; readonly value: T } | { readonly ran: false };
+
+/** A call of `withLock`, `tryWithLock` or `withPermit`, with checked arguments. */
+export interface LockCall extends RunSettings {
+  readonly scopes: Scopes;
+  readonly clock: Clock;
+  readonly settings: CheckedSettings;
+  readonly isReentrant: boolean;
+  readonly acquire: (locks: readonly AskedLock[]) => Promise<LockRequest>;
+}
+
+/** Runs `work` under one lock. A reentrant call uses the lease of a surrounding call, if there is one. */
+export async function withOne<T>(call: LockCall, lock: AskedLock, work: LeaseWork<T>): Promise<Awaited<T>> {
+  const surrounding = call.isReentrant ? call.scopes.find([lock]) : undefined;
+  if (surrounding === undefined) return await runUnder(call.scopes, await call.acquire([lock]), call, work);
+  return runWithin(call, surrounding, [lock], (lease) => work(leaseOn(lease, lock.name)));
+}
+
+/**
+ * Runs `work` under several locks. A reentrant call takes what it can from surrounding calls, and acquires the rest. All such
+ * calls take their turns from the innermost call outwards, so they cannot deadlock.
+ *
+ * @param taken what the call has so far
+ */
+export async function withSeveral<T>(
+  call: LockCall,
+  locks: readonly AskedLock[],
+  work: (leases: LeaseSet) => T,
+  taken: readonly LeaseSet[] = [],
+): Promise<Awaited<T>> {
+  const surrounding = call.isReentrant ? call.scopes.find(locks) : undefined;
+  const names = surrounding && requestOf(surrounding.lease).names;
+  const some = locks.filter(({ name }) => names?.includes(name) ?? true);
+  const rest = locks.filter((lock) => !some.includes(lock));
+  const goOn = (lease: Lease) => {
+    const own = leaseSetOn(lease, some);
+    if (rest.length > 0) return withSeveral(call, rest, work, [...taken, own]);
+    if (taken.length === 0) return work(own);
+    // The leases of surrounding calls may have ended while this call waited for its other locks.
+    return beginNested(taken, call.settings.maxHoldMs, () => work(new JointLeaseSet(taken, own)));
+  };
+  if (surrounding === undefined) return runUnder(call.scopes, await call.acquire(locks), call, goOn);
+  const settings = rest.length === 0 ? call.settings : { ...call.settings, maxHoldMs: undefined };
+  return runWithin({ ...call, settings }, surrounding, some, goOn);
+}
+
+/**
+ * Runs a nested work under leases of surrounding calls. Work that hangs would run beside the next nested call, so its limit ends
+ * these leases as a whole.
+ *
+ * @throws an error if a lease is lost, released or not renewed in time
+ */
+async function beginNested<T>(
+  leases: readonly (Lease | LeaseSet)[],
+  maxHoldMs: number | undefined,
+  work: () => T,
+): Promise<Awaited<T>> {
+  for (const lease of leases) {
+    lease.assertHeld();
+    lease.signal.throwIfAborted();
+  }
+  if (maxHoldMs === undefined) return await work();
+  const limits = leases
+    .map(requestOf)
+    .map((request) => ({ request, wasStreaming: request.isStreaming, limit: request.limitHold(maxHoldMs) }));
+  try {
+    return await work();
+  } finally {
+    for (const { request, wasStreaming, limit } of limits) {
+      // Reading `cutOff` notices a limit whose timer is late.
+      if (request.cutOff !== undefined) continue;
+      if (request.isStreaming && !wasStreaming) request.streams.onceClosed(() => limit.cancel());
+      else limit.cancel();
+    }
+  }
+}
+
+/** Turns a lock that is held into `{ ran: false }`. The same errors from inside the work are about other locks, and pass. */
+export async function unlessHeld<L, T>(
+  work: (lease: L) => T,
+  run: (work: (lease: L) => T) => Promise<Awaited<T>>,
+): Promise<TryResult<Awaited<T>>> {
+  let hasBegun = false;
+  try {
+    const value = await run((lease) => {
+      hasBegun = true;
+      return work(lease);
+    });
+    return { ran: true, value };
+  } catch (error) {
+    if (!hasBegun && (error instanceof HeldError || error instanceof AcquireTimeoutError))
+      return { ran: false };
+    throw error;
+  }
+}
+
+/** @throws InvalidArgumentError */
+export function checkWork<W>(work: W | undefined): asserts work is W {
+  if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
+}
+
+/**
+ * Runs the work of a nested `withLock` call with the lease of the outer call. Waits first for earlier nested calls.
+ *
+ * @throws ReentrantAcquireError if the lease does not have the mode or permits that the nested call needs; AcquireAbortedError,
+ *   HeldError or AcquireTimeoutError if the wait ends early; an error if the lease is lost, released or not renewed in time
+ */
+async function runWithin<T>(
+  { scopes, permits, demand, settings, clock }: LockCall,
+  { scope, lease }: Surrounding,
+  locks: readonly AskedLock[],
+  work: LeaseWork<T>,
+): Promise<Awaited<T>> {
+  const { signal, maxHoldMs } = settings;
+  const request = requestOf(lease);
+  const first = locks[0]?.name ?? lease.name;
+  if (signal?.aborted === true) throw new AcquireAbortedError(first, signal.reason);
+  for (const { name, mode } of locks) {
+    if (permits !== scope.permits || (mode === 'exclusive' && leaseOn(lease, name).mode === 'shared'))
+      throw new ReentrantAcquireError(name, 'to share that lease, use the same mode and permits');
+  }
+  const { before, leave } = scope.enter();
+  try {
+    if (before !== undefined)
+      await waitForTurn(Promise.race([before, request.ended]), first, settings, clock);
+    const result = await beginNested([lease], maxHoldMs, () => scopes.run(lease, permits, work));
+    // Only the outer call reports that the client was closed.
+    const standing = request.standing === 'closed' ? 'held' : request.standing;
+    if (verdict('error' in result ? 'threw' : 'returned', standing, demand).gives === 'loss')
+      lease.assertHeld();
+    if ('error' in result) throw result.error;
+    return result.value;
+  } finally {
+    leave();
+  }
+}
+
+/** Waits for the earlier nested calls. `waitMs` and `signal` limit this wait, as for an acquire. */
+async function waitForTurn(
+  before: Promise<void>,
+  name: string,
+  { waitMs, signal }: CheckedSettings,
+  clock: Clock,
+): Promise<void> {
+  if (waitMs === 0) throw new HeldError(name);
+  const limitMs = waitMs ?? NEVER_MS;
+  if ((await withinOrAborted(clock, limitMs, before, { lock: name, signal })) === undefined)
+    throw new AcquireTimeoutError(name, limitMs);
+}
+
+export type LeaseWork<T> = (lease: Lease) => T;
+
+/**
+ * Finds the options and the work in the arguments of a call. The options can be left out: `withLock(name, work)` or
+ * `withLock(name, options, work)`.
+ *
+ * @throws InvalidArgumentError if the options come after the work
+ */
+export function optionsAndWork<S extends object, T, L = Lease>(
+  first: S | ((lease: L) => T),
+  second: ((lease: L) => T) | undefined,
+): [Partial<S>, ((lease: L) => T) | undefined] {
+  if (typeof first !== 'function') return [first, second];
+  if (second !== undefined) throw optionsTooLate(second);
+  return [{}, first];
+}
+
+/** The error for a call that has its options after the work, such as `withLock(name, work, options)`. */
+function optionsTooLate(options: unknown): InvalidArgumentError {
+  return new InvalidArgumentError('work', 'the last argument, with the options before it', options);
+}
+
+/** The options of a fence, which say where it stores its tokens. */
+const PLACE_OPTIONS = ['schema', 'table', 'prefix', 'database', 'collection', 'maxIdleMs'];
+
+/**
+ * Finds the arguments of `transaction(name, [settings], db, work, [place])` that follow the name.
+ *
+ * @throws InvalidArgumentError if the options of the lock and those of the fence are in each other's position
+ */
+export function transactionArguments(given: readonly unknown[]): {
+  readonly settings: LockSettings;
+  readonly db: unknown;
+  readonly work: unknown;
+  readonly place: unknown;
+} {
+  const hasSettings = given.length > 3 || (typeof given[2] !== 'object' && given[2] !== undefined);
+  const [settings, db, work, place] = hasSettings ? given : [{}, ...given];
+  if (Object.keys(place ?? {}).some((option) => option in LOCK_OPTIONS)) throw optionsTooLate(place);
+  const early = Object.keys(settings ?? {}).find((option) => PLACE_OPTIONS.includes(option));
+  if (early !== undefined)
+    throw new InvalidArgumentError(
+      early,
+      `after the work, as in transaction(name, db, work, { ${early} })`,
+      'before it',
+    );
+  return { settings: settings as LockSettings, db, work, place };
+}

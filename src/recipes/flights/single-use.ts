@@ -1,0 +1,106 @@
+import { createHash } from 'node:crypto';
+import { has } from '../../adapters/adapter.ts';
+import { InvalidArgumentError } from '../../errors/index.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../../fences/errors.ts';
+import { DEFAULT_RUN_MS, type OnceOptions, once } from '../../fences/once/once.ts';
+import type { OnceStore } from '../../fences/once/store.ts';
+import { checkWhole } from '../../protocol/arguments.ts';
+
+/**
+ * An input that works once, such as a refresh token. Pawl records each attempt with `once` before `compute` starts. The record has
+ * the name of the lock and a hash of the input, and neither the input nor the result.
+ */
+export interface SingleUse extends Pick<OnceOptions, 'keepMs' | 'didNothing'> {
+  /** Where the attempts are recorded, such as `postgresOnceStore(pool)`. */
+  readonly store: OnceStore;
+  /** Gives the present input from your store. */
+  readonly input: () => string | PromiseLike<string>;
+  /** After this time in ms, an attempt without a result counts as crashed. Default: 60,000, or `waitMs` if that is longer. */
+  readonly runMs?: number | undefined;
+}
+
+/** @throws InvalidArgumentError, UnknownOptionError */
+export function checkSingleUse(singleUse: SingleUse): void {
+  if (typeof singleUse !== 'object')
+    throw new InvalidArgumentError('singleUse', '{ store, input }', withoutSecret(singleUse));
+  checkOptions(singleUse, { store: 1, input: 1, runMs: 1, keepMs: 1, didNothing: 1 });
+  const { store, input, runMs = 1, keepMs = 1, didNothing = input } = singleUse;
+  if (!has(store, 'begin', 'finish'))
+    throw new InvalidArgumentError('store', 'a store of once, such as postgresOnceStore(pool)', store);
+  if (typeof input !== 'function')
+    throw new InvalidArgumentError('input', 'a function', withoutSecret(input));
+  if (typeof didNothing !== 'function')
+    throw new InvalidArgumentError('didNothing', 'a function', didNothing);
+  checkWhole('runMs', runMs, 1);
+  checkWhole('keepMs', keepMs, 1);
+}
+
+function withoutSecret(input: unknown): unknown {
+  return input ? '(hidden)' : input;
+}
+
+/** Spends the input of one flight, unless somebody has spent it before. */
+export class Spending {
+  readonly #name: string;
+  readonly #singleUse: SingleUse;
+  readonly #options: OnceOptions;
+  /** The key of an input whose attempt has finished. */
+  #spent: string | undefined;
+
+  constructor(name: string, singleUse: SingleUse, waitMs = 0) {
+    const { runMs = Math.max(DEFAULT_RUN_MS, waitMs), keepMs, didNothing } = singleUse;
+    this.#name = name;
+    this.#singleUse = singleUse;
+    this.#options = { onCrash: 'refuse', runMs, keepMs, didNothing };
+  }
+
+  async input(): Promise<unknown> {
+    return this.#singleUse.input();
+  }
+
+  /**
+   * @returns the value; an error if another attempt has no result yet; `undefined` if it has one, so that `read` should find it
+   * @throws what `compute` throws; OnceUnfinishedError, OnceUnrecordedError, InvalidArgumentError; errors of the store
+   */
+  async spend(
+    input: unknown,
+    compute: (input: string) => unknown,
+  ): Promise<{ readonly value: unknown } | OnceRunningError | undefined> {
+    if (typeof input !== 'string' || input === '')
+      throw new InvalidArgumentError('singleUse.input()', 'a non-empty string', withoutSecret(input));
+    const name = this.#name;
+    const key = `${name} ${createHash('sha256').update(`${name}\0${input}`).digest('hex')}`;
+    if (key === this.#spent) throw new OnceUnrecordedError(key, undefined, NOT_REPLACED);
+    let hasBegun = false;
+    let made: { readonly value: unknown } | undefined;
+    const effect = async () => {
+      hasBegun = true;
+      made = { value: await compute(input) };
+    };
+    try {
+      await once(this.#singleUse.store, key, effect, this.#options);
+      this.#spent = key;
+    } catch (error) {
+      // The record says that the input is spent, even if its end is missing.
+      if (made !== undefined) return made;
+      if (hasBegun) throw error;
+      if (error instanceof OnceRunningError) return new OnceRunningError(key, stillOpen(name));
+      throw error instanceof OnceUnfinishedError
+        ? new OnceUnfinishedError(key, error.run, lost(name))
+        : error;
+    }
+    return made;
+  }
+}
+
+const NOT_REPLACED =
+  'its input is spent, yet read finds no value and input gives the same one. compute must store both. If the input works more than once, leave out singleUse.';
+
+function stillOpen(name: string): string {
+  return `A holder of "${name}" has recorded its attempt to spend the input, and then died or paused. Its result may still come, so the input is not spent again. Try again later.`;
+}
+
+function lost(name: string): string {
+  return `A holder of "${name}" has recorded its attempt to spend the input, and then died, failed or took longer than runMs. The input is not spent again. Store a new one, for example from a new sign-in. If you know that it is unused, call store.forget(error.resource, error.run).`;
+}

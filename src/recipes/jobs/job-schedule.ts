@@ -1,0 +1,87 @@
+import type { JobState } from '../../core/jobs.ts';
+import type { Tick } from '../../core/records.ts';
+import { tickText, unitOf } from '../../core/ticks.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { checkDuration, LONGEST_INTERVAL_MS } from '../../protocol/arguments.ts';
+import { tickOf } from '../../protocol/ticks.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
+
+/** The schedule of a job whose scheduler does not pass the scheduled time. */
+export interface JobInterval {
+  /**
+   * The shortest gap between two scheduled times, in ms. Calls are for the same tick if they are less than half of this apart,
+   * each by the clock of its own replica. So all replicas must call at the same times, as with cron. `setInterval` counts from
+   * each replica's start, and the job then runs up to twice in an interval.
+   */
+  readonly everyMs: number;
+}
+
+/** A tick this close to the present may have been read from the clock. */
+const JUST_NOW_MS = 1000;
+/** Scheduled times are multiples of this. Most readings of a clock are not. */
+const ROUND_MS = 50;
+
+/** Reads the second argument of `oncePer`. @throws InvalidArgumentError, UnknownOptionError */
+export function timeOfTick(when: Date | number | JobInterval, nowMs: number): Pick<Tick, 'atMs' | 'everyMs'> {
+  if (typeof when !== 'object' || when === null || 'getTime' in when)
+    return { atMs: tickOf('tick', when, nowMs) };
+  // Such as a time of Luxon, whose fields would make a poor error message.
+  if (!('everyMs' in when) && Object.keys(when).length > 1) return { atMs: tickOf('tick', when, nowMs) };
+  checkOptions(when, { everyMs: 1 });
+  checkInterval('everyMs', when.everyMs);
+  return { atMs: Math.floor(nowMs), everyMs: when.everyMs };
+}
+
+/** @throws InvalidArgumentError */
+export function checkInterval(parameter: 'everyMs' | 'overdueAfterMs', ms: unknown): void {
+  checkDuration(parameter, ms, 1, LONGEST_INTERVAL_MS);
+}
+
+/** How many of its first runs a replica compares with the run before. Each costs a read. */
+const RUNS_COMPARED = 10;
+/** A gap between two runs is short if it is below this part of `everyMs`. */
+const SHORT_GAP = 0.8;
+/** A busy process can make one gap short by this much, in ms. */
+const JITTER_MS = 5000;
+
+/** Warns that the replicas of a job with `everyMs` call at different times. @param sign what shows it */
+export function warnOfUnalignedCalls(job: string, sign: string): void {
+  warnOnce(
+    'PAWL_TICKS_NOT_ALIGNED',
+    `The job ${JSON.stringify(job)} ${sign}. setInterval and @Interval count from each replica's start, so the job can run twice in everyMs. Call it from cron or @Cron, or pass as its tick the present time, rounded down to a multiple of the interval.`,
+  );
+}
+
+/** Warns once for each job whose ticks differ between replicas, so that it runs too often. */
+export class TickWarnings {
+  readonly #warned = new Set<string>();
+  readonly #gaps = new Map<string, { runs: number; short: number }>();
+
+  /** Call this when a run with `everyMs` begins. @param look reads the job, which still shows the run before */
+  checkGap(job: string, atMs: number, everyMs: number, look: () => Promise<JobState | undefined>): void {
+    const gaps = this.#gaps.get(job) ?? { runs: 0, short: 0 };
+    this.#gaps.set(job, gaps);
+    gaps.runs += 1;
+    if (gaps.runs > RUNS_COMPARED) return;
+    const compare = (state: JobState | undefined) => {
+      const gapMs = atMs - (state?.lastRun?.tickMs ?? 0);
+      // Below half of the interval, it is the same tick.
+      if (gapMs < everyMs / 2 || gapMs >= everyMs * SHORT_GAP) return;
+      gaps.short += 1;
+      if (gaps.short > 1 || everyMs - gapMs > JITTER_MS)
+        warnOfUnalignedCalls(job, `runs more often than its everyMs of ${everyMs} ms`);
+    };
+    // The client may have no right to read, and the job must run all the same.
+    look().then(compare, () => {});
+  }
+
+  check(job: string, atMs: number, nowMs: number): void {
+    const isReading = unitOf(atMs) === 'ms' && atMs % ROUND_MS !== 0 && Math.abs(nowMs - atMs) < JUST_NOW_MS;
+    if (!isReading || this.#warned.has(job)) return;
+    this.#warned.add(job);
+    process.emitWarning(
+      `The tick ${tickText(atMs)} of the job ${JSON.stringify(job)} looks like the present time. That differs between replicas, so several may run the job. Pass the scheduled time, or { everyMs }.`,
+      { code: 'PAWL_TICK_IS_NOW' },
+    );
+  }
+}

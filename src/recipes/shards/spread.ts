@@ -1,0 +1,297 @@
+import { randomUUID } from 'node:crypto';
+import {
+  isGroupName,
+  REPLICA_LABEL,
+  type Replica,
+  replicaLabels,
+  replicasLock,
+  replicasOf,
+  shardPrefix,
+  shareOf,
+} from '../../core/groups.ts';
+import { ClosedError, InvalidArgumentError, isPawlError } from '../../errors/index.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { Lease } from '../../leases/lease.ts';
+import type { AcquireSettings, CheckedSettings } from '../../leases/options.ts';
+import type { LockRequest } from '../../leases/request.ts';
+import { NEVER_MS } from '../../leases/retries.ts';
+import { checkDuration, checkName } from '../../protocol/arguments.ts';
+import type { LockState } from '../../protocol/service.ts';
+import { type Clock, pause, within } from '../../runtime/clock.ts';
+import { warnOnce } from '../../runtime/warnings.ts';
+import { readShardList, type ShardList } from './shard-list.ts';
+import { type RunContext, ShardRuns } from './shard-runs.ts';
+
+/** How often a replica reads the list of replicas, in ms. In a settled group, it reads nothing else. */
+const LOOK_EVERY_MS = 200;
+/** The longest pause between two searches for free shards, and the pause after a failure of the store, in ms. */
+const PATIENT_MS = 1000;
+/** How many locks a replica asks for at once. Renewals must get through meanwhile. */
+const WAVE = 250;
+/** After this many waves in which others were faster, the list of free shards is too old. */
+const MOST_MISSES = 3;
+
+/** The work on one shard. It runs until `lease.finishRequested` aborts. */
+export type ShardWork = (lease: Lease, shard: string) => unknown;
+
+/** Options of `spread`. All replicas of a group should pass the same. */
+export interface SpreadSettings extends Pick<AcquireSettings, 'ttlMs' | 'owner' | 'lockDelayMs'> {
+  /** The names of up to 10,000 shards, or a function that gives them. Pawl reads them again and again, so they may change. */
+  readonly shards: Iterable<string> | (() => Iterable<string> | PromiseLike<Iterable<string>>);
+  /** When this signal aborts, the replica leaves the group, and its works are asked to finish. */
+  readonly signal?: AbortSignal | undefined;
+  /** How often to read `shards`, in ms. Default: 1,000. */
+  readonly listEveryMs?: number | undefined;
+  /** How long a work may go on after it was asked to finish, in ms. Then its lease is lost. Default: 10,000. */
+  readonly finishMs?: number | undefined;
+  /** How many shards the whole group moves in a second to even out its shares. A shard without an owner never waits. Default: no limit. */
+  readonly movesPerSecond?: number | undefined;
+  /**
+   * The group evens out its shares only after no replica has joined or left for this long, in ms. Set it above the time between
+   * two steps of a deployment. A shard without an owner never waits. Default: 0.
+   */
+  readonly rebalanceDelayMs?: number | undefined;
+  /** Gets each error of a work, with its shard, and those of `shards` and the store. Pawl tries again. Default: a warning of the process. */
+  readonly onError?: ((error: unknown, shard: string | undefined) => void) | undefined;
+}
+
+/** What `spread` needs of its client. */
+export interface SpreadContext extends Pick<RunContext, 'run'> {
+  readonly clock: Clock;
+  isClosed(): boolean;
+  check(settings: AcquireSettings): CheckedSettings;
+  acquire(name: string, settings: CheckedSettings): Promise<LockRequest>;
+  inspect(name: string): Promise<LockState>;
+  list(prefix: string): AsyncIterable<LockState>;
+}
+
+/**
+ * One replica of a group. Its share depends only on its place among the replicas, so there is no leader and no stored assignment.
+ * It never takes a shard from another: the owner gives it up.
+ */
+export class GroupReplica {
+  readonly #context: SpreadContext;
+  readonly #group: string;
+  readonly #settings: SpreadSettings;
+  readonly #id = randomUUID().slice(0, 13);
+  readonly #runs: ShardRuns;
+  readonly #over = new AbortController();
+  #list: ShardList | undefined;
+  #membership: { readonly lease: Lease; readonly rank: number; readonly list: ShardList } | undefined;
+  /** The ids of the replicas, and since when they are the same. */
+  #seen = { ids: '', sinceMs: 0 };
+  #listsDifferSinceMs: number | undefined;
+  /** How many shards `movesPerSecond` lets this replica give up, and when that was counted. */
+  #credit: { readonly moves: number; readonly atMs: number } | undefined;
+  #search = { dueMs: 0, pauseMs: 0 };
+
+  /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError */
+  constructor(context: SpreadContext, group: string, settings: SpreadSettings, work: ShardWork) {
+    checkSpread(group, settings, work);
+    const { ttlMs, owner, lockDelayMs, signal, finishMs = 10_000 } = settings;
+    context.check({ owner, signal });
+    const labels = { ...owner, [REPLICA_LABEL]: this.#id };
+    const ofShards = context.check({ ttlMs, lockDelayMs, owner: labels, waitMs: 0 });
+    this.#context = context;
+    this.#group = group;
+    this.#settings = settings;
+    this.#runs = new ShardRuns({
+      clock: context.clock,
+      finishMs,
+      work,
+      run: context.run,
+      acquire: (shard) => context.acquire(shardPrefix(group) + shard, ofShards),
+      report: (error, shard) => this.#report(error, shard),
+    });
+  }
+
+  /** Takes part until the signal aborts or the client is closed. */
+  async run(): Promise<void> {
+    const { clock, isClosed } = this.#context;
+    if (isClosed()) throw new ClosedError('This Pawl client');
+    try {
+      // After an abort, nobody waits for a store or a list that does not answer.
+      const loops = () => Promise.race([this.#followList(), this.#followGroup()]);
+      if (this.#settings.signal?.aborted !== true)
+        await within(clock, NEVER_MS, loops(), this.#settings.signal);
+    } finally {
+      this.#over.abort();
+      // The others look for the shards while this replica finishes its work.
+      await Promise.all([leave(this.#membership?.lease), this.#runs.end()]);
+    }
+  }
+
+  async #followList(): Promise<void> {
+    const { shards, listEveryMs = 1000 } = this.#settings;
+    const over = this.#over.signal;
+    while (!over.aborted) {
+      let hasAnswer = false;
+      try {
+        const given = typeof shards === 'function' ? await shards() : shards;
+        hasAnswer = true;
+        const list = readShardList(this.#group, given, this.#list);
+        if (list !== this.#list) this.#runs.keepOnly(list.names);
+        this.#list = list;
+      } catch (error) {
+        // A wrong list at the start is a mistake in the program. Later, the last good list stays.
+        if (hasAnswer && this.#list === undefined) throw error;
+        this.#report(error, undefined);
+      }
+      // An iterator can be read only once.
+      await pause(this.#context.clock, isIterator(shards) ? NEVER_MS : listEveryMs, over);
+    }
+  }
+
+  async #followGroup(): Promise<void> {
+    const over = this.#over.signal;
+    for (let hasWorked = false; !over.aborted && !this.#context.isClosed(); ) {
+      let pauseMs = LOOK_EVERY_MS;
+      try {
+        if (this.#list !== undefined) {
+          await this.#join(this.#list);
+          await this.#balance();
+          hasWorked = true;
+        }
+      } catch (error) {
+        if (over.aborted || this.#context.isClosed()) return;
+        // A member that can take no shard, for example for lack of a right, would keep its share from the others.
+        if (!isPawlError(error) || (!error.retryable && !hasWorked)) throw error;
+        this.#report(error, undefined);
+        pauseMs = PATIENT_MS;
+      }
+      await pause(this.#context.clock, pauseMs, over);
+    }
+  }
+
+  /** Becomes a member, or tells the others of a new list. The new lease overlaps the old one, so they see no leave. */
+  async #join(list: ShardList): Promise<void> {
+    const old = this.#membership?.lease.held === true ? this.#membership : undefined;
+    if (old?.list === list) return;
+    const { ttlMs, owner } = this.#settings;
+    const labels = { ...owner, ...replicaLabels(this.#id, list, old?.rank) };
+    const settings = this.#context.check({ ttlMs, owner: labels, mode: 'shared', waitMs: 0 });
+    const lease = new Lease(await this.#context.acquire(replicasLock(this.#group), settings));
+    this.#membership = { lease, rank: old?.rank ?? lease.slot, list };
+    this.#search = { dueMs: 0, pauseMs: 0 };
+    await leave(old?.lease);
+    if (this.#over.signal.aborted) await leave(lease);
+  }
+
+  async #balance(): Promise<void> {
+    const { clock, inspect } = this.#context;
+    const replicas = replicasOf((await inspect(replicasLock(this.#group))).holders);
+    const place = replicas.findIndex(({ id }) => id === this.#id);
+    const list = this.#list;
+    if (place < 0 || list === undefined || this.#over.signal.aborted) return;
+    const nowMs = clock.monotonicMs();
+    this.#see(replicas, list, nowMs);
+    const { listEveryMs = 1000, rebalanceDelayMs = 0 } = this.#settings;
+    // If the lists stay different, the shares do not add up. Then each replica keeps what it has, and takes all that is free.
+    const differSinceMs = this.#listsDifferSinceMs;
+    const takesAll = differSinceMs !== undefined && nowMs - differSinceMs > listEveryMs + 2 * PATIENT_MS;
+    const share = takesAll ? list.count : shareOf(place, replicas.length, list.count);
+    const surplus = this.#runs.size - share;
+    if (surplus > 0 && differSinceMs === undefined && nowMs - this.#seen.sinceMs >= rebalanceDelayMs)
+      this.#runs.shed(this.#allowedMoves(surplus, place, replicas.length, nowMs));
+    else this.#credit = undefined;
+    if (surplus >= 0) this.#search = { dueMs: 0, pauseMs: 0 };
+    else if (nowMs >= this.#search.dueMs) {
+      const { size } = this.#runs;
+      await this.#takeFree(list, share, place / replicas.length);
+      const pauseMs =
+        this.#runs.size > size ? 0 : Math.min(this.#search.pauseMs + LOOK_EVERY_MS / 2, PATIENT_MS);
+      this.#search = { dueMs: clock.monotonicMs() + pauseMs, pauseMs };
+    }
+  }
+
+  #see(replicas: readonly Replica[], list: ShardList, nowMs: number): void {
+    const ids = replicas.map(({ id }) => id).join();
+    if (ids !== this.#seen.ids) {
+      this.#seen = { ids, sinceMs: nowMs };
+      this.#search = { dueMs: 0, pauseMs: 0 };
+    }
+    if (replicas.every(({ digest }) => digest === list.digest)) this.#listsDifferSinceMs = undefined;
+    else this.#listsDifferSinceMs ??= nowMs;
+  }
+
+  /** Each replica has an equal part of the group's rate. They begin at different credits, so that they take turns. */
+  #allowedMoves(surplus: number, place: number, replicas: number, nowMs: number): number {
+    const { movesPerSecond } = this.#settings;
+    if (movesPerSecond === undefined) return surplus;
+    const { moves, atMs } = this.#credit ?? { moves: 1 - place / replicas, atMs: nowMs };
+    const earned = moves + (Math.min(nowMs - atMs, 2 * LOOK_EVERY_MS) / 1000) * (movesPerSecond / replicas);
+    const allowed = Math.min(surplus, Math.floor(earned));
+    this.#credit = { moves: earned - allowed, atMs: nowMs };
+    return allowed;
+  }
+
+  /** @param start where in the free shards to begin, from 0 to 1. Replicas begin at different places, so that few ask for the same. */
+  async #takeFree(list: ShardList, share: number, start: number): Promise<void> {
+    const prefix = shardPrefix(this.#group);
+    const unowned = new Set(list.names);
+    for await (const { name, holders } of this.#context.list(prefix))
+      if (holders.length > 0) unowned.delete(name.slice(prefix.length));
+    const free = [...unowned].filter((shard) => !this.#runs.isBusy(shard));
+    const candidates = [...free.splice(Math.floor(free.length * start)), ...free];
+    for (let misses = 0; misses < MOST_MISSES && !this.#over.signal.aborted; ) {
+      const { size } = this.#runs;
+      const next = candidates.splice(0, Math.min(WAVE, share - size));
+      if (next.length === 0) return;
+      const wave = next.filter((shard) => this.#list?.names.has(shard));
+      await Promise.all(wave.map((shard) => this.#runs.take(shard)));
+      if (this.#runs.size < size + wave.length) misses += 1;
+    }
+  }
+
+  #report(error: unknown, shard: string | undefined): void {
+    const warn = (cause: unknown) =>
+      warnOnce(
+        'PAWL_SPREAD_FAILED',
+        `spread of "${this.#group}" tries again after an error. Pass onError to see each one. ${cause}`,
+      );
+    const { onError = warn } = this.#settings;
+    // The handler may throw or reject, and must not end the other shards.
+    (async () => onError(error, shard))().catch(warn);
+  }
+}
+
+/** If the store does not answer, the release goes on in the background. */
+async function leave(membership: Lease | undefined): Promise<void> {
+  if (membership?.held === true) await membership.release().catch(() => {});
+}
+
+function isIterator(shards: unknown): boolean {
+  return typeof (shards as Partial<Iterator<string>>).next === 'function';
+}
+
+function checkSpread(group: string, settings: SpreadSettings, work: unknown): void {
+  checkName(group, 'group');
+  checkName(replicasLock(group), 'GROUP/replicas');
+  if (!isGroupName(group)) throw new InvalidArgumentError('group', 'a name without the part "/shard"', group);
+  checkOptions(settings, {
+    shards: 1,
+    signal: 1,
+    ttlMs: 1,
+    owner: 1,
+    lockDelayMs: 1,
+    listEveryMs: 1,
+    finishMs: 1,
+    movesPerSecond: 1,
+    rebalanceDelayMs: 1,
+    onError: 1,
+  });
+  if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
+  const {
+    listEveryMs = 1,
+    finishMs = 1,
+    rebalanceDelayMs = 0,
+    movesPerSecond = 1,
+    onError = work,
+  } = settings;
+  checkDuration('listEveryMs', listEveryMs, 1);
+  checkDuration('finishMs', finishMs, 1);
+  checkDuration('rebalanceDelayMs', rebalanceDelayMs, 0);
+  if (!Number.isFinite(movesPerSecond) || movesPerSecond <= 0)
+    throw new InvalidArgumentError('movesPerSecond', 'a number above 0', movesPerSecond);
+  if (typeof onError !== 'function') throw new InvalidArgumentError('onError', 'a function', onError);
+}
