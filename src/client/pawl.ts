@@ -63,6 +63,7 @@ import {
 } from '../recipes/shards/spread.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import type { Token } from '../tokens/token.ts';
+import type { InWrappers } from './legacy/wrappers.ts';
 import { listJobs, listLocks, oldestToken } from './listing.ts';
 import { Metering, type PawlMeter } from './metering.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
@@ -178,8 +179,17 @@ export class Pawl implements AsyncDisposable {
    */
   withLock<T>(name: string, work: LeaseWork<T>): Promise<Awaited<T>>;
   withLock<T>(name: string, settings: LockSettings, work: LeaseWork<T>): Promise<Awaited<T>>;
-  withLock<T>(names: LockList, work: (leases: LeaseSet) => T): Promise<Awaited<T>>;
-  withLock<T>(names: LockList, settings: LockSettings, work: (leases: LeaseSet) => T): Promise<Awaited<T>>;
+  withLock<T, X = never>(names: LockList | InWrappers<X>, work: (leases: LeaseSet) => T): Promise<Awaited<T>>;
+  withLock<T, X = never>(
+    names: LockList | InWrappers<X>,
+    settings: LockSettings,
+    work: (leases: LeaseSet) => T,
+  ): Promise<Awaited<T>>;
+  withLock<T, X = never>(
+    name: string | InWrappers<X>,
+    settings: LockSettings,
+    work: (lease: Lease | InWrappers<X>) => T,
+  ): Promise<Awaited<T>>;
   withLock<T>(name: string | LockList, first: LockSettings | AnyWork<T>, second?: AnyWork<T>) {
     return this.#runUnder(name, null, first, second);
   }

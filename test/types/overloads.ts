@@ -1,0 +1,23 @@
+import type { Lease, Pawl } from 'pawl';
+
+/** Never runs. Wrappers and stubs of `withLock` that were written for 811f433e or for 0.2.0 must compile. */
+export function wrappers(pawl: Pawl, held: Lease, untyped: ReturnType<typeof JSON.parse>): unknown[] {
+  type Arguments = Parameters<Pawl['withLock']>;
+  const timed = (...all: Arguments) => pawl.withLock(...all);
+  const stub: Pick<Pawl, 'withLock'> = { withLock: (_name: string) => untyped(held) };
+  return [
+    stub,
+    (name: Arguments[0]): string => name.trim(),
+    (names: Arguments[0]): string => names.join(),
+    timed('a', {}, (lease) => lease.token),
+    timed(['a', 'b'], {}, (leases) => leases.names),
+    pawl.withLock(untyped, {}, (lease) => lease.writeFile('a', (before) => `${before}`)),
+    pawl.withLock<number>(['a'], {}, (leases) => leases.names.length),
+    // @ts-expect-error
+    pawl.withLock(['a'], {}, (leases) => leases.token),
+    // @ts-expect-error
+    pawl.withLock(5, {}, () => {}),
+    // @ts-expect-error
+    pawl.withLock('a', { ttl: 1 }, () => {}),
+  ];
+}
