@@ -26,7 +26,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   engines: ['adapters', 'input', 'sqlite', 'core', 'errors'],
   protocol: ['core', 'engines', 'errors'],
   node: ['core', 'engines', 'protocol', 'errors'],
-  fences: ['adapters', 'sqlite'],
+  fences: ['adapters', 'sqlite', 'errors'],
   leases: ['adapters', 'input', 'core', 'engines', 'node', 'protocol', 'fences', 'errors'],
   recipes: ['leases', 'adapters', 'core', 'protocol', 'fences', 'errors'],
   client: [

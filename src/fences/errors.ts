@@ -1,7 +1,7 @@
 import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
-import { isError } from '../runtime/builtins.ts';
 import type { Token } from '../tokens/token.ts';
+import { messageOf } from './message-of.ts';
 
 /* Fences also work without the rest of Pawl, so they have their own errors. These have the same fields as Pawl's other errors. */
 
@@ -44,7 +44,7 @@ export class StaleTokenError extends FenceError {
   constructor(resource: string, token: Token, highest: Token) {
     super(
       resource,
-      `"${resource}" refused token ${token}: it has accepted the higher token ${highest} of a later holder. Nothing was written, so acquire the lock again.`,
+      `"${resource}" refused token ${token}: it has accepted the higher token ${highest} of a later holder. This transaction or write changed nothing; earlier ones stay. To write, acquire the lock again.`,
     );
     this.token = token;
     this.highest = highest;
@@ -143,7 +143,7 @@ export class TransactionEndedError extends FenceError {
   constructor(resource: string, cause: unknown) {
     super(
       resource,
-      `The transaction on "${resource}" ended before its commit, so nothing was written (${messageOf(cause)}). Acquire the lock again. Do slow work before the transaction.`,
+      `The transaction on "${resource}" ended before its commit, so it changed nothing (${messageOf(cause)}). Earlier transactions stay. Acquire the lock again. Do slow work before the transaction.`,
       { cause },
     );
   }
@@ -281,10 +281,4 @@ export class WriteUnknownError extends FenceError {
       { cause },
     );
   }
-}
-
-function messageOf(error: unknown): string {
-  if (!isError(error)) return String(error);
-  // If a host has several addresses and none of them answers, Node's error has no message.
-  return error.message || ('code' in error ? String(error.code) : error.name);
 }

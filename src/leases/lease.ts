@@ -153,7 +153,7 @@ abstract class Held implements AsyncDisposable {
     if (this.state !== 'lost') this.assertHeld();
     else if (!this.#fenced || this.request.cutOff !== undefined) {
       const { name, token } = this.first;
-      const reason = 'it ended before this write, so nothing was written';
+      const reason = 'it ended before this write, which changed nothing';
       const error = new LeaseLostError(name, token, reason, { cause: this.request.loss, retryable: true });
       this.request.context.refusedWrites.report(this.first, error);
       throw error;

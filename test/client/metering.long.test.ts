@@ -57,7 +57,7 @@ it.each(['a store', 'a server'])('two clients of %s report to one meter, each ev
   const db = new DatabaseSync(':memory:');
   await second.transaction(db, () => {});
   expect(() => sqliteFence(db).raise('secret', first)).toThrow('refused token');
-  await expect(first.transaction(db, () => {})).rejects.toThrow('nothing was written');
+  await expect(first.transaction(db, () => {})).rejects.toThrow('changed nothing');
   await second.release();
   await a.oncePer('job', 1000, () => {});
   await b.oncePer('job', 1000, () => {});

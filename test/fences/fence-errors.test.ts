@@ -25,7 +25,12 @@ const errors: [FenceError, code: string, outcome: string, retryable: boolean, sa
     'PAWL_STALE_TOKEN',
     'definite',
     true,
-    ['token 4', 'higher token 7', 'Nothing was written', 'acquire the lock again'],
+    [
+      'token 4',
+      'higher token 7',
+      'This transaction or write changed nothing; earlier ones stay',
+      'acquire the lock again',
+    ],
   ],
   [new MissingTokenError('x'), 'PAWL_MISSING_TOKEN', 'definite', false, ['no token', 'Pass the lease']],
   [

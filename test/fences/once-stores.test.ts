@@ -207,6 +207,22 @@ describe('an effect', () => {
     expect(await once(store, 'k', () => 2, options)).toBe(2);
   });
 
+  it.each([
+    ['rejects', (error) => Promise.reject(error)],
+    [
+      'throws',
+      (error) => {
+        throw error;
+      },
+    ],
+  ])('C5: has not run if the driver %s before it, and the error says so', async (_, fail) => {
+    const cause = new Error('connect ECONNREFUSED');
+    const store = { ...memoryOnceStore(new SimulatedTime().clock()), begin: () => fail(cause) };
+    const error = await once(store, 'k', () => expect.unreachable(), options).catch((error) => error);
+    expect(error).toMatchObject({ code: 'PAWL_ENGINE_UNAVAILABLE', retryable: true, outcome: 'definite' });
+    expect(error.cause).toBe(cause);
+  });
+
   it('starts only if the store has said so, and only if it is a function', async () => {
     const store = memoryOnceStore(new SimulatedTime().clock());
     const usage = { code: 'PAWL_FENCE_USAGE' };

@@ -28,7 +28,7 @@ describe('the metrics of the store', () => {
     for (const name of ['x', 'x', 'y']) b.acquire(name).catch(() => {});
     await b.breakLock('gone', { token: broken.token, reason: 'stuck' });
     await until(() => broken.state === 'lost');
-    await expect(broken.writeFile('unused', '')).rejects.toThrow('nothing was written');
+    await expect(broken.writeFile('unused', '')).rejects.toThrow('changed nothing');
     await a.oncePer('fails', 1000, () => JSON.parse('{')).catch(() => {});
     await a.oncePer('overdue', 1000, () => {}, { overdueAfterMs: 1 });
     await a.oncePer('fine', 1000, () => {});

@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { has } from '../../adapters/adapter.ts';
+import { EngineUnavailableError, isPawlError } from '../../errors/index.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
+import { messageOf } from '../message-of.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { fromStored, isPartial, LOST, toStored } from './result.ts';
 import type { BeginOptions, OnceState, OnceStore } from './store.ts';
@@ -48,7 +50,9 @@ export interface OnceRun {
  *   random number.
  * @param effect does the work. Its result is stored as JSON, and later calls with the same key return this result. If JSON drops a
  *   part of it, as of a `Response` or a `Map`, only this call gets the result itself, and Pawl warns.
- * @throws OnceRunningError if another call with this key is running; OnceUnfinishedError if an earlier call crashed, with
+ * @returns what JSON makes of the result, also in the first call. So a `Date` comes back as a string, whatever the type says.
+ * @throws EngineUnavailableError if the store failed before the effect, with the driver's error as `cause`; OnceRunningError if
+ *   another call with this key is running; OnceUnfinishedError if an earlier call crashed, with
  *   `onCrash: 'refuse'`; OnceUnrecordedError if the effect happened, but the store failed or the result has no JSON;
  *   FenceUsageError if an argument is invalid; errors of the effect. After an error of the effect, the next call behaves as after a crash, unless
  *   `didNothing` returned true.
@@ -65,7 +69,9 @@ export async function once<T>(
   if (typeof effect !== 'function')
     throw new FenceUsageError(key, 'The effect must be a function, such as () => send(mail).');
   const run = randomUUID();
-  const found = await begin(store, key, run, { runMs, takeOver: onCrash === 'repeat' });
+  const found = await begin(store, key, run, { runMs, takeOver: onCrash === 'repeat' }).catch((error) => {
+    throw isPawlError(error) ? error : notStarted(key, error);
+  });
   switch (found?.state) {
     case 'done':
       return recordedResult(key, found.value);
@@ -113,6 +119,12 @@ async function begin(store: OnceStore, key: string, run: string, options: BeginO
     if (!options.takeOver) void attempt(() => store.forget(key, run));
     throw error;
   }
+}
+
+/** The driver's own error would look like one of the effect, which may have happened. */
+function notStarted(key: string, cause: unknown): EngineUnavailableError {
+  const message = `The store of once failed, so this call has not run "${key}" (${messageOf(cause)}). Try again.`;
+  return new EngineUnavailableError(message, 'definite', { cause });
 }
 
 const RETURN_JSON = 'Let the effect return plain data, such as an id, or nothing.';
