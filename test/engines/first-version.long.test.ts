@@ -4,7 +4,7 @@ import { NoStoreError } from '../../src/engines/no-store.ts';
 import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { mustCommit, put, valueAt } from '../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { EtcdServer, gateway, haveEtcd } from './etcd-server.ts';
 import { clockBut, HOUR_MS } from './expired-session-checks.ts';
 import { haveZooKeeper, ZooKeeperServer } from './zookeeper-server.ts';
@@ -35,10 +35,10 @@ describe.each(STORES)('a store of $name', ({ name, server, today, optionsOf }) =
     return engine;
   };
   const openOld = async (place: string) =>
-    open(place, {}, (await PREVIOUS.load(`pawl/engines/${name}`))[`${name}Engine`]);
+    open(place, {}, (await THIRD.load(`pawl/engines/${name}`))[`${name}Engine`]);
   const next = (engine) => mustCommit(engine, put('a', '1'));
 
-  it('S1, U3: starts at the clock, and then counts, also for the previous release', async () => {
+  it('S1, U3: starts at the clock, and then counts, also for 811f433e', async () => {
     const least = tokenAt(Date.now());
     const first = await next(await open('new'));
     expect(first).toSatisfy((version) => version > least && version < tokenAt(Date.now() + 1000));
@@ -47,7 +47,7 @@ describe.each(STORES)('a store of $name', ({ name, server, today, optionsOf }) =
     for (const step of [second - first, third - second]) expect(step > 0n && step < 100n).toBe(true);
   });
 
-  it('S1, U2: of the previous release goes on counting', async () => {
+  it('S1, U2: of 811f433e goes on counting', async () => {
     const first = await next(await openOld('old'));
     expect((await next(await open('old'))) - first).toSatisfy((step) => step > 0n && step < 100n);
   });

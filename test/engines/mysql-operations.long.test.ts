@@ -11,7 +11,7 @@ import { NoStoreError } from '../../src/engines/no-store.ts';
 import { connect } from '../../src/index.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { LONG_MS } from './expired-session-checks.ts';
 import { ask, MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
 import { havePackage, works } from './server-tools.ts';
@@ -42,7 +42,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     return { client, open: (options = {}) => store.open({ client, ...options }) };
   };
   const previous = async (client: string) => {
-    const engine = await (await PREVIOUS.load('pawl/engines/mysql')).mysqlEngine({ client });
+    const engine = await (await THIRD.load('pawl/engines/mysql')).mysqlEngine({ client });
     onTestFinished(() => engine.close());
     return engine;
   };
@@ -50,7 +50,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     (await engine.check()).filter(({ setting, warning }) => warning !== null && setting.includes(about));
 
   describe('versions', () => {
-    it('S1, U3: keep up with the clock, also in turns with the previous release', async () => {
+    it('S1, U3: keep up with the clock, also in turns with 811f433e', async () => {
       const store = await newDatabase('turns');
       const [old, today] = [await previous(store.client), await store.open()];
       let last = await mustCommit(old, put('a', ''));
@@ -123,30 +123,27 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
       },
     );
 
-    it.skipIf(!haveDump)(
-      'U3: of the previous release can be dumped and restored, with and without rows',
-      async () => {
-        const store = await newDatabase('dumped');
-        const old = await previous(store.client);
-        await old.openSession('old', LONG_MS);
-        const today = await store.open();
-        await today.openSession('today', LONG_MS);
-        expect(await old.keepAlive(['old', 'today'])).toEqual(new Set(['old', 'today']));
-        expect(await warnings(today, 'renewed_ms')).toEqual([]);
-        for (const [name, flags, alive] of [
-          ['whole', [], ['old']],
-          ['no_rows', ['--no-data'], []],
-          ['no_triggers', ['--skip-triggers'], ['old']],
-        ]) {
-          const copy = await newDatabase(name);
-          await restore(name, await dump('dumped', ...flags));
-          await mustCommit(await copy.open(), put('a', ''));
-          const again = await previous(copy.client);
-          await again.openSession('new', LONG_MS);
-          expect(await again.keepAlive(['old', 'new'])).toEqual(new Set([...alive, 'new']));
-        }
-      },
-    );
+    it.skipIf(!haveDump)('U3: of 811f433e can be dumped and restored, with and without rows', async () => {
+      const store = await newDatabase('dumped');
+      const old = await previous(store.client);
+      await old.openSession('old', LONG_MS);
+      const today = await store.open();
+      await today.openSession('today', LONG_MS);
+      expect(await old.keepAlive(['old', 'today'])).toEqual(new Set(['old', 'today']));
+      expect(await warnings(today, 'renewed_ms')).toEqual([]);
+      for (const [name, flags, alive] of [
+        ['whole', [], ['old']],
+        ['no_rows', ['--no-data'], []],
+        ['no_triggers', ['--skip-triggers'], ['old']],
+      ]) {
+        const copy = await newDatabase(name);
+        await restore(name, await dump('dumped', ...flags));
+        await mustCommit(await copy.open(), put('a', ''));
+        const again = await previous(copy.client);
+        await again.openSession('new', LONG_MS);
+        expect(await again.keepAlive(['old', 'new'])).toEqual(new Set([...alive, 'new']));
+      }
+    });
 
     it.runIf(haveDump && kind === 'MySQL')(
       'whose triggers belong to an account of another server are repaired',

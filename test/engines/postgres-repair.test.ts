@@ -4,7 +4,7 @@ import { postgresEngine } from '../../src/engines/postgres/index.ts';
 import { schemaSql } from '../../src/engines/postgres/schema.ts';
 import { mustCommit } from '../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import { PostgresFixture, prepareAsPreviousRelease, put } from './postgres-fixture.ts';
 import { havePostgres } from './postgres-server.ts';
@@ -20,7 +20,7 @@ describe.skipIf(!havePostgres())('a store in Postgres that went back or lost par
   afterAll(() => postgres.stop());
 
   async function previousEngine({ admin, schema }) {
-    const engine = await (await PREVIOUS.load('pawl/engines/postgres')).postgresEngine({
+    const engine = await (await THIRD.load('pawl/engines/postgres')).postgresEngine({
       pool: admin,
       schema,
     });
@@ -39,7 +39,7 @@ describe.skipIf(!havePostgres())('a store in Postgres that went back or lost par
     }
   }
 
-  it('S1: tokens return to the clock, also for a running process of the previous release', async () => {
+  it('S1: tokens return to the clock, also for a running process of 811f433e', async () => {
     const store = postgres.newStore();
     const old = await previousEngine(store);
     await expectAtTheClock(store, await store.open());
@@ -54,7 +54,7 @@ describe.skipIf(!havePostgres())('a store in Postgres that went back or lost par
     await expectAtTheClock(store, await store.open(undefined, pool));
   });
 
-  it('S1: tokens return to the clock after the restore of a store of the previous release', async () => {
+  it('S1: tokens return to the clock after the restore of a store of 811f433e', async () => {
     const store = postgres.newStore();
     const engine = await store.open();
     await store.admin.query(`DROP SCHEMA ${store.schema} CASCADE`);
@@ -128,7 +128,7 @@ describe.skipIf(!havePostgres())('a store in Postgres that went back or lost par
     expect(await listing).toEqual([]);
   });
 
-  it('the script for review makes a store, can run again, and revises a store of the previous release', async () => {
+  it('the script for review makes a store, can run again, and revises a store of 811f433e', async () => {
     const [fresh, old] = [postgres.newStore(), postgres.newStore()];
     await mustCommit(await previousEngine(old), put('kept'));
     for (const { admin, schema } of [fresh, fresh, old]) await admin.query(schemaSql(schema));

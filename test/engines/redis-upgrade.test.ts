@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { redisEngine } from '../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
-import { PREVIOUS, RELEASES, SECOND } from '../releases/release.ts';
+import { RELEASES, SECOND, THIRD } from '../releases/release.ts';
 import { PATIENT } from './expired-session-checks.ts';
 import { RedisFixture } from './redis-fixture.ts';
 import { haveRedis } from './redis-server.ts';
@@ -56,7 +56,7 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     expect(await engine.openSession('new', 60_000)).toBe(true);
   });
 
-  it('U3: the previous release can start on a prepared store, and a higher revision is accepted and stays', async () => {
+  it('U3: 811f433e can start on a prepared store, and a higher revision is accepted and stays', async () => {
     const [prefix, admin] = [redis.newPrefix(), redis.connect()];
     await open(prefix).list('', 1);
     expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('1');
@@ -66,11 +66,11 @@ describe.skipIf(!haveRedis())('an upgrade in Redis', () => {
     expect(await admin.hget(`{${prefix}}:state`, 'revision')).toBe('99');
   });
 
-  it.each(['the previous release', 'this version'])(
-    'S1, U3: versions rise in turns with the previous release, and stay near a floor that %s meets first',
+  it.each(['811f433e', 'this version'])(
+    'S1, U3: versions rise in turns with 811f433e, and stay near a floor that %s meets first',
     async (first) => {
       const prefix = redis.newPrefix();
-      const old = (await PREVIOUS.load('pawl/engines/redis')).redisEngine({
+      const old = (await THIRD.load('pawl/engines/redis')).redisEngine({
         client: redis.connect(),
         prefix,
       });

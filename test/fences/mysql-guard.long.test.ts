@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../src/fences/mysql/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { havePackage, works } from '../engines/server-tools.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { haveMysql, MysqlServer } from './mysql-server.ts';
 
@@ -180,9 +180,9 @@ describe.for([
     expect((await db.pool.query('SHOW TRIGGERS'))[0]).toEqual([]);
   });
 
-  it('U3: accepts the fenced writes of the previous release, and no write after them', async () => {
+  it('U3: accepts the fenced writes of 811f433e, and no write after them', async () => {
     await db.guard({ resource: 'ledger' });
-    await (await PREVIOUS.load('pawl/fences/mysql')).mysqlFence().transaction(db.pool, 'ledger', 7n, pay);
+    await (await THIRD.load('pawl/fences/mysql')).mysqlFence().transaction(db.pool, 'ledger', 7n, pay);
     await expect(pay(db.pool)).rejects.toThrow(noToken);
     expect(await db.paid()).toBe(1);
   });

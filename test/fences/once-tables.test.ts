@@ -11,7 +11,7 @@ import { sqliteOnceSql } from '../../src/fences/once/sqlite-store.ts';
 import { warnOnce } from '../../src/runtime/warnings.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { haveMongodb, MongodbServer } from './mongodb-server.ts';
 
@@ -30,7 +30,7 @@ beforeEach(() => {
 });
 
 const { mongodbOnceStore, mysqlOnceStore, postgresOnceStore, sqliteOnceStore } = present;
-const previous = await PREVIOUS.load('pawl/fences/once');
+const previous = await THIRD.load('pawl/fences/once');
 const pay = (store, value, key = 'order 7', { once } = present) =>
   once(store, key, () => value, { onCrash: 'refuse' });
 const GONE = 'PAWL_ONCE_RECORDS_GONE';
@@ -126,7 +126,7 @@ describe.each([
   });
 
   it.each(['the release', 'a migration'])(
-    'U3: are shared with the previous release, if %s made the table',
+    'U3: are shared with 811f433e, if %s made the table',
     async (maker) => {
       const { open, migrate } = await make();
       if (maker === 'a migration') await migrate();

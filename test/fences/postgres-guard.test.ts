@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, postgresFence, removeGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
 
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
@@ -145,8 +145,8 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       );
     });
 
-    it('U3: a guard of the previous release gets the new message at the next installation, and still passes that release', async () => {
-      const [old, schema] = [await PREVIOUS.load('pawl/fences/postgres'), 'of_a_release'];
+    it('U3: a guard of 811f433e gets the new message at the next installation, and still passes that release', async () => {
+      const [old, schema] = [await THIRD.load('pawl/fences/postgres'), 'of_a_release'];
       await old.installGuard(invoices.pool, { table: 'invoices', mode: 'enforce', schema });
       await expect(pay(invoices.pool, 1)).rejects.toThrow('fenced(tx, lease');
       await invoices.guard({ schema });

@@ -9,7 +9,7 @@ import { documentedPrograms, runProgram } from '../engines/server-tools.ts';
 import { fencedValue } from '../fences/fenced-value.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
 import { expectReportedRefusal } from '../fences/reported-refusal.ts';
-import { PREVIOUS } from '../releases/release.ts';
+import { THIRD } from '../releases/release.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -181,8 +181,8 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await total()).toBe(0);
   }, 30_000);
 
-  it('U3: warns if it cannot end a transaction of the previous release, and shares its tokens', async () => {
-    const [old, warnings] = [(await PREVIOUS.load('pawl/fences/mongodb')).mongodbFence(), watchWarnings()];
+  it('U3: warns if it cannot end a transaction of 811f433e, and shares its tokens', async () => {
+    const [old, warnings] = [(await THIRD.load('pawl/fences/mongodb')).mongodbFence(), watchWarnings()];
     const resume = await stopped((work) => old.transaction(client, 'a', 1n, work));
     const raised = fence.raise(connectWith(STRICT), 'a', 2n);
     await expect.poll(warnings, { timeout: 20_000 }).toContain('PAWL_FENCE_STALLED');
@@ -241,9 +241,9 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await tokens.findOne({ _id: '' })).toMatchObject({ layout: '1.1' });
   });
 
-  it('S7, U3: a connection with another database has one fence for all calls, and for the previous release', async () => {
+  it('S7, U3: a connection with another database has one fence for all calls, and for 811f433e', async () => {
     const tenant = mongoose.connection.useDb('tenant');
-    const old = (await PREVIOUS.load('pawl/fences/mongodb')).mongodbFence();
+    const old = (await THIRD.load('pawl/fences/mongodb')).mongodbFence();
     const calls = [
       (token) => tenant.transaction((session) => fence.fenced(session, 'a', token)),
       (token) => old.transaction(tenant, 'a', token, () => {}),

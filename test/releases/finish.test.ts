@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { client, running, until } from '../server/setup.ts';
-import { PREVIOUS, RELEASES } from './release.ts';
+import { PREVIOUS, RELEASES, THIRD } from './release.ts';
 
 function file(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-finish-'));
@@ -11,15 +11,15 @@ function file(): string {
   return join(folder, 'locks.db');
 }
 
-async function oldClient(where: string, release = PREVIOUS) {
+async function oldClient(where: string, release = THIRD) {
   const pawl = await (await release.load('pawl')).connect(where);
   onTestFinished(() => pawl.close());
   return pawl;
 }
 
 async function oldServer(): Promise<string> {
-  const engine = (await PREVIOUS.load('pawl/engines/memory')).memoryEngine();
-  const server = await (await PREVIOUS.load('pawl/server')).serve({
+  const engine = (await THIRD.load('pawl/engines/memory')).memoryEngine();
+  const server = await (await THIRD.load('pawl/server')).serve({
     engine,
     port: 0,
     graceMs: 50,
@@ -31,7 +31,7 @@ async function oldServer(): Promise<string> {
 
 describe('U3: requests to finish beside the releases', () => {
   it.each([
-    ['a store', PREVIOUS, async () => file()],
+    ...[THIRD, PREVIOUS].map((release) => ['a store', release, async () => file()]),
     ...RELEASES.slice(1).map((release) => ['a server', release, async () => (await running()).server.url]),
   ])('on %s, a holder of %s goes on undisturbed, until it is preempted', async (_, release, place) => {
     const where = await place();
@@ -46,7 +46,7 @@ describe('U3: requests to finish beside the releases', () => {
     expect((await pawl.inspect('kept')).holders).toEqual([]);
   });
 
-  it('a node of the previous release keeps the request when it writes the lock, and asks no later holder', async () => {
+  it('a node of 811f433e keeps the request when it writes the lock, and asks no later holder', async () => {
     const where = file();
     const [old, pawl] = [await oldClient(where), await client(where)];
     const lease = await pawl.acquire('x');
@@ -59,7 +59,7 @@ describe('U3: requests to finish beside the releases', () => {
     expect((await pawl.inspect('x')).holders[0]).not.toHaveProperty('finishRequested');
   });
 
-  it('a server of the previous release gets a clear error, and serves maxHoldMs with its lock-delay', async () => {
+  it('a server of 811f433e gets a clear error, and serves maxHoldMs with its lock-delay', async () => {
     const pawl = await client(await oldServer());
     const lease = await pawl.acquire('x');
     await expect(pawl.requestFinish('x')).rejects.toThrow(/^requestFinish .* server is upgraded/);
@@ -72,7 +72,7 @@ describe('U3: requests to finish beside the releases', () => {
     expect(await pawl.tryAcquire('y')).toBeNull();
   });
 
-  it('the previous release resumes a lease that has a limit', async () => {
+  it('811f433e resumes a lease that has a limit', async () => {
     const where = file();
     const lease = await (await client(where)).acquire('x', { maxHoldMs: 60_000 });
     expect((await (await oldClient(where)).resume(await lease.export())).held).toBe(true);

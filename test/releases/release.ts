@@ -67,6 +67,9 @@ export const RELEASES: readonly Release[] = readFileSync(join(here, 'releases.tx
 /** The release `e9f8702`, whose layouts have no revision. */
 export const SECOND = RELEASES[1] as Release;
 
+/** The release `811f433e`, the last one before 0.2.0. */
+export const THIRD = RELEASES[2] as Release;
+
 /** The release that must keep running beside today's code. */
 export const PREVIOUS = RELEASES.at(-1) as Release;
 
