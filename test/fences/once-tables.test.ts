@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { MongoClient } from 'mongodb';
 import { createConnection, createPool } from 'mysql2/promise';
@@ -11,7 +12,7 @@ import { sqliteOnceSql } from '../../src/fences/once/sqlite-store.ts';
 import { warnOnce } from '../../src/runtime/warnings.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
-import { THIRD } from '../releases/release.ts';
+import { PREVIOUS, THIRD } from '../releases/release.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { haveMongodb, MongodbServer } from './mongodb-server.ts';
 
@@ -151,9 +152,8 @@ describe.each([
 describe.skipIf(!havePostgres())('once in Postgres', () => {
   it('keeps its records if a schema tool drops all that is in public', async () => {
     const { pool, open } = await inPostgres();
-    await pay(open(previous), 1, 'order 7', previous);
     const running = open();
-    await running.unfinished();
+    await pay(running, 1);
     expect((await pool.query("SELECT FROM pg_tables WHERE schemaname = 'public'")).rowCount).toBe(0);
     for (const store of [running, open()]) {
       await pool.query('DROP VIEW pawl_once');
@@ -195,22 +195,66 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     expect(await pay(postgresOnceStore(connect(settings), options), 2)).toBe(1);
   });
 
-  it('U1: a move by an administrator takes no right away, and gives none', async () => {
-    const { pool, connect, migrate, name } = await inPostgres();
-    const [owner, backup, guest] = ['owner', 'backup', 'guest'].map((role) => `${name}_${role}`);
-    await pool.query(`CREATE ROLE ${owner}; CREATE ROLE ${backup}; CREATE ROLE ${guest};
-      GRANT CREATE ON SCHEMA public TO ${owner}; ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO ${guest}`);
-    const as = (role) => connect({ options: `-c role=${role}` });
-    const app = as(owner);
-    await pay(previous.postgresOnceStore(app), 1, 'order 7', previous);
-    await app.query(`GRANT SELECT ON pawl_once TO ${backup}`);
+  const kindOf = async (pool) =>
+    (await pool.query("SELECT relkind FROM pg_class WHERE oid = 'public.pawl_once'::regclass")).rows[0]
+      .relkind;
+
+  it('U4: the table of 811f433e stays plain, also if it is dropped under a running client', async () => {
+    const { pool, open, migrate } = await inPostgres();
+    await pay(open(previous), 1, 'order 7', previous);
     await migrate();
+    const stores = [open(), open(), open()];
+    expect(await Promise.all(stores.map((store) => pay(store, 2)))).toEqual([1, 1, 1]);
+    expect([await kindOf(pool), [...warnings]]).toEqual(['r', []]);
+    await pool.query('DROP TABLE pawl_once');
+    expect(await Promise.all(stores.map((store, i) => pay(store, 3, `${i}`)))).toEqual([3, 3, 3]);
+    expect([await kindOf(pool), [...warnings]]).toEqual(['r', [GONE]]);
+  });
+
+  it('U3: goes on if 0.2.0 moves the table, and if the user moves it back', async () => {
+    const { pool, open } = await inPostgres();
+    await pay(open(previous), 1, 'order 7', previous);
+    const running = open();
+    await pay(running, 2, 'order 8');
+    const mover = await PREVIOUS.load('pawl/fences/once');
+    expect(await pay(open(mover), 3, 'order 8', mover)).toBe(2);
+    expect([await pay(running, 3), await kindOf(pool)]).toEqual([1, 'v']);
+    const page = readFileSync(new URL('../../docs/reference/once.md', import.meta.url), 'utf8');
+    await pool.query(/`(BEGIN; DROP VIEW[^`]+)`/.exec(page)[1]);
+    expect([await pay(running, 3), await pay(open(), 3), await kindOf(pool)]).toEqual([1, 1, 'r']);
+    expect([...warnings]).toEqual([]);
+  });
+
+  it('a new table has the default privileges, and a remade view regains no revoked right', async () => {
+    const { pool, connect, open, migrate, name } = await inPostgres();
+    const [app, guest] = ['app', 'guest'].map((role) => `${name}_${role}`);
+    await pool.query(`CREATE ROLE ${app}; CREATE ROLE ${guest};
+      ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO ${app}, ${guest}`);
+    const [asApp, asGuest] = [app, guest].map((role) => connect({ options: `-c role=${role}` }));
+    await pay(open(), 1);
     // pg_dump fails as a whole if it cannot read one table.
-    expect((await as(backup).query("SELECT FROM pawl_once.pawl_once WHERE key <> ''")).rowCount).toBe(1);
-    await expect(as(guest).query('TABLE pawl_once')).rejects.toMatchObject({ code: '42501' });
+    expect((await asGuest.query("SELECT FROM pawl_once.pawl_once WHERE key <> ''")).rowCount).toBe(1);
+    await pool.query(`REVOKE ALL ON pawl_once, pawl_once.pawl_once FROM ${guest}`);
+    for (const meanwhile of [() => {}, () => pay(open(previous), 1, 'order 8', previous)]) {
+      await pool.query('DROP VIEW pawl_once');
+      await meanwhile();
+      await migrate();
+      await expect(asGuest.query('TABLE pawl_once')).rejects.toMatchObject({ code: '42501' });
+      expect(await pay(postgresOnceStore(asApp), 2)).toBe(1);
+    }
+  });
+
+  it('a view that an administrator makes again belongs to the owner of the table', async () => {
+    const { pool, connect, migrate, name } = await inPostgres();
+    await pool.query(
+      `CREATE ROLE ${name}; GRANT CREATE ON SCHEMA public TO ${name}; GRANT CREATE ON DATABASE ${name} TO ${name}`,
+    );
+    const app = connect({ options: `-c role=${name}` });
+    await pay(postgresOnceStore(app), 1);
+    await app.query('DROP VIEW pawl_once');
+    await migrate();
     await app.query('DROP VIEW pawl_once');
     expect(await pay(postgresOnceStore(app), 2)).toBe(1);
-    await app.query('DROP SCHEMA pawl_once CASCADE');
   });
 
   it('commits durably with synchronous_commit = off, and leaves the setting alone', async () => {

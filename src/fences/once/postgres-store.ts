@@ -40,8 +40,8 @@ const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']
  * Pass a pool, an ORM, or a client without an open transaction. If a transaction rolled back, the record would be lost, although the
  * effect has happened.
  *
- * @param options `table`: the name of the table, with or without a schema. Default: `pawl_once`. In the schema `public`, that is a
- *   view of the table `pawl_once.pawl_once`, which schema tools leave alone.
+ * @param options `table`: the name of the table, with or without a schema. Default: `pawl_once`. If Pawl creates that in `public`,
+ *   it is a view of the table `pawl_once.pawl_once`, which schema tools leave alone.
  * @throws FenceUsageError if the name of the table is invalid, or `db` is no client of Postgres
  */
 export function postgresOnceStore(
@@ -53,9 +53,12 @@ export function postgresOnceStore(
   const client = postgresHandle(table, db);
   checkOutsideTransaction(table, client);
   const markers = new MarkerWatch(table);
+  let wasPlain = false;
   const preparing = () =>
     preparingOnce(async () => {
-      if (await prepareTable(client, table)) markers.warn();
+      const { hasLost, isPlain } = await prepareTable(client, table, wasPlain);
+      wasPlain = isPlain;
+      if (hasLost) markers.warn();
     });
   let prepare = preparing();
 

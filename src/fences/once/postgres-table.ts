@@ -4,8 +4,9 @@ import { ANSWER, answerIn, DEFAULT_TABLE, REVISION } from './sql.ts';
 import { type OnceStatements, onceStatements } from './statements.ts';
 
 /*
- * Schema tools drop the tables that they do not know in `public`. So the default table moves from there to a schema of its own, and
- * leaves a view, through which all releases read and write it. A dropped view is made again.
+ * The default table has two layouts, and both work for ever. Releases before 0.2.0 made a plain table in `public`. It stays there,
+ * because dumps and replicas know it by that name. But schema tools drop the tables that they do not know in `public`. So a new
+ * table gets a schema of its own, and a view in `public` through which all releases read and write it.
  */
 
 const HOME = 'pawl_once.pawl_once';
@@ -15,8 +16,10 @@ const ownerOf = (table: string) =>
   `(SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass('${table}'))`;
 const GRANTEE = "coalesce(nullif(granted.grantee, 0)::regrole::text, 'PUBLIC')";
 /** A table without Pawl's comment may be part of the user's own migrations. */
-const CAN_MOVE = `EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('pawl_once') AND relkind = 'r' AND NOT relrowsecurity
+const IS_OURS_IN_PUBLIC = `EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('pawl_once') AND relkind = 'r' AND NOT relrowsecurity
   AND relnamespace = to_regnamespace('public') AND pg_has_role(relowner, 'USAGE') AND obj_description(oid, 'pg_class') LIKE 'pawl format 1 %')`;
+/** The view was dropped, and a release before 0.2.0 has made a second table in its place. */
+const CAN_MERGE = `(${HAS_HOME} AND ${IS_OURS_IN_PUBLIC})`;
 
 /** An SQL condition: `table` would name the view, if that existed. */
 function meansView(table: string): string {
@@ -33,85 +36,103 @@ export function postgresStatements(table: string): OnceStatements {
   );
 }
 
-/** One statement that prepares the records of `once` in Postgres. It is safe to run again, also on the table of a release. */
-export function postgresOnceSql(table = DEFAULT_TABLE): string {
-  const { create, mark } = postgresStatements(table);
-  const comment = `'${formatComment(REVISION)}'`;
-  const createTable = `${create};
-  COMMENT ON TABLE ${table} IS ${comment};
-  ${mark};`;
-  // The view belongs to the table's owner, also if an administrator makes it.
-  const createView = `CREATE VIEW public.pawl_once AS SELECT * FROM ${HOME};
-  COMMENT ON VIEW public.pawl_once IS ${comment};
-  BEGIN EXECUTE concat('ALTER VIEW public.pawl_once OWNER TO ', ${ownerOf(HOME)}); EXCEPTION WHEN insufficient_privilege THEN NULL; END;`;
-  // Default privileges may give the view rights that the user has revoked from the table.
-  const revoke = `FOR granted IN SELECT (aclexplode(relacl)).*, relowner FROM pg_class WHERE oid = to_regclass('public.pawl_once') LOOP
+/**
+ * PL/pgSQL that makes the view, with the owner and the grants of the table, also if an administrator makes it. Default privileges
+ * would give it rights that the user has revoked from the table.
+ */
+function createView(): string {
+  return `CREATE VIEW public.pawl_once AS SELECT * FROM ${HOME};
+  COMMENT ON VIEW public.pawl_once IS '${formatComment(REVISION)}';
+  BEGIN EXECUTE concat('ALTER VIEW public.pawl_once OWNER TO ', ${ownerOf(HOME)}); EXCEPTION WHEN insufficient_privilege THEN NULL; END;
+  FOR granted IN SELECT (aclexplode(relacl)).*, relowner FROM pg_class WHERE oid = to_regclass('public.pawl_once') LOOP
     CONTINUE WHEN granted.grantee = granted.relowner;
     EXECUTE concat('REVOKE ALL ON public.pawl_once FROM ', ${GRANTEE});
-  END LOOP;`;
-  const grant = `FOR granted IN SELECT (aclexplode(coalesce(relacl, acldefault('r', relowner)))).* FROM pg_class WHERE oid = to_regclass('${HOME}') LOOP
+  END LOOP;
+  FOR granted IN SELECT (aclexplode(coalesce(relacl, acldefault('r', relowner)))).* FROM pg_class WHERE oid = to_regclass('${HOME}') LOOP
     CONTINUE WHEN granted.privilege_type NOT IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE');
     EXECUTE concat('GRANT ', granted.privilege_type, ' ON public.pawl_once TO ', ${GRANTEE});
   END LOOP;`;
-  // Only the table's own grants decide who may read it, as in `public`. Without USAGE, pg_dump would fail for these accounts.
-  const createSchema = `EXECUTE concat('CREATE SCHEMA pawl_once AUTHORIZATION ', ${ownerOf('public.pawl_once')});
-    GRANT USAGE ON SCHEMA pawl_once TO PUBLIC;`;
-  // If a release has made a new table after the view was dropped, its records join the others.
-  const move = `IF ${CAN_MOVE} THEN BEGIN
+}
+
+/**
+ * PL/pgSQL that moves a table that this transaction has created. In `public`, it got the default privileges. Only these decide who
+ * may read it, and without USAGE on the schema, pg_dump would fail for those accounts.
+ */
+function moveNewTable(): string {
+  return `IF ${IS_OURS_IN_PUBLIC} THEN BEGIN
+  IF to_regnamespace('pawl_once') IS NULL THEN
+    EXECUTE concat('CREATE SCHEMA pawl_once AUTHORIZATION ', ${ownerOf('public.pawl_once')});
+    GRANT USAGE ON SCHEMA pawl_once TO PUBLIC;
+  END IF;
+  ALTER TABLE public.pawl_once SET SCHEMA pawl_once;
+  ${createView()}
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END; END IF;`;
+}
+
+/** PL/pgSQL that adds the records of a second table to the others. If it cannot, the next start tries again. */
+function mergeTables(): string {
+  return `IF ${CAN_MERGE} THEN DECLARE patience text = current_setting('lock_timeout'); BEGIN
   PERFORM set_config('lock_timeout', '2s', true);
   LOCK TABLE public.pawl_once;
-  IF ${HAS_HOME} THEN
-    INSERT INTO ${HOME} AS kept SELECT * FROM public.pawl_once WHERE key <> '' ON CONFLICT (key) DO UPDATE
-      SET (run, runs, done, value, until) = (excluded.run, excluded.runs, excluded.done, excluded.value, excluded.until)
-      WHERE kept.done = 0 OR kept.until < coalesce(excluded.until, kept.until + 1);
-    DROP TABLE public.pawl_once;
-    ${createView}
-  ELSE
-    ${mark};
-    IF to_regnamespace('pawl_once') IS NULL THEN ${createSchema} END IF;
-    ALTER TABLE public.pawl_once SET SCHEMA pawl_once;
-    COMMENT ON TABLE ${HOME} IS ${comment};
-    ${createView}
-    ${revoke}
-  END IF;
-  ${grant}
+  INSERT INTO ${HOME} AS kept SELECT * FROM public.pawl_once WHERE key <> '' ON CONFLICT (key) DO UPDATE
+    SET (run, runs, done, value, until) = (excluded.run, excluded.runs, excluded.done, excluded.value, excluded.until)
+    WHERE kept.done = 0 OR kept.until < coalesce(excluded.until, kept.until + 1);
+  DROP TABLE public.pawl_once;
+  ${createView()}
   PERFORM set_config('lock_timeout', patience, true);
 EXCEPTION WHEN insufficient_privilege OR lock_not_available OR deadlock_detected OR dependent_objects_still_exist
   OR read_only_sql_transaction THEN NULL;
 END; END IF;`;
-  const body = `IF to_regclass('${table}') IS NOT NULL THEN NULL;
-ELSIF ${meansView(table)} AND ${HAS_HOME} THEN
-  ${createView}
-  ${grant}
-ELSE
-  ${createTable}
-END IF;
-${table === DEFAULT_TABLE ? move : ''}`;
+}
+
+/**
+ * One statement that prepares the records of `once` in Postgres. It is safe to run again, also on the table of a release.
+ *
+ * @param wasPlain whether the caller has seen a plain table. If that was dropped, the new one is plain too.
+ */
+export function postgresOnceSql(table = DEFAULT_TABLE, wasPlain = false): string {
+  const { create, mark } = postgresStatements(table);
+  const isDefault = table === DEFAULT_TABLE;
   // Reading a table refreshes the catalog cache of a connection that has waited for another.
-  return `DO $pawl$ DECLARE granted record; patience text = current_setting('lock_timeout'); BEGIN
+  return `DO $pawl$ DECLARE granted record; BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('pawl once'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
-${body}
+IF to_regclass('${table}') IS NOT NULL THEN
+  ${isDefault ? mergeTables() : 'NULL;'}
+ELSIF ${meansView(table)} AND ${HAS_HOME} THEN
+  ${createView()}
+ELSE
+  ${create};
+  COMMENT ON TABLE ${table} IS '${formatComment(REVISION)}';
+  ${mark};
+  ${isDefault && !wasPlain ? moveNewTable() : ''}
+END IF;
 END $pawl$;`;
 }
 
 /**
- * Creates or moves the table, if there is a need. So an account needs no right to create what exists.
+ * Creates what is missing. An account needs no right to create what exists.
  *
- * @returns whether the table has lost its records
+ * @param wasPlain `isPlain` of the last call
+ * @returns whether the table has lost its records, and whether it is a plain table rather than a view
  * @throws FenceVersionError
  */
-export async function prepareTable(client: SqlStatements, table: string): Promise<boolean> {
-  const isDefault = table === DEFAULT_TABLE;
+export async function prepareTable(
+  client: SqlStatements,
+  table: string,
+  wasPlain: boolean,
+): Promise<{ hasLost: boolean; isPlain: boolean }> {
   const wasDropped = `${meansView(table)} AND to_regnamespace('pawl_once') IS NOT NULL AND NOT ${HAS_HOME}`;
-  const look = `SELECT concat('${ANSWER}', to_regclass('${table}') IS NOT NULL, ${isDefault} AND ${CAN_MOVE}, (${wasDropped}) IS TRUE,
-    obj_description(to_regclass('${table}'), 'pg_class')) AS state`;
+  const look = `SELECT concat('${ANSWER}', to_regclass('${table}') IS NOT NULL, ${table === DEFAULT_TABLE} AND ${CAN_MERGE},
+    (${wasDropped}) IS TRUE, ${HAS_HOME}, obj_description(to_regclass('${table}'), 'pg_class')) AS state`;
   const state = answerIn(table, await client.rows(look));
-  const [exists, canMove, isHomeless] = [...state].map((flag) => flag === 't');
+  const [exists, canMerge, isHomeless, hasHome] = [...state].map((flag) => flag === 't');
   const revision = checkFormat(table, state);
-  if (!exists || canMove) await client.change(postgresOnceSql(table));
-  if (!exists && isHomeless) return true;
-  if (exists && revision < REVISION) return false;
+  if (!exists || canMerge) await client.change(postgresOnceSql(table, wasPlain));
+  const isPlain = exists ? !hasHome : wasPlain;
+  if (!exists && isHomeless) return { hasLost: true, isPlain };
+  if (exists && revision < REVISION) return { hasLost: false, isPlain };
   const marked = `SELECT concat('${ANSWER}', ${postgresStatements(table).marker}) AS state`;
-  return answerIn(table, await client.rows(marked)) === '';
+  return { hasLost: answerIn(table, await client.rows(marked)) === '', isPlain };
 }
