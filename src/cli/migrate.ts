@@ -1,6 +1,8 @@
+import type { Engine } from '../engines/engine.ts';
 import { messageOf } from '../engines/failures.ts';
 import { EXIT } from './exit-codes.ts';
 import type { GuardedDatabase } from './fence/guarded-database.ts';
+import { grantsFor } from './grants.ts';
 import type { Parsed } from './options.ts';
 import { storeName, withStore } from './store.ts';
 import { print } from './terminal.ts';
@@ -22,19 +24,40 @@ export async function migrate({ options }: Parsed<'migrate'>): Promise<number> {
     process.stdout.write(json ? toJson({ sql }) : sql);
     return EXIT.ok;
   }
-  const name = await withStore(db, async (_pawl, engine) => {
-    // Some stores create their tables only when they are first used. So read an entry.
-    await engine.read({ keys: ['lock/'], ranges: [] });
-    return engine.guarantees.engine;
-  });
+  return withStore(db, (_pawl, engine) => prepare(engine, db, json));
+}
+
+async function prepare(engine: Engine, db: string | undefined, json: boolean): Promise<number> {
+  // Some stores create their tables only when they are first used. So read an entry.
+  await engine.read({ keys: ['lock/'], ranges: [] });
+  const name = engine.guarantees.engine;
   const parts = db !== undefined && DATABASES.includes(name) ? await prepareParts(db) : {};
   const ready = ['locks', ...Object.keys(parts).filter((part) => parts[part])];
-  if (json) process.stdout.write(toJson({ engine: name, ready: true, ...parts }));
-  else
-    print(
-      `The ${name} store is ready.\nPrepared in ${printable(storeName({ db, server: undefined }))}: ${ready.join(', ')}.\n`,
-    );
+  if (db !== undefined && name === 'mysql') await addTriggers(db);
+  if (json) {
+    process.stdout.write(toJson({ engine: name, ready: true, ...parts }));
+    return EXIT.ok;
+  }
+  const place = printable(storeName({ db, server: undefined }));
+  print(`The ${name} store is ready.\nPrepared in ${place}: ${ready.join(', ')}.\n`);
+  const grants = db === undefined ? [] : await grantsFor(engine, db, ready);
+  if (grants.length > 0) {
+    print('\nNo rights were granted. If your program has another account, such as "app", it needs these:\n');
+    process.stdout.write(grants.map((grant) => `${printable(grant)}\n`).join(''));
+  }
   return EXIT.ok;
+}
+
+/** The store works without the triggers, so a failure is only a warning. */
+async function addTriggers(db: string): Promise<void> {
+  const { migrateRenewedColumns } = await import('../engines/mysql/renewed-column.ts');
+  const note = (text: string) => print(`pawl: ${printable(text)}\n`, process.stderr);
+  try {
+    for (const table of await migrateRenewedColumns(db))
+      note(`${table} now has two triggers. Restore its dumps as an administrator.`);
+  } catch (error) {
+    note(`The sessions did not get their triggers (${messageOf(error)}). Run the command again.`);
+  }
 }
 
 /**

@@ -18,8 +18,15 @@ import { UsageError } from './usage-error.ts';
 export function migrationSql(db: string | undefined): string {
   const scheme = db === undefined ? undefined : readAddress('address', db).scheme;
   if (scheme === undefined) return script({ locks: sqliteStoreSql() });
-  if (['postgres', 'postgresql'].includes(scheme))
-    return script({ locks: postgresStoreSql(), fence: setUp(DEFAULT_SCHEMA), once: postgresOnceSql() });
+  if (['postgres', 'postgresql'].includes(scheme)) {
+    const parts = script({
+      locks: postgresStoreSql(),
+      fence: setUp(DEFAULT_SCHEMA),
+      once: postgresOnceSql(),
+    });
+    // One statement is atomic by itself, and also inside the transaction of a migration tool.
+    return `DO $migration$ BEGIN\n\n${parts}\nEND $migration$;\n`;
+  }
   if (['mysql', 'mariadb'].includes(scheme)) {
     const fence = tableStatements(DEFAULT_TABLE).join(';\n');
     return script({ locks: mysqlStoreSql(), fence, once: `${mysqlOnceSql()}\nCOMMIT` });

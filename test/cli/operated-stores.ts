@@ -26,6 +26,8 @@ export interface Place {
   run?(script: string): Promise<unknown>;
   /** Makes an account that may use what is there now, but create nothing. @returns its address and a client */
   user?(): Promise<{ address: string; db: unknown }>;
+  /** Makes an account that has no rights. @returns its name, and its address with a client */
+  withoutRights?(): Promise<[string, { address: string; db: unknown }]>;
 }
 
 let count = 0;
@@ -58,6 +60,10 @@ async function postgresPlace(): Promise<Place> {
       const address = await account('pg_read_all_data, pg_write_all_data');
       return { address, db: poolOf(address) };
     },
+    withoutRights: async () => {
+      const address = await account('pg_read_all_settings');
+      return [new URL(address).username, { address, db: poolOf(address) }];
+    },
   };
 }
 
@@ -80,6 +86,10 @@ async function mysqlPlace(server: MysqlServer): Promise<Place> {
     user: async () => {
       const address = await account('SELECT, INSERT, UPDATE, DELETE');
       return { address, db: poolOf(address) };
+    },
+    withoutRights: async () => {
+      const address = await account('USAGE');
+      return [new URL(address).username, { address, db: poolOf(address) }];
     },
   };
 }

@@ -138,6 +138,41 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
       },
     );
 
+    it.runIf(kind in UNINSTALL)(
+      'pawl migrate grants nothing, and prints grants that are enough',
+      async () => {
+        const place = await newPlace();
+        const [name, { address, db }] = await place.withoutRights();
+        const grants = (await succeeds('migrate', '--db', place.address)).match(/^GRANT .*/gm).join('\n');
+        await expect(pay(db)).rejects.toThrow(/may not|denied/);
+        await place.run(grants.replaceAll(' TO app;', ` TO ${name};`));
+        if (kind === 'Postgres') await place.run('DROP VIEW pawl_once').then(() => pay(place.db));
+        await expectToWork({ address, db });
+      },
+    );
+
+    it.runIf(kind === 'Postgres')(
+      'the script is one statement, and leaves a transaction as it was',
+      async () => {
+        const place = await newPlace();
+        const script = await succeeds('migrate', '--sql', '--db', place.address);
+        // Knex and Sequelize would take a question mark for a parameter.
+        expect(script).not.toContain('?');
+        const client = await place.db.connect();
+        try {
+          await client.query('BEGIN');
+          await client.query({ name: 'prepared', text: script });
+          expect((await client.query('SHOW check_function_bodies')).rows).toEqual([
+            { check_function_bodies: 'on' },
+          ]);
+          await client.query('ROLLBACK');
+        } finally {
+          client.release();
+        }
+        expect(await place.contents()).toEqual([]);
+      },
+    );
+
     it.runIf(kind in UNINSTALL)('the statements that uninstall Pawl leave nothing', async () => {
       const place = await newPlace();
       await succeeds('migrate', '--db', place.address);

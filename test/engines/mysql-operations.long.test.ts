@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createPool } from 'mysql2/promise';
@@ -11,12 +12,14 @@ import { NoStoreError } from '../../src/engines/no-store.ts';
 import { connect } from '../../src/index.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
-import { THIRD } from '../releases/release.ts';
+import { Bench } from '../cli/cli.ts';
+import { PREVIOUS, THIRD } from '../releases/release.ts';
 import { LONG_MS } from './expired-session-checks.ts';
 import { ask, MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
 import { havePackage, works } from './server-tools.ts';
 
 const haveDump = havePackage('mariadb-client', () => works('mariadb-dump', ['--no-defaults', '--version']));
+const bench = new Bench();
 const TABLES = ['entry', 'message', 'meta', 'session'];
 
 describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Server }) => {
@@ -41,8 +44,8 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     const store = mysql.newStore('pawl_');
     return { client, open: (options = {}) => store.open({ client, ...options }) };
   };
-  const previous = async (client: string) => {
-    const engine = await (await THIRD.load('pawl/engines/mysql')).mysqlEngine({ client });
+  const previous = async (client: string, release = THIRD, more = {}) => {
+    const engine = await (await release.load('pawl/engines/mysql')).mysqlEngine({ client, ...more });
     onTestFinished(() => engine.close());
     return engine;
   };
@@ -129,6 +132,9 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
       await old.openSession('old', LONG_MS);
       const today = await store.open();
       await today.openSession('today', LONG_MS);
+      expect(await warnings(today, 'renewed_ms')).toHaveLength(kind === 'MySQL' ? 1 : 0);
+      expect(await ask(store.client, 'SHOW TRIGGERS')).toEqual([]);
+      expect((await bench.run('migrate', '--db', store.client)).code).toBe(0);
       expect(await old.keepAlive(['old', 'today'])).toEqual(new Set(['old', 'today']));
       expect(await warnings(today, 'renewed_ms')).toEqual([]);
       for (const [name, flags, alive] of [
@@ -148,7 +154,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     it.runIf(haveDump && kind === 'MySQL')(
       'whose triggers belong to an account of another server are repaired',
       async () => {
-        await (await newDatabase('here')).open();
+        await previous((await newDatabase('here')).client, PREVIOUS);
         const store = await newDatabase('there');
         const running = await store.open();
         await restore('there', (await dump('here')).replaceAll('`root`@`localhost`', '`root`@`elsewhere`'));
@@ -164,7 +170,51 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
       await mysql.ask('GRANT SELECT, INSERT, UPDATE, DELETE ON scripted.* TO writer@localhost');
       const engine = await store.open();
       await mustCommit(engine, put('a', ''));
-      expect(await warnings(engine, 'renewed_ms')).toHaveLength(kind === 'MySQL' ? 1 : 0);
+      expect(await warnings(engine, 'renewed_ms')).toEqual([]);
+    });
+
+    it.skipIf(!haveDump)(
+      'U3, U4: that are new restore without an administrator, and serve the releases',
+      async () => {
+        const store = await newDatabase('made_today');
+        await (await store.open()).openSession('s', LONG_MS);
+        expect(await bench.run('migrate', '--db', store.client)).toMatchObject({ code: 0, stderr: '' });
+        const copy = await newDatabase('owned', 'owner');
+        await mysql.ask('GRANT ALL ON owned.* TO owner@localhost');
+        await run('mariadb', ['-uowner', 'owned'], await dump('made_today'));
+        const engine = await copy.open();
+        expect(await warnings(engine, 'renewed_ms')).toEqual([]);
+        for (const each of [engine, await previous(copy.client, PREVIOUS)])
+          expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
+        const page = readFileSync(new URL('../../docs/reference/stores.md', import.meta.url), 'utf8');
+        if (kind === 'MySQL') await ask(copy.client, /`(ALTER TABLE pawl_session[^`]+)`/.exec(page)[1]);
+        for (const each of [await previous(copy.client), await previous(store.client, PREVIOUS)])
+          expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
+      },
+    );
+
+    it.runIf(kind === 'MySQL')('with another prefix get their triggers from pawl migrate too', async () => {
+      const { client } = await newDatabase('prefixed');
+      const old = await previous(client, THIRD, { prefix: 'mine_' });
+      await old.openSession('s', LONG_MS);
+      expect((await bench.run('migrate', '--db', client)).stderr).toContain(
+        'mine_session now has two triggers',
+      );
+      expect(await ask(client, 'SHOW TRIGGERS')).toMatchObject([
+        { Table: 'mine_session' },
+        { Table: 'mine_session' },
+      ]);
+      expect(await old.keepAlive(['s'])).toEqual(new Set(['s']));
+    });
+
+    it("are created, as are those of the fence and once, if the server's row format is COMPACT", async () => {
+      const { client } = await newDatabase('compact');
+      await mysql.ask('SET GLOBAL innodb_default_row_format = compact');
+      onTestFinished(() => mysql.ask('SET GLOBAL innodb_default_row_format = dynamic'));
+      await ask(client, 'CREATE TABLE invoice (id INT PRIMARY KEY)');
+      expect((await bench.run('migrate', '--db', client)).stdout).toContain('locks, fence, once');
+      const guarded = await bench.run('fence', 'install', '--db', client, '--table', 'invoice', '--audit');
+      expect(guarded.code, guarded.stderr).toBe(0);
     });
 
     it('keep no old messages, even if no client lives long', async () => {

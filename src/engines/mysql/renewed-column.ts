@@ -1,26 +1,35 @@
+import { systemClock } from '../../runtime/clock.ts';
 import type { Finding } from '../engine.ts';
+import { settingsOfAddress } from './address.ts';
 import type { Rows } from './connection.ts';
-import type { Connections } from './connections.ts';
+import { Connections } from './connections.ts';
 import type { Tables } from './sql.ts';
 
 /*
- * Only the release 811f433e reads the column `renewed_ms` of the sessions, and it never writes it. So the server must compute it.
+ * Only the release 811f433e reads the column `renewed_ms` of the sessions, and it never writes it. There are three layouts:
  *
- * MariaDB's dump program, which is `mysqldump` on Debian, writes the values of a generated column, and MySQL refuses to restore
- * them. Triggers can do the same work. But they belong to an account: they fail when it is dropped, and only that account or an
- * administrator can restore them. So on MySQL, `root` replaces the generated column by triggers, and for all others `check` warns.
+ * - `generated`, as 811f433e made it. MariaDB's dump program, which is `mysqldump` on Debian, writes the values of such a column,
+ *   and MySQL refuses to restore them. MariaDB servers accept them, so they always have this layout.
+ * - `triggered`: two triggers do the same work. They belong to `root`, so only an administrator can restore their dump. Only
+ *   `pawl migrate` changes a store to this layout, as the first use of 0.2.0 did.
+ * - `unused`, in a new store on MySQL. Every dump of it restores, but 811f433e cannot use it.
  */
 
-/** `fine`: this account has nothing to do. `withoutTriggers` also stands for a table that is yet to be created. */
-export type RenewedColumn = 'fine' | 'generated' | 'withoutTriggers';
+const UNUSED = 'unused';
+/** The comments are for only MariaDB, and only MySQL. 0.2.0 needs the column to exist, and removes `COMMENT` if it adds triggers. */
+export const RENEWED_COLUMN = `renewed_ms BIGINT /*M! AS (due_ms - ttl_ms) STORED */ /*!80000 COMMENT '${UNUSED}' */`;
 
 const EVENTS = ['INSERT', 'UPDATE'] as const;
 const IS_MYSQL = `VERSION() NOT LIKE '%MariaDB%'`;
+/** Triggers fail when their account is dropped, so only `root` makes them. With a binary log, it needs `SUPER` for that. */
+const MAY_MAKE_TRIGGERS = `${IS_MYSQL} AND CURRENT_USER() LIKE 'root@%'
+  AND EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE grantee LIKE '''root''@%' AND privilege_type = 'SUPER')`;
+const COLUMNS = `information_schema.columns WHERE table_schema = DATABASE() AND column_name = 'renewed_ms'`;
 
 const triggerOf = (session: string, event: string) => `${session}_on_${event.toLowerCase()}`;
 
-const generated = (session: string) => `EXISTS (SELECT 1 FROM information_schema.columns
-  WHERE table_schema = DATABASE() AND table_name = '${session}' AND column_name = 'renewed_ms' AND extra LIKE '%GENERATED%')`;
+const layoutOf = (session: string) => `(SELECT CASE WHEN extra LIKE '%GENERATED%' THEN 'generated'
+  WHEN column_comment = '${UNUSED}' THEN 'unused' ELSE 'triggered' END FROM ${COLUMNS} AND table_name = '${session}')`;
 
 const triggers = (session: string) => `information_schema.triggers
   WHERE event_object_schema = DATABASE() AND event_object_table = '${session}'
@@ -30,35 +39,55 @@ const triggers = (session: string) => `information_schema.triggers
 const working = (session: string) => `${triggers(session)}
   AND CAST(REPLACE(CONCAT('''', definer, ''''), '@', '''@''') AS BINARY) IN (SELECT CAST(grantee AS BINARY) FROM information_schema.user_privileges)`;
 
-/** A query for {@link renewedColumnOf}. With a binary log, only `SUPER` may create triggers. */
-export function renewedColumnQuery({ session }: Tables): string {
-  return `SELECT ${generated(session)}, (SELECT COUNT(*) FROM ${working(session)})
-    FROM DUAL WHERE ${IS_MYSQL} AND CURRENT_USER() LIKE 'root@%'
-    AND EXISTS (SELECT 1 FROM information_schema.user_privileges WHERE grantee LIKE '''root''@%' AND privilege_type = 'SUPER')`;
+/** A query that gives a row if the store has lost triggers that it had, and this account can repair them. */
+export function lostTriggersQuery(session: string): string {
+  const expected = `IF(${layoutOf(session)} = 'triggered', ${EVENTS.length}, (SELECT COUNT(*) FROM ${triggers(session)}))`;
+  return `SELECT 1 FROM DUAL WHERE ${MAY_MAKE_TRIGGERS} AND (SELECT COUNT(*) FROM ${working(session)}) < ${expected}`;
 }
 
-export function renewedColumnOf(rows: Rows = []): RenewedColumn {
-  const [isGenerated, triggers] = rows[0] ?? [];
-  if (isGenerated === undefined) return 'fine';
-  if (isGenerated === '1') return 'generated';
-  return Number(triggers) === EVENTS.length ? 'fine' : 'withoutTriggers';
+/** Makes the triggers that are missing or do not work. @throws the errors of `mysql2` */
+export async function useTriggers(connections: Connections, session: string): Promise<void> {
+  const [all = [], good = []] = await connections.run(
+    [triggers, working].map((from) => `SELECT trigger_name FROM ${from(session)}`),
+  );
+  const statements = EVENTS.flatMap((event) => {
+    const name = triggerOf(session, event);
+    if (good.flat().includes(name)) return [];
+    const create = `CREATE TRIGGER ${name} BEFORE ${event} ON ${session} FOR EACH ROW SET NEW.renewed_ms = NEW.due_ms - NEW.ttl_ms`;
+    return all.flat().includes(name) ? [`DROP TRIGGER ${name}`, create] : [create];
+  });
+  // All renewals queue up behind a statement that waits for the table. The column changes last, so it is always right.
+  await connections.create([...statements, `ALTER TABLE ${session} MODIFY renewed_ms BIGINT`], 1);
 }
 
-/** Never rejects: the store works without this, the next start tries again, and `check` reports what is left. */
-export async function useTriggers(connections: Connections, { session }: Tables): Promise<void> {
+/**
+ * For `pawl migrate` as `root`: replaces generated columns by triggers, and repairs triggers. It does so for all stores of the
+ * database, since the command has no option for a prefix.
+ *
+ * @returns the tables that it has changed
+ * @throws the errors of `mysql2`
+ */
+export async function migrateRenewedColumns(address: string): Promise<string[]> {
+  const connections = new Connections(settingsOfAddress('db', address), systemClock);
   try {
-    const [all = [], good = []] = await connections.run(
-      [triggers, working].map((from) => `SELECT trigger_name FROM ${from(session)}`),
-    );
-    const statements = EVENTS.flatMap((event) => {
-      const name = triggerOf(session, event);
-      if (good.flat().includes(name)) return [];
-      const create = `CREATE TRIGGER ${name} BEFORE ${event} ON ${session} FOR EACH ROW SET NEW.renewed_ms = NEW.due_ms - NEW.ttl_ms`;
-      return all.flat().includes(name) ? [`DROP TRIGGER ${name}`, create] : [create];
-    });
-    // All renewals queue up behind a statement that waits for the table. The column changes last, so it is always right.
-    await connections.create([...statements, `ALTER TABLE ${session} MODIFY renewed_ms BIGINT`], 1);
-  } catch {}
+    const [tables = []] = await connections.run([
+      `SELECT table_name FROM information_schema.columns WHERE ${MAY_MAKE_TRIGGERS} AND table_schema = DATABASE()
+        AND column_name IN ('ttl_ms', 'due_ms', 'renewed_ms') GROUP BY table_name HAVING COUNT(*) = 3`,
+    ]);
+    const changed: string[] = [];
+    for (const session of tables.flat().filter((name) => /^[a-z0-9_]+session$/.test(name))) {
+      const [layout = [], lost = []] = await connections.run([
+        `SELECT ${layoutOf(session)}`,
+        lostTriggersQuery(session),
+      ]);
+      if (layout[0]?.[0] !== 'generated' && lost.length === 0) continue;
+      await useTriggers(connections, session);
+      changed.push(session);
+    }
+    return changed;
+  } finally {
+    await connections.close();
+  }
 }
 
 /** @param run runs statements on the store. */
@@ -67,13 +96,14 @@ export async function renewedColumnFindings(
   run: (statements: readonly string[]) => Promise<Rows[]>,
 ): Promise<Finding[]> {
   const [rows = []] = await run([
-    `SELECT ${IS_MYSQL} AND ${generated(session)}, EXISTS (SELECT 1 FROM ${session} WHERE NOT renewed_ms <=> due_ms - ttl_ms)`,
+    `SELECT ${layoutOf(session)}, EXISTS (SELECT 1 FROM ${session} WHERE NOT renewed_ms <=> due_ms - ttl_ms) FROM DUAL WHERE ${IS_MYSQL}`,
   ]);
-  const [isGenerated, isWrong] = rows[0] ?? [];
-  if (isGenerated === '1') {
-    const warning = `MySQL cannot restore a dump that MariaDB's program has made, which is mysqldump on Debian. If you use it, pass --ignore-table-data=DATABASE.${session}, or run "pawl migrate" as root`;
+  const [layout, isWrong] = rows[0] ?? [];
+  if (layout === 'generated') {
+    const warning = `MySQL cannot restore a dump that MariaDB's program has made, which is mysqldump on Debian. If you use it, pass --ignore-table-data=DATABASE.${session}, or run "pawl migrate" as root. That adds triggers, whose dump only an administrator can restore`;
     return [{ setting: `${session}.renewed_ms generated`, warning }];
   }
+  if (layout !== 'triggered' || isWrong !== '1') return [];
   const warning = 'processes of Pawl 0.1.0 cannot renew their leases. Run "pawl migrate" as root';
-  return isWrong === '1' ? [{ setting: `${session}.renewed_ms without its triggers`, warning }] : [];
+  return [{ setting: `${session}.renewed_ms without its triggers`, warning }];
 }

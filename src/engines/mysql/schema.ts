@@ -6,7 +6,7 @@ import { NoStoreError } from '../no-store.ts';
 import type { Rows } from './connection.ts';
 import type { Connections } from './connections.ts';
 import { DEADLOCK, errnoOf, NO_SUCH_TABLE, NOT_ALLOWED, readOnly, toPawlError } from './failures.ts';
-import { type RenewedColumn, renewedColumnOf, renewedColumnQuery, useTriggers } from './renewed-column.ts';
+import { lostTriggersQuery, RENEWED_COLUMN, useTriggers } from './renewed-column.ts';
 import { IS_READ_ONLY, type Tables, tablesOf } from './sql.ts';
 
 export const FORMAT = 1;
@@ -33,7 +33,7 @@ function columnsOf({ entry, session, message, meta }: Tables): Record<string, st
     [entry]: 'id VARBINARY(3072) PRIMARY KEY, version BIGINT NOT NULL, value LONGBLOB NOT NULL',
     // `due_ms` is when a live session expires. For an ended session, it is when another engine must remove its locks.
     [session]: `id VARBINARY(64) PRIMARY KEY, ended BOOLEAN NOT NULL, ttl_ms BIGINT NOT NULL, due_ms BIGINT NOT NULL,
-  renewed_ms BIGINT AS (due_ms - ttl_ms) STORED, KEY (due_ms), KEY (renewed_ms)`,
+  ${RENEWED_COLUMN}, KEY (due_ms)`,
     [message]: `id VARBINARY(1024) NOT NULL, version BIGINT NOT NULL, place INT NOT NULL, sent_ms BIGINT NOT NULL,
   value LONGBLOB NOT NULL, PRIMARY KEY (id, version, place)`,
     // See `versions.ts` for the last three columns.
@@ -48,11 +48,14 @@ interface Found {
   /** `undefined` without the row of `meta`, and while a table is missing. */
   readonly revision: number | undefined;
   readonly isMarked: boolean;
-  readonly column: RenewedColumn;
+  readonly hasLostTriggers: boolean;
 }
 
 /** The statements that make a store complete. Each commits by itself, and can be repeated. */
-function completion(tables: Tables, { missing, revision, isMarked }: Omit<Found, 'column'>): string[] {
+function completion(
+  tables: Tables,
+  { missing, revision, isMarked }: Omit<Found, 'hasLostTriggers'>,
+): string[] {
   const { entry, meta } = tables;
   const statements = missing.map(
     (name) =>
@@ -95,7 +98,8 @@ export async function prepareTables(connections: Connections, tables: Tables, cl
     }
     const statements = completion(tables, found);
     if (statements.length > 0) await create(connections, statements);
-    if (found.column !== 'fine') await useTriggers(connections, tables);
+    // If this fails, the next start tries again, and `check` reports what is left.
+    if (found.hasLostTriggers) await useTriggers(connections, tables.session).catch(() => {});
   } catch (error) {
     throw withAdvice(error);
   }
@@ -121,11 +125,11 @@ function withAdvice(error: unknown): Error {
 }
 
 /** A restore drops, creates and fills one table after the other, and stops if Pawl has been faster. */
-function mayBeRestoring({ missing, revision, isMarked, column }: Found, tables: Tables): boolean {
+function mayBeRestoring({ missing, revision, isMarked, hasLostTriggers }: Found, tables: Tables): boolean {
   if (missing.length > 0) return missing.length < Object.keys(tables).length;
   // If both rows are missing, all tables were emptied. Revision 0 had no mark.
   if (revision === undefined) return isMarked;
-  return column === 'withoutTriggers' || (!isMarked && revision > 0);
+  return hasLostTriggers || (!isMarked && revision > 0);
 }
 
 /** In MySQL 8.0, engines that create one table at the same time can deadlock. One of them always goes on. */
@@ -143,7 +147,7 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
     `SELECT ${IS_READ_ONLY}, VERSION()`,
     `SELECT table_name, engine FROM information_schema.tables
       WHERE table_schema = DATABASE() AND table_name IN (${names.map((name) => `'${name}'`).join()})`,
-    renewedColumnQuery(tables),
+    lostTriggersQuery(tables.session),
   ];
   const numbers = `SELECT MAX(format), MAX(revision) FROM ${tables.meta}`;
   const attempt = async (more: readonly string[]): Promise<Rows[]> =>
@@ -152,7 +156,7 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
       return attempt(more.slice(0, -1));
     });
   // A later format may have other tables, so the numbers are read also without `entry`.
-  const [server, found = [], column, meta, mark] = await attempt([numbers, `SELECT ${isMarked(tables)}`]);
+  const [server, found = [], lost = [], meta, mark] = await attempt([numbers, `SELECT ${isMarked(tables)}`]);
   const [isReadOnly, version = ''] = server?.[0] ?? [];
   if (mustWrite && isReadOnly === '1') {
     connections.replace();
@@ -174,6 +178,6 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
     missing,
     revision: format === '' || missing.length > 0 ? undefined : Number(revision),
     isMarked: mark?.[0]?.[0] === '1',
-    column: renewedColumnOf(column),
+    hasLostTriggers: lost.length > 0,
   };
 }

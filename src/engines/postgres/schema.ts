@@ -103,11 +103,13 @@ export function lockSchema(schema: string): string {
   return `pg_advisory_xact_lock(hashtext('pawl ${schema}'))`;
 }
 
-/** A script that creates the store, or completes it. It can run again, and refuses a store that it would damage. */
+/**
+ * One statement that creates the store, or completes it. It can run again, and refuses a store that it would damage. It can be a
+ * step of the user's transaction, so it neither commits nor leaves a setting changed.
+ */
 export function schemaSql(schema = 'pawl'): string {
   const revision = `${functionName(schema, FORMAT, 'revision')}()`;
-  return `BEGIN;
-DO $do$ BEGIN
+  return `DO $store$ DECLARE checks_bodies text = current_setting('check_function_bodies'); BEGIN
   PERFORM ${lockSchema(schema)};
   IF to_regnamespace('${schema}') IS NULL THEN
     CREATE SCHEMA ${schema};
@@ -121,10 +123,10 @@ DO $do$ BEGIN
     IF ${revision} > ${REVISION} THEN
       RAISE 'The store in the schema ${schema} is newer than this script';
     END IF;
-  END IF;
-END $do$;${missingTables(schema)}
+  END IF;${missingTables(schema)}
 ${missingRow(schema, FORMAT)}
 ${revise(schema, FORMAT)}
-COMMIT;
+PERFORM set_config('check_function_bodies', checks_bodies, true);
+END $store$;
 `;
 }

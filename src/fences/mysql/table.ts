@@ -15,7 +15,8 @@ const NO_CREATE_SELECT = [1786, 1105, 1235];
 function definition(table: string): string {
   // The column for names has bytes, not text. MySQL ignores spaces at the end of texts, so two resources could share one row.
   const columns = `resource VARBINARY(${LONGEST_NAME}) PRIMARY KEY, token BIGINT NOT NULL`;
-  return `CREATE TABLE IF NOT EXISTS ${table} (${columns}) ENGINE = InnoDB COMMENT = '${formatComment()}'`;
+  // The server's default may be `COMPACT`, whose keys end at 767 bytes.
+  return `CREATE TABLE IF NOT EXISTS ${table} (${columns}) ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment()}'`;
 }
 
 export function floorRow(table: string): string {
