@@ -80,11 +80,11 @@ SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   result text := left(query, 4000);
 BEGIN
-  result := regexp_replace(result, '''([^'']|'''')*(''|$)', '?', 'g');
-  result := regexp_replace(result, '([^[:alnum:]_$.])[0-9]+(\\.[0-9]+)?', '\\1?', 'g');
+  result := regexp_replace(result, '''([^'']|'''')*(''|$)', chr(63), 'g');
+  result := regexp_replace(result, '([^[:alnum:]_$.])[0-9]+(\\.[0-9]+){0,1}', '\\1' || chr(63), 'g');
   result := regexp_replace(result, '\\s+', ' ', 'g');
-  result := regexp_replace(result, '(\\?|\\$[0-9]+)( ?, ?(\\?|\\$[0-9]+))+', '\\1, …', 'g');
-  result := regexp_replace(result, '(\\([^()]*, …\\))( ?, ?\\([^()]*, …\\))+', '\\1, …', 'g');
+  result := regexp_replace(result, '(\\u003f|\\$[0-9]+)( *, *(\\u003f|\\$[0-9]+))+', '\\1, …', 'g');
+  result := regexp_replace(result, '(\\([^()]*, …\\))( *, *\\([^()]*, …\\))+', '\\1, …', 'g');
   result := trim(result);
   RETURN CASE WHEN length(result) > 300 THEN left(result, 299) || '…' ELSE result END;
 END $$;
