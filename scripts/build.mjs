@@ -4,59 +4,73 @@
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, sep } from 'node:path';
+import { join, posix } from 'node:path';
 import { build } from 'esbuild';
+import { buildChunks } from './chunks.mjs';
+
+/** @type {Record<string, { 'pawl-source'?: string }>} */
+const exported = JSON.parse(readFileSync('package.json', 'utf8')).exports;
+/** The module of each entry point, such as `engines/redis/index`. */
+const entryPoints = Object.values(exported).flatMap(
+  (target) => target['pawl-source']?.slice('./src/'.length, -'.ts'.length) ?? [],
+);
 
 for (const folder of ['dist', 'dist-cjs']) rmSync(folder, { recursive: true, force: true });
-execFileSync('tsc', ['-p', 'tsconfig.build.json'], { stdio: 'inherit', shell: process.platform === 'win32' });
-
-// Only the command loads `cli`, and always as ES modules.
-rmSync('dist-cjs/cli', { recursive: true });
-await build({
-  entryPoints: filesIn('dist', '.js').filter((path) => !path.startsWith(join('dist', 'cli', sep))),
-  outbase: 'dist',
-  outdir: 'dist-cjs',
-  format: 'cjs',
-  platform: 'node',
-  target: 'node20',
+await Promise.all([
+  // Only the command loads `cli`, and always as ES modules. `npm run release:add` reads the flags from `cli/options`.
+  buildChunks([...entryPoints, 'cli/main', 'cli/options', 'cli/demo/worker'], { dir: 'dist', format: 'esm' }),
   // Jest cannot run `import()` without a flag.
-  supported: { 'dynamic-import': false },
-  define: { 'import.meta.url': '__filename' },
-  logLevel: 'warning',
-});
+  buildChunks(entryPoints, { dir: 'dist-cjs', format: 'cjs', esModule: true, dynamicImportInCjs: false }),
+  buildRunCommand(),
+]);
 writeFileSync('dist-cjs/package.json', '{ "type": "commonjs" }\n');
+buildTypes();
 
-// `pawl run` starts from one file, because loading its modules takes longer than its work. The other commands stay out.
-await build({
-  entryPoints: ['dist/cli/main.js'],
-  outfile: 'dist/cli/run.cjs',
-  bundle: true,
-  packages: 'external',
-  format: 'cjs',
-  platform: 'node',
-  target: 'node20',
-  minifyWhitespace: true,
-  lineLimit: 200,
-  define: { 'import.meta.url': '__filename' },
-  plugins: [
-    { name: 'only-run', setup: (bundler) => bundler.onResolve({ filter: /^\./ }, leaveOutOtherCommands) },
-  ],
-  logLevel: 'warning',
-});
-
-// The declarations name what they need, so that a user's `lib` and `types` settings need not.
-for (const path of filesIn('dist-cjs', '.d.ts')) {
-  const text = readFileSync(path, 'utf8');
-  const code = text.replace(/\/\*[\s\S]*?\*\//g, '');
-  const needs = ['lib="es2022"', 'lib="esnext.disposable"'];
-  if (/\bBuffer\b(?!['"])|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
-  writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
+/** `pawl run` starts from one file, because loading its modules takes longer than its work. The other commands stay out. */
+async function buildRunCommand() {
+  await build({
+    entryPoints: ['src/cli/main.ts'],
+    outfile: 'dist/cli/run.cjs',
+    bundle: true,
+    packages: 'external',
+    format: 'cjs',
+    platform: 'node',
+    target: 'node20',
+    minifyWhitespace: true,
+    lineLimit: 200,
+    define: { 'import.meta.url': '__filename' },
+    plugins: [
+      { name: 'only-run', setup: (bundler) => bundler.onResolve({ filter: /^\./ }, leaveOutOtherCommands) },
+    ],
+    logLevel: 'warning',
+  });
 }
 
 /** @type {(found: import('esbuild').OnResolveArgs) => import('esbuild').OnResolveResult | undefined} */
 function leaveOutOtherCommands({ kind, importer, path }) {
-  const isCommand = kind === 'dynamic-import' && importer.endsWith(join('cli', 'main.js'));
-  return isCommand && path !== './run.js' ? { path, external: true } : undefined;
+  const isCommand = kind === 'dynamic-import' && importer.endsWith(join('cli', 'main.ts'));
+  return isCommand && path !== './run.ts' ? { path, external: true } : undefined;
+}
+
+function buildTypes() {
+  const options = { stdio: /** @type {const} */ ('inherit'), shell: process.platform === 'win32' };
+  execFileSync('tsc', ['-p', 'tsconfig.build.json'], options);
+  rmSync('dist-cjs/cli', { recursive: true });
+
+  // The declarations name what they need, so that a user's `lib` and `types` settings need not.
+  for (const path of filesIn('dist-cjs', '.d.ts')) {
+    const text = readFileSync(path, 'utf8');
+    const code = text.replace(/\/\*[\s\S]*?\*\//g, '');
+    const needs = ['lib="es2022"', 'lib="esnext.disposable"'];
+    if (/\bBuffer\b(?!['"])|\bNodeJS\.|['"]node:/.test(code)) needs.push('types="node"');
+    writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
+  }
+
+  // Declarations of CommonJS would allow a default import. A second set would make two types of each class.
+  for (const entry of entryPoints) {
+    const declarations = posix.relative(posix.dirname(`dist/${entry}`), `dist-cjs/${entry}.js`);
+    writeFileSync(`dist/${entry}.d.ts`, `export * from '${declarations}';\n`);
+  }
 }
 
 /** @type {(folder: string, ending: string) => string[]} */

@@ -20,11 +20,14 @@ export function entryPointsOf(manifest: string, typesAt: (types: string) => stri
     customConditions: ['pawl-source'],
   };
   const project = new Project({ compilerOptions });
-  const exports: Record<string, { types?: string }> = JSON.parse(readFileSync(manifest, 'utf8')).exports;
+  type Exports = Record<string, { types?: string | { default: string } }>;
+  const exports: Exports = JSON.parse(readFileSync(manifest, 'utf8')).exports;
   const entryPoints = new Map<string, SourceFile>();
   for (const [path, { types }] of Object.entries(exports))
-    if (types !== undefined)
-      entryPoints.set(`pawl${path.slice(1)}`, project.addSourceFileAtPath(typesAt(types)));
+    if (types !== undefined) {
+      const file = typesAt(typeof types === 'string' ? types : types.default);
+      entryPoints.set(`pawl${path.slice(1)}`, project.addSourceFileAtPath(file));
+    }
   return entryPoints;
 }
 
@@ -33,8 +36,8 @@ export function withEntryPoints<T>(read: (entryPoints: EntryPoints) => T): T {
   // The folder is inside the project, so that the declarations find its packages.
   const folder = mkdtempSync(join(ROOT, 'test', '.snippets-'));
   try {
-    const options = ['--noCheck', '--emitDeclarationOnly', '--declarationDir', folder];
-    execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.build.json', ...options], { cwd: ROOT });
+    const options = ['-p', 'tsconfig.build.json', '--declarationDir', folder];
+    execFileSync('node_modules/.bin/tsc', options, { cwd: ROOT });
     const typesAt = (types: string) =>
       types.startsWith('./dist-cjs/') ? join(folder, types.slice('./dist-cjs/'.length)) : join(ROOT, types);
     return read(entryPointsOf(join(ROOT, 'package.json'), typesAt));

@@ -1,11 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { havePostgres, PostgresServer } from './engines/postgres-server.ts';
+import { modulesIn } from './examples/chunks.ts';
 import { Newcomer } from './newcomer.ts';
+import { BrowserPage, CHROMIUM } from './server/browser.ts';
 
 /*
  * These tests use the packages as users get them. The packages are built, packed, and installed in an empty folder. No other test
@@ -157,15 +159,17 @@ process.exit();`;
   it('has every file that it exports', () => {
     const installed = join(folder, 'node_modules/pawl');
     const { exports } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-    const files = Object.values(exports).flatMap(({ 'pawl-source': _, ...built }) => Object.values(built));
+    const files = Object.values(exports).flatMap(({ 'pawl-source': _, ...built }) =>
+      Object.values(built).flatMap((target) => (typeof target === 'string' ? target : Object.values(target))),
+    );
     expect(files.length).toBeGreaterThan(20);
     expect(files.filter((file) => !existsSync(join(installed, file)))).toEqual([]);
   });
 
   it('has no code of the lab', () => {
-    const files = readdirSync(join(folder, 'node_modules/pawl/dist'), { recursive: true, encoding: 'utf8' });
-    expect(files.length).toBeGreaterThan(200);
-    expect(files.filter((path) => /(^|\/)(lab|torture|blocks)\//.test(path))).toEqual([]);
+    const modules = globSync(join(folder, 'node_modules/pawl/dist/**/*.js')).flatMap(modulesIn);
+    expect(modules.length).toBeGreaterThan(200);
+    expect(modules.filter((path) => /(^|\/)(lab|torture|blocks)\//.test(path))).toEqual([]);
   });
 });
 
@@ -362,6 +366,12 @@ describe('the package pawl-lab', () => {
     expect(page).toContain("import 'pawl-lab/page/main.js'");
     expect(page).toContain('pawl/dist/testing/manual-lock.js');
     expect(page).not.toContain(folder);
+  });
+
+  it.skipIf(CHROMIUM === undefined)('has a page that runs in a browser', async () => {
+    run('npx', ['pawl-lab', 'page', '--out', 'shown.html']);
+    const page = await BrowserPage.open(pathToFileURL(join(folder, 'shown.html')).href);
+    await expect.poll(() => page.text('#herd .verdict')).toContain('Answer first');
   });
 
   it('skips by name every target that needs a package that is not installed', () => {

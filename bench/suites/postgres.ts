@@ -1,6 +1,7 @@
 /** Locks, the fence, and both together on a Postgres that flushes each commit. */
 import type { PoolClient } from 'pg';
 import { havePostgres, PostgresServer } from '../../test/engines/postgres-server.ts';
+import { compareColdStarts } from '../cold-start.ts';
 import { compareHandOvers, compareLocks, measureMemory, pawlLocks } from '../locks.ts';
 import { ofEach } from '../packages.ts';
 import { advisoryLock, postgresPool } from '../postgres-locks.ts';
@@ -91,4 +92,5 @@ await suite(havePostgres(), async () => {
   );
 
   await compareHandOvers('Postgres', locks);
+  compareColdStarts('Postgres', `postgres://postgres@127.0.0.1:${port}/postgres`);
 });

@@ -1,5 +1,6 @@
 /** Locks and the fence on a Redis without persistence. */
 import { haveRedis, RedisServer } from '../../test/engines/redis-server.ts';
+import { compareColdStarts } from '../cold-start.ts';
 import { compareHandOvers, compareLocks, measureMemory, pawlLocks } from '../locks.ts';
 import { ofEach } from '../packages.ts';
 import { redisClient, redisSemaphore, redlock } from '../redis-locks.ts';
@@ -16,6 +17,7 @@ await suite(haveRedis(), async () => {
   };
   await compareLocks('Redis', locks);
   await compareHandOvers('Redis', locks);
+  compareColdStarts('Redis', `redis://127.0.0.1:${port}`);
 
   const client = redisClient(port);
   const fenced = await ofEach(async (release) => {

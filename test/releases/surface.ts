@@ -105,7 +105,7 @@ async function serviceOf(load): Promise<string[]> {
 
 function errorCodesOf({ code, ending }: Package): string[] {
   return globSync(`**/*.${ending}`, { cwd: code }).flatMap((path) =>
-    [...readFileSync(join(code, path), 'utf8').matchAll(/\bcode = '(PAWL_\w+)'/g)].map(
+    [...readFileSync(join(code, path), 'utf8').matchAll(/\bcode = ['"](PAWL_\w+)['"]/g)].map(
       ([, name]) => `error ${name}`,
     ),
   );

@@ -1,0 +1,89 @@
+/** Joins the modules of `src` into few files, because an import takes its time for each file, not for each byte. */
+import { isAbsolute, relative, sep } from 'node:path';
+import { build } from 'rolldown';
+
+/**
+ * The chunks of `import 'pawl'`, the lowest layer first. Each takes those of its modules that this import needs, with all that they
+ * import and no earlier chunk has. So chunks form no cycle. The bundler splits the other modules by the entry points that use them.
+ */
+const CHUNKS = {
+  base: /^(runtime|collections|objects|tokens)\//,
+  errors: /^errors\//,
+  input: /^input\//,
+  'sqlite-driver': /^sqlite\//,
+  core: /^core\//,
+  adapters: /^adapters\//,
+  // The lab's page runs this and `fence-tokens` in a browser, so they stay apart from their layers.
+  'engine-contract': /^engines\/(engine|legacy\/writes)$/,
+  engines: /^engines\//,
+  protocol: /^protocol\//,
+  node: /^node\//,
+  'fence-tokens': /^fences\/(bearer|errors|stale-token|unknown-option)$/,
+  fences: /^fences\/(?!transaction$)[^/]+$/,
+  'fence-postgres': /^fences\/postgres\//,
+  'fence-mysql': /^fences\/mysql\//,
+  'fence-mongodb': /^fences\/mongodb\//,
+  'fence-redis': /^fences\/redis\//,
+  'fence-sqlite': /^fences\/sqlite\//,
+  'fence-once': /^fences\/once\//,
+  leases: /^leases\//,
+  recipes: /^recipes\//,
+  client: /^client\//,
+};
+
+/** This module finds files by a path from `import.meta.url`, so it keeps its own path. The commands do too. */
+const DASHBOARD = 'server/http/dashboard';
+
+/**
+ * @param {readonly string[]} entryPoints modules, such as `engines/redis/index`. Each keeps its path.
+ * @param {import('rolldown').OutputOptions} output
+ */
+export async function buildChunks(entryPoints, output) {
+  /** The ids of the modules that `import 'pawl'` needs. */
+  const needed = new Set();
+  /** @type {import('rolldown').Plugin} */
+  const findNeeded = {
+    name: 'find-needed',
+    buildEnd() {
+      needed.add([...this.getModuleIds()].find((id) => moduleOf(id) === 'index'));
+      for (const id of needed) for (const next of this.getModuleInfo(id)?.importedIds ?? []) needed.add(next);
+    },
+  };
+  /** @type {import('rolldown').CodeSplittingGroup[]} */
+  const groups = Object.entries(CHUNKS).map(([name, modules], index, all) => ({
+    name,
+    test: (id) => needed.has(id) && modules.test(moduleOf(id)),
+    priority: all.length - index,
+  }));
+  groups.push({ name: DASHBOARD, test: (id) => moduleOf(id) === DASHBOARD });
+
+  await build({
+    input: Object.fromEntries(entryPoints.map((entry) => [entry, `src/${entry}.ts`])),
+    external: (id) => !id.startsWith('.') && !id.startsWith('src/') && !isAbsolute(id),
+    platform: 'node',
+    transform: { target: 'node20' },
+    preserveEntrySignatures: 'strict',
+    plugins: [findNeeded],
+    output: {
+      ...output,
+      codeSplitting: { groups },
+      chunkFileNames: fileOf,
+      minifyInternalExports: false,
+      // The declarations have the docstrings.
+      comments: { jsdoc: false },
+    },
+  });
+}
+
+/** @type {(chunk: import('rolldown').PreRenderedChunk) => string} */
+function fileOf({ name, facadeModuleId, moduleIds }) {
+  if (name === DASHBOARD) return `${name}.js`;
+  // The last module of a chunk is the one that imports the others.
+  const last = moduleOf(moduleIds.at(-1) ?? facadeModuleId ?? '');
+  return last.startsWith('cli/') ? `${last}.js` : 'chunks/[name].js';
+}
+
+/** @type {(id: string) => string} */
+function moduleOf(id) {
+  return relative('src', id).replaceAll(sep, '/').replace(/\.ts$/, '');
+}
