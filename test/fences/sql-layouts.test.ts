@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { DatabaseSync } from 'node:sqlite';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -6,7 +7,7 @@ import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { PostgresDatabase } from '../engines/postgres-database.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
-import { RELEASES, SECOND } from '../releases/release.ts';
+import { PREVIOUS, RELEASES, SECOND } from '../releases/release.ts';
 
 const stale = { code: 'PAWL_STALE_TOKEN' };
 const newer = { code: 'PAWL_FENCE_VERSION', found: 2 };
@@ -71,6 +72,36 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
     else expect(await fence.forget(app, 7n)).toBe(1);
     await expect(write(fence, 5n, app)).rejects.toMatchObject(stale);
   });
+
+  it.each(['transaction', 'fenced'])(
+    'U2, S7: a backup of the previous release restores under a running fence, whose %s goes on',
+    async (call) => {
+      const schema = `restored_${call}`;
+      const [old, fence] = [await fenceOf(PREVIOUS, schema), postgresFence({ schema })];
+      const check = async (token: bigint) => {
+        if (call === 'transaction') return write(fence, token);
+        const client = await pool.connect();
+        await client.query('BEGIN');
+        await fence.fenced(client, 'a?', token).finally(() => client.query('COMMIT').finally(client.release));
+      };
+      const comment = async () =>
+        (await pool.query(`SELECT obj_description('${schema}.meta'::regclass) AS text`)).rows[0].text;
+      await write(old, 5n);
+      const backup = execFileSync('pg_dump', ['--clean', '--if-exists', '-n', schema, database.url]);
+      await check(6n);
+      await write(old, 7n);
+      await expect(check(6n)).rejects.toMatchObject(stale);
+      const current = await comment();
+
+      execFileSync('psql', ['-Xq1', '-v', 'ON_ERROR_STOP=1', '-f', '-', database.url], { input: backup });
+      expect(await comment()).not.toBe(current);
+      await expect(check(4n)).rejects.toMatchObject(stale);
+      await check(8n);
+      await check(9n);
+      expect(await comment()).toBe(current);
+      await expect(write(old, 8n)).rejects.toMatchObject(stale);
+    },
+  );
 
   it('a higher revision is accepted, and stays', async () => {
     await postgresFence({ schema: 'later' }).migrate(pool);

@@ -4,6 +4,11 @@ export const MISSING = 'PW002';
 export const JUMP = 'PW003';
 export const BAD_NAME = 'PW004';
 
+/** A setting of the transaction, in which a check leaves its answer: the token that is then stored. */
+export const ANSWER = 'pawl.answer';
+/** Follows the token in an answer if the row with the lowest allowed token is missing. */
+export const EMPTIED = ' emptied';
+
 /** An SQL expression for the advisory lock of a resource. */
 export function queueOf(schema: string, resource: string): string {
   return `hashtextextended(${resource}, hashtext('${schema}'))`;
@@ -50,9 +55,13 @@ export function limitIdleTime(ms: string | number): string {
  * stored, `honour` skips the setting until the first guard is installed.
  *
  * A procedure costs a third of a function. But Postgres prepares each expression of a procedure again in each transaction. So the
- * usual cases have short procedures. `honour` with two parameters is for a token that is already stored. `admit` is for a new
- * token, which every new lease brings: one upsert, and the look at the lowest token. It also limits the idle time, unless the
- * connection has a lower limit. Both leave all other cases to `honour` with three parameters.
+ * usual cases have short procedures. `honour` with two parameters is for a token that is already stored. `admit` also has a new
+ * token, which every new lease brings: one upsert, and the look at the lowest token. Both leave all other cases to `honour` with
+ * three parameters.
+ *
+ * `admit` is the whole check of Pawl's own transactions. It limits the idle time, unless the connection has a lower limit or
+ * `idle_ms` is NULL. It always lists the token, because a restore brings guards without an installation. Its answer is a setting,
+ * because an INOUT parameter would need a new procedure. `pg_restore --clean` of an older backup could then not drop the schema.
  */
 export function procedures(schema: string): string {
   const queue = queueOf(schema, 'of_resource');
@@ -116,7 +125,9 @@ END $$;
 
 CREATE OR REPLACE PROCEDURE ${schema}.admit(of_resource text, of_token bigint, idle_ms int) LANGUAGE plpgsql AS $$
 DECLARE
+  stored bigint;
   highest bigint;
+  ignored text;
 BEGIN
   INSERT INTO ${schema}.token AS t (resource, token)
     SELECT of_resource, of_token FROM (
@@ -125,18 +136,28 @@ BEGIN
         AND current_setting('transaction_isolation') = 'read committed'
         AND NOT EXISTS (SELECT FROM ${schema}.token s WHERE s.resource = of_resource AND s.token >= of_token)
     ) AS in_turn
-    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token >= t.token;
+    ON CONFLICT (resource) DO UPDATE SET token = excluded.token WHERE excluded.token >= t.token RETURNING t.token INTO stored;
   IF FOUND THEN
-    PERFORM set_config(${IDLE_LIMIT}, idle_ms::text, true) FROM ${schema}.token t
-      WHERE t.resource = '' AND t.token <= of_token AND NOT t.guarded AND current_setting(${IDLE_LIMIT}) = '0';
-    IF FOUND THEN RETURN; END IF;
-    SELECT t.token INTO highest FROM ${schema}.token t WHERE t.resource = '' AND t.token > of_token;
-    IF FOUND THEN
+    SELECT t.token INTO highest FROM ${schema}.token t WHERE t.resource = '';
+    IF highest > of_token THEN
       ${refuse};
     END IF;
+  ELSE
+    SELECT t.token, pg_advisory_xact_lock_shared(${queue}) INTO stored, ignored FROM ${schema}.token t
+      WHERE t.resource = of_resource AND t.token = of_token FOR SHARE;
+    IF NOT FOUND THEN
+      CALL ${schema}.honour(of_resource, of_token, 0);
+      SELECT t.token INTO stored FROM ${schema}.token t WHERE t.resource = of_resource;
+    END IF;
+    PERFORM FROM ${schema}.token t WHERE t.resource = '';
   END IF;
-  CALL ${schema}.honour(of_resource, of_token);
-  PERFORM ${limitIdleTime('idle_ms')};
+  ignored := set_config('${ANSWER}', concat(stored, CASE WHEN NOT FOUND THEN '${EMPTIED}' END), true);
+  ignored := ${carry};
+  IF idle_ms IS NOT NULL AND current_setting(${IDLE_LIMIT}) = '0' THEN
+    ignored := set_config(${IDLE_LIMIT}, idle_ms::text, true);
+  ELSE
+    PERFORM ${limitIdleTime('idle_ms')};
+  END IF;
 END $$;
 `;
 }

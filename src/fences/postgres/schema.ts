@@ -11,8 +11,11 @@ import { procedures } from './procedures.ts';
 
 export const DEFAULT_SCHEMA = 'pawl_fence';
 
-/** Increase this number whenever you change a procedure. Revision 1 has `admit`, and a `honour` that knows of `forget`. */
-const REVISION = 1;
+/**
+ * Increase this number whenever you change a procedure. Revision 1 has `admit`, and a `honour` that knows of `forget`. In
+ * revision 2, `admit` answers.
+ */
+const REVISION = 2;
 /** SQLSTATE: the account lacks a right. */
 export const NOT_ALLOWED = '42501';
 /** SQLSTATE: a row was written after the transaction took its snapshot. */

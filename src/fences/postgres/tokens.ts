@@ -2,7 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside, SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { dropOldest } from '../../collections/caches.ts';
 import { parseToken } from '../../tokens/token.ts';
-import { type Check, type Checks, type Claim, checkResource, checkRules, claimOf } from '../bearer.ts';
+import { type Check, type Checks, checkResource, checkRules, claimOf } from '../bearer.ts';
 import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { answers, type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
@@ -13,17 +13,21 @@ import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
 import { endedEarly, rolledBack } from '../statement-guard.ts';
 import { nested } from '../surrounding.ts';
+import {
+  type CheckStatements,
+  checkByCall,
+  honour,
+  inBlock,
+  type Question,
+  READ_ANSWER,
+  readBack,
+  settling,
+} from './check.ts';
 import { block, checkSchema, checkText, DURABLY, textValue } from './client.ts';
 import type { PostgresFenceOptions } from './fence.ts';
-import { carryToken, JUMP, limitIdleTime, queueOf, STALE } from './procedures.ts';
-import {
-  DEFAULT_SCHEMA,
-  hasFloor,
-  type Installed,
-  lacksRights,
-  NOT_ALLOWED,
-  prepareSchema,
-} from './schema.ts';
+import { checkBySelect } from './legacy/check.ts';
+import { ANSWER, EMPTIED, JUMP, queueOf, STALE } from './procedures.ts';
+import { DEFAULT_SCHEMA, type Installed, lacksRights, NOT_ALLOWED, prepareSchema } from './schema.ts';
 
 /** This fails outside a transaction, and in one that has failed. COMMIT alone would not. */
 const SAVEPOINT = 'SAVEPOINT pawl_fence';
@@ -37,8 +41,7 @@ const LOCK_TIMEOUT = '55P03';
 const NESTED_WAIT_MS = 1000;
 /** SQLSTATEs: the fence's schema, table or procedure does not exist, because somebody has dropped it. */
 const NOT_THERE = new Set(['3F000', '42P01', '42883']);
-/** A setting of the transaction, in which a block leaves its answer. */
-const ANSWER = 'pawl.answer';
+/** The answer of a block that has not found the fence. */
 const DROPPED = 'dropped';
 /** A setting of the transaction, with one character for each lock of {@link markOf}. */
 const MARKS = 'pawl.marks';
@@ -51,25 +54,11 @@ const MOST_MARKS = 32;
 const unsettled = new Set<string>();
 const MOST_UNSETTLED = 10_000;
 
-/** The statements of one check. */
-interface Plan {
-  readonly resource: string;
-  readonly claim: Claim;
-  /** Whether the check waits for a commit that got no answer. */
-  readonly settles: boolean;
-  /** Calls of procedures, and the rest of `SELECT`s. */
-  readonly steps: readonly string[];
-  /** The rest of a `SELECT` for the proof: the stored token, whether a transaction has locked it, and {@link hasFloor}. */
-  proof(around?: (text: string) => string): string;
-}
-
 /** Checks tokens in one schema of Postgres, through any library. */
 export class PostgresTokens {
   readonly schema: string;
   readonly #options: PostgresFenceOptions;
   #installed: Installed | undefined;
-  /** The resource and token of the last check. */
-  #last = '';
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: PostgresFenceOptions) {
@@ -133,22 +122,15 @@ export class PostgresTokens {
         handle,
         [inStore, handle.outside].filter((each) => each !== undefined),
       );
-      const plan = this.#plan(check, true);
-      const answer = (value: string) => `set_config('${ANSWER}', ${value}, true)`;
+      const question = this.#question(check);
+      const answer = (value: string) => `PERFORM set_config('${ANSWER}', '${value}', true);`;
       const guarded =
-        block(`IF to_regclass('${this.schema}.token') IS NULL THEN PERFORM ${answer(`'${DROPPED}'`)}; RETURN; END IF;
-        PERFORM ${answer("''")}; ${mark} ${inBlock(plan.steps)} PERFORM ${plan.proof(answer)};`);
+        block(`IF to_regclass('${this.schema}.token') IS NULL THEN ${answer(DROPPED)} RETURN; END IF;
+        ${answer('')} ${mark} ${inBlock(this.#statements(question))}`);
       const texts = isUnsure ? [SAVEPOINT, `RELEASE ${SAVEPOINT}`, guarded] : [guarded];
-      const state = await this.#ask(
-        handle,
-        plan,
-        texts,
-        `concat(current_setting('${ANSWER}', true)) AS state`,
-      );
-      // The setting has ended with its transaction.
-      if (state === '') throw outsideTransaction(check.resource);
+      const state = await this.#askInTransaction(handle, question, texts);
       if (state === DROPPED) this.#noteLoss();
-      else this.#confirm(plan, state, true);
+      else this.#confirm(question, state);
       return state !== DROPPED;
     };
     for (const check of checks)
@@ -174,9 +156,11 @@ export class PostgresTokens {
   raise(client: SqlHandle, check: Check): Promise<void> {
     return this.#despiteDrop(async () => {
       await this.#prepare(client);
-      const plan = this.#plan(check, false);
-      const durable = block(`${inBlock(plan.steps)} PERFORM ${DURABLY};`);
-      this.#confirm(plan, await this.#ask(client, plan, [durable], plan.proof()), false);
+      const question = this.#question(check);
+      const durable = block(
+        inBlock({ steps: [...settling(question), honour(question), `SELECT ${DURABLY}`] }),
+      );
+      this.#confirm(question, await this.#ask(client, question, [durable], readBack(question, false)));
     });
   }
 
@@ -217,55 +201,57 @@ export class PostgresTokens {
 
   /** @param before statements that run before the check, in the same round trip if the client can */
   async #checkInOwn(client: SqlStatements, check: Check, before: readonly string[]): Promise<void> {
-    const plan = this.#plan(check, true);
-    const texts = plan.steps.map((step) => (step.startsWith('CALL') ? step : `SELECT ${step}`));
-    this.#confirm(plan, await this.#ask(client, plan, [...before, ...texts], plan.proof()), true);
+    const question = this.#question(check);
+    const { steps, answer } = this.#statements(question);
+    this.#confirm(question, await this.#askInTransaction(client, question, [...before, ...steps], answer));
   }
 
-  #plan(check: Check, isInTransaction: boolean): Plan {
+  #question(check: Check): Question {
     const { resource, bearer } = check;
     checkResource(resource);
     checkText(resource);
-    const claim = claimOf(resource, bearer, this.#options);
-    const { schema } = this;
-    const name = textValue(resource);
-    // Write the numbers as quoted strings. A cast or a default value would double the cost of the check.
-    const given = `${name}, '${claim.token}'`;
-    const honour = `CALL ${schema}.honour(${given}${claim.floor === 0n ? '' : `, '${claim.floor}'`})`;
-    // `honour` is quicker for a token that is already stored.
-    const canAdmit = claim.floor === 0n && this.#installed?.canAdmit === true && given !== this.#last;
-    this.#last = given;
-    const idleMs = this.#idleMs(check);
-    const limited = canAdmit
-      ? [`CALL ${schema}.admit(${given}, '${idleMs}')`]
-      : [limitIdleTime(idleMs), honour];
-    const settling = unsettled.has(resource)
-      ? [`concat(pg_advisory_xact_lock(${queueOf(schema, name)}))`]
-      : [];
-    // The procedures skip this until a guard is installed, but a restore brings guards without an installation.
-    const carry = carryToken(schema, 'txid_current_if_assigned()', `'${claim.token}'`, 'resource');
-    const state = `concat_ws(' ', token, txid_current_if_assigned() IS NOT NULL, ${hasFloor(schema)},
-      CASE WHEN NOT guarded THEN length(${carry}) END)`;
     return {
+      schema: this.schema,
       resource,
-      claim,
-      settles: settling.length > 0,
-      steps: [...settling, ...(isInTransaction && this.#installed?.canLimitIdleTime ? limited : [honour])],
-      proof: (around = String) => `${around(state)} AS state FROM ${schema}.token WHERE resource = ${name}`,
+      claim: claimOf(resource, bearer, this.#options),
+      idleMs: this.#installed?.canLimitIdleTime ? this.#idleMs(check) : undefined,
+      settles: unsettled.has(resource),
     };
   }
 
-  /** Runs `texts`, and then selects `answer`. */
+  #statements(question: Question): CheckStatements {
+    const { revision = 0, canAdmit = false } = this.#installed ?? {};
+    return canAdmit && revision >= 2 ? checkByCall(question) : checkBySelect(question, canAdmit);
+  }
+
+  async #askInTransaction(
+    client: SqlStatements,
+    question: Question,
+    texts: readonly string[],
+    answer = READ_ANSWER,
+  ): Promise<string | undefined> {
+    const state = await this.#ask(client, question, texts, answer);
+    if (state !== '') return state;
+    // Either there is no transaction, or a restore has brought back older procedures. The next check then updates them.
+    const stored = await this.#ask(client, question, [], readBack(question, true));
+    if (stored && this.#installed !== undefined) this.#installed = { ...this.#installed, isLasting: false };
+    return stored;
+  }
+
+  /** Runs `texts`, and then the `SELECT` of the answer. */
   async #ask(
     client: SqlStatements,
-    plan: Plan,
+    question: Question,
     texts: readonly string[],
     answer: string,
   ): Promise<string | undefined> {
-    const { resource, claim } = plan;
+    const { resource, claim, settles } = question;
     try {
-      const state = firstText(resource, await rowsAfter(client, texts, `SELECT ${answer}`));
-      if (plan.settles) unsettled.delete(resource);
+      const state = firstText(
+        resource,
+        await (texts.length === 0 ? client.rows(answer) : rowsAfter(client, texts, answer)),
+      );
+      if (settles) unsettled.delete(resource);
       return state;
     } catch (error) {
       const { code, detail } = databaseError(error);
@@ -279,19 +265,14 @@ export class PostgresTokens {
   }
 
   /** A check has passed only if the database shows the token. Outside a transaction, a later holder may have come already. */
-  #confirm({ resource, claim }: Plan, state: string | undefined, needsTransaction: boolean): void {
-    const [stored, isLocked, floor] = state?.split(' ') ?? [];
+  #confirm({ resource, claim }: Question, state: string | undefined): void {
+    if (state === '') throw outsideTransaction(resource);
+    const stored = state?.replace(EMPTIED, '');
     const highest = parseToken(stored);
     if (highest === undefined || highest < claim.token) throw unconfirmed(resource);
     if (highest > claim.token) throw staleToken(resource, claim.bearer, claim.token, highest);
-    if (needsTransaction && isLocked !== 't') throw outsideTransaction(resource);
-    if (floor === 'f' && this.#installed?.hasFloor) this.#noteLoss();
+    if (stored !== state && this.#installed?.hasFloor) this.#noteLoss();
   }
-}
-
-/** The steps of a plan in PL/pgSQL. */
-function inBlock(steps: readonly string[]): string {
-  return steps.map((step) => (step.startsWith('CALL') ? `${step};` : `PERFORM ${step};`)).join(' ');
 }
 
 /** An advisory lock that only the transaction of one call of `lease.fence` takes. */
