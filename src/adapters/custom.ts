@@ -26,9 +26,27 @@ export function adapt<Tx>(client: SqlClientDescription<Tx>): AdaptedClient<Tx> {
     );
   }
   const { owner = client, inTransaction = false } = client;
-  return {
-    pawlHandle: Object.create(client, { owner: { value: owner }, inTransaction: { value: inTransaction } }),
-  };
+  const transaction: SqlHandle<Tx>['transaction'] = (body, guard) =>
+    client.transaction((tx, inside) => body(tx, detached(inside, {})), guard);
+  return { pawlHandle: detached(client, { owner, inTransaction, transaction }) };
+}
+
+/**
+ * The members of `object` and of its classes as own properties, with some replaced. The fences copy such objects, and private
+ * fields need `object` itself as `this`.
+ */
+function detached<T extends object, More extends object>(object: T, replaced: More): T & More {
+  const members: PropertyDescriptorMap = {};
+  for (let each = object; each !== null && each !== Object.prototype; each = Object.getPrototypeOf(each)) {
+    for (const name of Object.getOwnPropertyNames(each)) {
+      const get = () => {
+        const member = Reflect.get(object, name);
+        return typeof member === 'function' ? member.bind(object) : member;
+      };
+      if (name !== 'constructor') members[name] = { get, enumerable: true };
+    }
+  }
+  return Object.create(object, { ...members, ...Object.getOwnPropertyDescriptors(replaced) });
 }
 
 export const custom: Adapter<SqlHandle> = {

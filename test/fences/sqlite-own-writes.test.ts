@@ -67,3 +67,44 @@ it('C5: a work that commits past tx is not told that nothing was written', async
   const call = pawl.transaction('a', db, () => db.exec('CREATE TABLE kept (n); COMMIT'));
   await expect(call).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE', outcome: 'indefinite' });
 });
+
+it('S7: adapt takes instances of classes with private fields', async () => {
+  using db = new DatabaseSync(':memory:');
+  class Statements {
+    #db = db;
+    async rows(text, values = []) {
+      return this.#db.prepare(text).all(...values);
+    }
+    async change(text, values = []) {
+      return Number(this.#db.prepare(text).run(...values).changes);
+    }
+  }
+  class Transaction extends Statements {
+    #flushes;
+    constructor(flushes) {
+      super();
+      this.#flushes = flushes;
+    }
+    async flush() {
+      this.#flushes.push('flushed');
+    }
+  }
+  const flushes = [];
+  class Description extends Statements {
+    #dialect = 'sqlite';
+    #db = db;
+    get dialect() {
+      return this.#dialect;
+    }
+    async transaction(body) {
+      this.#db.exec('BEGIN');
+      return body(this.#db, new Transaction(flushes)).finally(() => this.#db.exec('COMMIT'));
+    }
+  }
+  const client = adapt(Object.freeze(new Description()));
+  await using pawl = await connect(memoryEngine());
+  await pawl.withLock('a', () => {});
+  const token = await pawl.withLock('a', (lease) => lease.transaction(client, () => lease.token));
+  expect(flushes).toEqual(['flushed']);
+  expect(() => sqliteFence(db).raise('a', token - 1n)).toThrow(/refused token/);
+});
