@@ -1,7 +1,8 @@
 import { createPool as callbackPool } from 'mysql2';
 import { createPool } from 'mysql2/promise';
 import { Pool } from 'pg';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { adapt } from '../../src/adapters/index.ts';
 import { settingsOfAddress } from '../../src/engines/mysql/address.ts';
 import { mysqlEngine } from '../../src/engines/mysql/index.ts';
 import { connect } from '../../src/index.ts';
@@ -71,4 +72,23 @@ it('L5: where no MySQL listens, the error is definite', async () => {
     outcome: 'definite',
     message: expect.stringContaining('ECONNREFUSED'),
   });
+});
+
+const PRISMA = `mysql://${at}/app?connection_limit=5&pool_timeout=10`;
+/** A client that shows its settings as it got them, as Knex does. */
+const clientWith = (settings) =>
+  adapt({ dialect: 'mysql', rows() {}, change() {}, transaction() {}, source: () => ({ settings }) });
+
+it.each([
+  ['an address', PRISMA],
+  ['the address of a client', clientWith({ uri: PRISMA })],
+  [
+    'the settings of a client',
+    clientWith({ uri: `mysql://${at}/app`, connection_limit: '5', pool_timeout: '10' }),
+  ],
+])("Prisma's parameters in %s print no warning", async (_, place) => {
+  const spies = [vi.spyOn(console, 'error'), vi.spyOn(process, 'emitWarning')];
+  onTestFinished(() => vi.restoreAllMocks());
+  await expect(connect(place)).rejects.toThrow('ECONNREFUSED');
+  expect(spies.flatMap(({ mock }) => mock.calls)).toEqual([]);
 });

@@ -97,6 +97,15 @@ export function settingsOfAddress(parameter: string, text: string): Settings {
   return { uri: url.href, ...(ssl && { ssl }) };
 }
 
+/** The settings of a client without the parameters of other drivers. Knex and `mysql2` keep those of an address. */
+export function withoutUnused(settings: Settings): Settings {
+  const kept = Object.fromEntries(Object.entries(settings).filter(([name]) => !UNUSED.has(name)));
+  if (typeof kept.uri !== 'string' || !URL.canParse(kept.uri)) return kept;
+  const url = new URL(kept.uri);
+  for (const name of UNUSED) if (url.searchParams.has(name)) url.searchParams.delete(name);
+  return { ...kept, uri: url.href };
+}
+
 function tlsOf(levels: readonly number[], files: Readonly<Record<string, Buffer>>): object | undefined {
   // For Prisma, `sslcert` is the authority. A client's certificate comes with its key.
   const { cert, ...others } = files;

@@ -1,6 +1,6 @@
 import { handleOf, sourceOf } from '../../adapters/list.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
-import { type Settings, settingsOfAddress } from './address.ts';
+import { type Settings, settingsOfAddress, withoutUnused } from './address.ts';
 
 /** The engine copies all options but these. So it logs in as the application does, also with the options of a later driver. */
 const LEFT_OUT = new Set(
@@ -28,7 +28,7 @@ export function settingsOfClient(client: unknown): Settings {
     new InvalidArgumentError('client', `${expected} (${why})`, 'another client');
   const source = sourceOf(handle, 'mysql');
   if ('reason' in source) throw refusal(source.reason);
-  const all: Settings = { ...source.settings };
+  const all: Settings = withoutUnused({ ...source.settings });
   if (all.stream && typeof all.stream !== 'function')
     throw refusal('Pawl opens connections of its own, so "stream" must be a function.');
   if (!all.database && !all.uri) throw refusal('Its settings name no database.');
