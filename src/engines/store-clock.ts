@@ -1,5 +1,6 @@
 import type { Clock } from '../runtime/clock.ts';
-import type { Finding } from './engine.ts';
+import type { Finding, Version } from './engine.ts';
+import { tokensAheadFindings } from './tokens-ahead.ts';
 
 /**
  * Redis and Postgres end sessions by the wall clock of their machine. Somebody may set that clock forward or back. Without this
@@ -148,20 +149,25 @@ const CLOCKS_DIFFER_MS = 1000;
 
 /**
  * Compares the wall clock of the store's machine with the clock of this machine. If a program starts after the store's clock has
- * jumped, it cannot notice the jump. So this check helps to find a wrong clock early.
+ * jumped, it cannot notice the jump. So this check helps to find a wrong clock early. The tokens show one that was wrong.
  *
  * @param store the name of the store, for messages.
  * @param readMs asks the store for its time, in ms since the epoch.
+ * @param last the store's last version.
  */
-export async function clockFinding(
+export async function clockFindings(
   store: string,
   clock: Clock,
   readMs: () => Promise<number>,
-): Promise<Finding> {
+  last: Version,
+): Promise<Finding[]> {
   const sentMs = clock.wallMs();
   const storeMs = await readMs();
   const aheadMs = Math.max(storeMs - clock.wallMs(), 0) + Math.min(storeMs - sentMs, 0);
   const setting = `clock ${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs < 0 ? 'behind' : 'ahead of'} this machine's`;
   const warning = `one of the two clocks is wrong. If the clock of ${store} is set forward, a program that starts at that moment ends healthy sessions. Use NTP on both machines`;
-  return { setting, warning: Math.abs(aheadMs) < CLOCKS_DIFFER_MS ? null : warning };
+  return [
+    { setting, warning: Math.abs(aheadMs) < CLOCKS_DIFFER_MS ? null : warning },
+    ...tokensAheadFindings(last, storeMs),
+  ];
 }

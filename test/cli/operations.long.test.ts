@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { Bench } from './cli.ts';
 import { STORES } from './operated-stores.ts';
 
@@ -43,6 +44,27 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     expect(await succeeds('top', '--once', '--db', db)).toContain(String(token));
     await expect.poll(() => succeeds('inspect', 'left', '--db', db), { interval: 500 }).toContain('free');
   });
+
+  it.skipIf(kind === 'etcd' || kind === 'ZooKeeper')(
+    'S1: pawl engines warns of tokens that are ahead of the clock',
+    async () => {
+      const { address } = await newPlace();
+      const findings = async (aheadMs: number) => {
+        await succeeds('token-floor', '--at-least', String(tokenAt(Date.now() + aheadMs)), '--db', address);
+        await using pawl = await connect(address);
+        await pawl.withLock('x', () => {});
+        const { findings } = JSON.parse(await succeeds('engines', '--db', address, '--json'));
+        return findings.filter(({ setting }) => setting.startsWith('tokens'));
+      };
+      expect(await findings(21_000)).toEqual([]);
+      expect(await findings(30 * 86_400_000)).toEqual([
+        {
+          setting: 'tokens 30 days ahead of the clock',
+          warning: expect.stringContaining('a restore repeats tokens'),
+        },
+      ]);
+    },
+  );
 
   it('S1, J1: pawl move carries tokens and ticks there and back', async () => {
     const [{ address }, first, last] = [await newPlace(), bench.path('first.db'), bench.path('last.db')];

@@ -173,6 +173,11 @@ class Changes {
 
 const LAST_VERSION = [...firstBy('lastVersion', -1), { $project: { _id: 0, lastVersion: 1 } }];
 
+export async function readLastVersion(collection: Collection): Promise<Version> {
+  const { found } = await collection.snapshot(collection.connection.command, [LAST_VERSION]);
+  return lastVersionOf(found[0]);
+}
+
 function highest(...versions: Version[]): Version {
   return versions.reduce((a: bigint, b: bigint) => (a > b ? a : b));
 }

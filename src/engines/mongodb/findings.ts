@@ -1,8 +1,9 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Finding } from '../engine.ts';
 import { inTime } from '../failures.ts';
-import { clockFinding } from '../store-clock.ts';
+import { clockFindings } from '../store-clock.ts';
 import type { Collection } from './collection.ts';
+import { readLastVersion } from './commit.ts';
 import { codeOf, toPawlError } from './failures.ts';
 import { openStream } from './inboxes.ts';
 
@@ -21,6 +22,7 @@ export async function mongodbFindings(collection: Collection, clock: Clock): Pro
       return { setting: `${what} refused`, warning: `${warning}. ${failure.message}` };
     }
   };
+  const wallMs = async () => Number((await connection.command({ hello: 1 })).localTime);
   return [
     {
       setting: `version ${version}`,
@@ -33,9 +35,7 @@ export async function mongodbFindings(collection: Collection, clock: Clock): Pro
           ? null
           : 'an arbiter stores nothing, so while another member is down, locks may find no majority. Replace it by a member with data',
     },
-    await clockFinding('MongoDB', clock, async () =>
-      Number((await connection.command({ hello: 1 })).localTime),
-    ),
+    ...(await clockFindings('MongoDB', clock, wallMs, await readLastVersion(collection))),
     await attempt(
       'change streams',
       openStream(collection, []).then((stream) => stream.close()),

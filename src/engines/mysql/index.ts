@@ -17,7 +17,7 @@ import { ExpiryFeed, type ExpirySearch } from '../expiry-feed.ts';
 import { mysqlGuarantees } from '../guarantees.ts';
 import { type InboxListener, leaveToThePoll, OwnInboxes } from '../inboxes.ts';
 import { boundsOf } from '../key-ranges.ts';
-import { clockFinding } from '../store-clock.ts';
+import { clockFindings } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { tryCommit } from './commit.ts';
 import { Connections } from './connections.ts';
@@ -178,10 +178,11 @@ class MysqlEngine implements Engine {
   async check(): Promise<readonly Finding[]> {
     const database = this.#database;
     const wallMs = async () => Number((await database.run([`SELECT ${WALL_MS}`]))[0]?.[0]?.[0]);
+    const [last] = await database.run([`SELECT base_version FROM ${database.tables.meta}`]);
     return [
       ...(await settingsFindings(database)),
       ...(await replicaFindings(database)),
-      await clockFinding('MySQL', this.#clock, wallMs),
+      ...(await clockFindings('MySQL', this.#clock, wallMs, BigInt(last?.[0]?.[0] ?? 0))),
       await rightsFinding(database),
       ...(await renewedColumnFindings(database.tables, (statements) => database.run(statements))),
     ];

@@ -1,6 +1,7 @@
-import type { Finding } from '../engine.ts';
+import type { Finding, Version } from '../engine.ts';
 import type { Database } from './database.ts';
 import { REVISION } from './revisions.ts';
+import { lastVersion } from './versions.ts';
 
 const LOST_BY_FAILOVER = 'a failover to a standby loses grants that it had not received';
 
@@ -45,6 +46,15 @@ export async function rightsFinding(database: Database, schema: string): Promise
   if (rows.length === 0) return { setting: 'rights complete', warning: null };
   const missing = rows.map((row) => row.missing).join(', ');
   return { setting: 'rights incomplete', warning: `some calls will fail. Grant ${missing}` };
+}
+
+/** 0 if the account may not read the sequence, which {@link rightsFinding} reports. */
+export async function readLastVersion(database: Database, schema: string): Promise<Version> {
+  const [row] = await database.select<{ last: string }>(
+    `SELECT ${lastVersion(schema)}::text AS last WHERE has_sequence_privilege($1, 'SELECT, USAGE')`,
+    [`${schema}.version`],
+  );
+  return BigInt(row?.last ?? 0);
 }
 
 export function revisionFinding(revision: number): Finding {

@@ -17,14 +17,14 @@ import { ExpiryFeed, type ExpirySearch, PROMPT_MS } from '../expiry-feed.ts';
 import { postgresGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { type Bounds, boundsOf } from '../key-ranges.ts';
-import { clockFinding } from '../store-clock.ts';
+import { clockFindings } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, type CommitAnswer } from './commit.ts';
 import { ownPool, type PostgresPool, type PostgresSource } from './connection.ts';
 import { Connections } from './connections.ts';
 import { Database } from './database.ts';
 import { type EntryRow, entriesByPart, readArguments } from './entries.ts';
-import { postgresFindings, revisionFinding, rightsFinding } from './findings.ts';
+import { postgresFindings, readLastVersion, revisionFinding, rightsFinding } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { KeptConnection } from './kept-connection.ts';
 import { shortCommit } from './short-commit.ts';
@@ -273,7 +273,12 @@ class PostgresEngine implements Engine {
     this.#checkOpen();
     return [
       ...postgresFindings(await this.#database.settings()),
-      await clockFinding('Postgres', this.#clock, () => this.#database.wallMs()),
+      ...(await clockFindings(
+        'Postgres',
+        this.#clock,
+        () => this.#database.wallMs(),
+        await readLastVersion(this.#database, this.#schema),
+      )),
       await rightsFinding(this.#database, this.#schema),
       revisionFinding(this.#database.revision),
     ];

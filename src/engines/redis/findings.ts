@@ -1,7 +1,9 @@
 import type { Clock } from '../../runtime/clock.ts';
-import type { Finding } from '../engine.ts';
-import { clockFinding } from '../store-clock.ts';
+import type { Finding, Version } from '../engine.ts';
+import { clockFindings } from '../store-clock.ts';
+import { wholeNumber } from '../versions.ts';
 import type { ScriptRunner } from './connection.ts';
+import { PRELUDE } from './scripts.ts';
 
 /**
  * Checks those settings of the Redis server that decide whether locks can be lost. Hosted servers often do not report their
@@ -14,9 +16,9 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
     setting(connection, 'maxmemory-policy'),
     setting(connection, 'maxmemory'),
     connection.call('INFO', 'replication').then(String, () => ''),
-    clockFinding('Redis', clock, () => timeOf(connection)),
+    lastVersion(connection).then((last) => clockFindings('Redis', clock, () => timeOf(connection), last)),
   ]);
-  const findings = [persistence(appendonly, appendfsync), clocks];
+  const findings = [persistence(appendonly, appendfsync), ...clocks];
   const evicts = policy?.startsWith('allkeys') && maxmemory !== '0';
   findings.push({
     setting: `maxmemory-policy ${policy ?? 'unknown'}`,
@@ -38,6 +40,10 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
     findings.push({ setting: `keyPrefix ${connection.ignoredKeyPrefix}`, warning });
   }
   return findings;
+}
+
+async function lastVersion(connection: ScriptRunner): Promise<Version> {
+  return wholeNumber(await connection.run(`${PRELUDE}return call('GET', VERSION) or '0'`, []));
 }
 
 async function timeOf(connection: ScriptRunner): Promise<number> {

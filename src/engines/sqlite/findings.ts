@@ -1,18 +1,21 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreUnusableError } from '../../errors/index.ts';
 import type { Finding } from '../engine.ts';
+import { tokensAheadFindings } from '../tokens-ahead.ts';
 import { checkAccess, nameOf } from './opening.ts';
 
 /**
  * Checks what another program can change: a setting, and the rights to the file. The engine makes all other settings itself. No
  * program can find out whether the disk really keeps flushed data.
  */
-export function sqliteFindings(db: DatabaseSync, path: string): readonly Finding[] {
+export function sqliteFindings(db: DatabaseSync, path: string, wallMs: number): readonly Finding[] {
   const journal = String(db.prepare('PRAGMA journal_mode').get()?.journal_mode);
+  const last = String(db.prepare('SELECT CAST(version AS TEXT) AS last FROM meta').get()?.last ?? 0);
   const warning = 'another program changed it. Readers and writers now block each other';
   return [
     { setting: `journal_mode ${journal}`, warning: journal === 'wal' ? null : warning },
     ...accessFindings(path),
+    ...tokensAheadFindings(BigInt(last), wallMs),
   ];
 }
 

@@ -218,7 +218,7 @@ class SqliteEngine implements Engine {
   }
 
   check(): Promise<readonly Finding[]> {
-    return this.#snapshot(() => sqliteFindings(this.#connection.db, this.#path));
+    return this.#snapshot(() => sqliteFindings(this.#connection.db, this.#path, this.#clock.wallMs()));
   }
 
   async close(): Promise<void> {

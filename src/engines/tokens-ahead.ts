@@ -1,0 +1,26 @@
+import { TOKENS_PER_MS, tokenAt } from '../tokens/clock-token.ts';
+import type { Finding, Version } from './engine.ts';
+
+/** After a restart or failover, tokens run up to 21 s ahead of the clock, and then it catches up. */
+const USUAL_LEAD_MS = 60_000;
+
+const UNITS = [
+  ['days', 86_400_000],
+  ['hours', 3_600_000],
+] as const;
+
+/**
+ * Warns if the tokens of a store are far ahead of its clock. Then they only count, so a restore takes them back.
+ *
+ * @param last the store's last version.
+ * @param wallMs the wall clock of the store.
+ */
+export function tokensAheadFindings(last: Version, wallMs: number): Finding[] {
+  const leadMs = Number(last - tokenAt(wallMs)) / TOKENS_PER_MS;
+  if (leadMs <= USUAL_LEAD_MS) return [];
+  const [unit, unitMs] = UNITS.find(([, ms]) => leadMs >= 2 * ms) ?? ['s', 1000];
+  const warning =
+    'the clock was ahead, or a floor was set. Until the clock catches up, a restore repeats tokens, and a fence may accept an old holder. ' +
+    'Stop your programs for a restore, and run "pawl token-floor --from" before you start them';
+  return [{ setting: `tokens ${Math.round(leadMs / unitMs)} ${unit} ahead of the clock`, warning }];
+}
