@@ -1,91 +1,139 @@
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
-import { THIRD } from './release.ts';
+import { ROOT, THIRD } from './release.ts';
 import { openWith, TODAY } from './stores.ts';
 
-describe.skipIf(!havePostgres())(
-  'a database in Postgres with a logical replica',
-  { timeout: 120_000 },
-  () => {
-    const servers = [
-      new PostgresServer(['wal_level = logical']),
-      new PostgresServer(['wal_retrieve_retry_interval = 100ms', 'max_logical_replication_workers = 6']),
-    ];
-    beforeAll(() => Promise.all(servers.map((server) => server.start())));
-    afterAll(() => Promise.all(servers.map((server) => server.stop())));
+describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
+  const servers = [
+    new PostgresServer(['wal_level = logical']),
+    new PostgresServer(['wal_retrieve_retry_interval = 100ms', 'max_logical_replication_workers = 6']),
+  ];
+  beforeAll(() => Promise.all(servers.map((server) => server.start())));
+  afterAll(() => Promise.all(servers.map((server) => server.stop())));
 
-    const tool = (program, args, input?) => execFileSync(program, args, { input });
+  const tool = (program, args, input?) => execFileSync(program, args, { input });
 
-    /** Makes a database with a table of the application, and an empty one on the other server. */
-    async function newPair(name: string) {
-      const addresses = servers.map(({ port }) => `postgres://postgres@127.0.0.1:${port}/`);
-      for (const address of addresses) await inPostgres(`${address}postgres`, `CREATE DATABASE ${name}`);
-      const [source, replica] = addresses.map((address) => address + name);
-      await inPostgres(source, 'CREATE TABLE orders (id int PRIMARY KEY)');
-      const charges = [];
-      return {
-        source,
-        replica,
-        charges,
-        /** Starts a process of a release, which takes a lock, raises a fence, and charges each order once. */
-        async charge(release: string, address: string, ...orders: number[]) {
-          const { pawl, raise, once, close } = await openWith(release, {
-            kind: 'postgres',
-            address,
-            dataFile: '',
-          });
-          try {
-            for (const order of orders) {
-              await pawl.withLock('orders', async ({ token }) => {
-                await raise('orders', token);
-                await once(`order ${order}`, () => charges.push(order));
-                await inPostgres(address, `INSERT INTO orders VALUES (${order}) ON CONFLICT DO NOTHING`);
-              });
-            }
-          } finally {
-            await close();
+  /** Makes a database with a table of the application, and an empty one on the other server. */
+  async function newPair(name: string) {
+    const addresses = servers.map(({ port }) => `postgres://postgres@127.0.0.1:${port}/`);
+    for (const address of addresses) await inPostgres(`${address}postgres`, `CREATE DATABASE ${name}`);
+    const [source, replica] = addresses.map((address) => address + name);
+    await inPostgres(source, 'CREATE TABLE orders (id int PRIMARY KEY)');
+    const charges = [];
+    return {
+      source,
+      replica,
+      charges,
+      /** Starts a process of a release, which takes a lock, raises a fence, and charges each order once. */
+      async charge(release: string, address: string, ...orders: number[]) {
+        const { pawl, raise, once, close } = await openWith(release, {
+          kind: 'postgres',
+          address,
+          dataFile: '',
+        });
+        try {
+          for (const order of orders) {
+            await pawl.withLock('orders', async ({ token }) => {
+              await raise('orders', token);
+              await once(`order ${order}`, () => charges.push(order));
+              await inPostgres(address, `INSERT INTO orders VALUES (${order}) ON CONFLICT DO NOTHING`);
+            });
           }
-        },
-        async replicate(scope: string) {
-          await inPostgres(source, `CREATE PUBLICATION all_of_it FOR ${scope}`);
-          await inPostgres(
-            replica,
-            `CREATE SUBSCRIPTION ${name} CONNECTION '${source}' PUBLICATION all_of_it`,
-          );
-          onTestFinished(() => inPostgres(replica, `DROP SUBSCRIPTION IF EXISTS ${name}`));
-          await expect
-            .poll(() => inPostgres(replica, "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"))
-            .toEqual([]);
-        },
-        async switchOnceReplicaHas(orders: number) {
-          await expect.poll(() => inPostgres(replica, 'TABLE orders')).toHaveLength(orders);
-          await inPostgres(replica, `DROP SUBSCRIPTION ${name}`);
-        },
-      };
-    }
+        } finally {
+          await close();
+        }
+      },
+      async replicate(scope: string) {
+        await inPostgres(source, `CREATE PUBLICATION all_of_it FOR ${scope}`);
+        await inPostgres(replica, `CREATE SUBSCRIPTION ${name} CONNECTION '${source}' PUBLICATION all_of_it`);
+        onTestFinished(() => inPostgres(replica, `DROP SUBSCRIPTION IF EXISTS ${name}`));
+        await expect
+          .poll(() => inPostgres(replica, "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"))
+          .toEqual([]);
+      },
+      async switchOnceReplicaHas(orders: number) {
+        await expect.poll(() => inPostgres(replica, 'TABLE orders')).toHaveLength(orders);
+        await inPostgres(replica, `DROP SUBSCRIPTION ${name}`);
+      },
+    };
+  }
 
-    it.each([
-      ['whole', 'ALL TABLES'],
-      ['one_schema', 'TABLES IN SCHEMA public'],
-    ])('U2, U4: of 811f433e goes on replicating, and its backup restores (%s)', async (name, scope) => {
-      const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair(name);
-      await charge(THIRD.name, source, 1);
-      const backup = tool('pg_dump', ['-Fc', source]);
-      tool('pg_restore', ['--schema-only', '-d', replica], backup);
-      await replicate(scope);
+  it.each([
+    ['whole', 'ALL TABLES'],
+    ['one_schema', 'TABLES IN SCHEMA public'],
+  ])('U2, U4: of 811f433e goes on replicating, and its backup restores (%s)', async (name, scope) => {
+    const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair(name);
+    await charge(THIRD.name, source, 1);
+    const backup = tool('pg_dump', ['-Fc', source]);
+    tool('pg_restore', ['--schema-only', '-d', replica], backup);
+    await replicate(scope);
 
-      await charge(TODAY, source, 1, 2);
-      await charge(THIRD.name, source, 2, 3);
-      await switchOnceReplicaHas(3);
-      await charge(TODAY, replica, 1, 2, 3);
-      expect(charges).toEqual([1, 2, 3]);
+    await charge(TODAY, source, 1, 2);
+    await charge(THIRD.name, source, 2, 3);
+    await switchOnceReplicaHas(3);
+    await charge(TODAY, replica, 1, 2, 3);
+    expect(charges).toEqual([1, 2, 3]);
 
-      tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
-      expect(await inPostgres(source, 'TABLE orders')).toEqual([{ id: 1 }]);
-      await charge(TODAY, source, 1, 4);
-      expect(charges).toEqual([1, 2, 3, 4]);
-    });
-  },
-);
+    tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
+    expect(await inPostgres(source, 'TABLE orders')).toEqual([{ id: 1 }]);
+    await charge(TODAY, source, 1, 4);
+    expect(charges).toEqual([1, 2, 3, 4]);
+  });
+
+  it('gets the tables of a first use by the steps of the docs', async () => {
+    const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair('first_use');
+    await inPostgres(replica, 'CREATE TABLE orders (id int PRIMARY KEY)');
+    await replicate('ALL TABLES');
+    const migrate = (db) => tool(process.execPath, [join(ROOT, 'bin/pawl.js'), 'migrate', '--db', db]);
+    const page = readFileSync(join(ROOT, 'docs/databases/postgres.md'), 'utf8');
+    migrate(replica);
+    await inPostgres(replica, /`(TRUNCATE [^`]+)`/.exec(page)[1]);
+    migrate(source);
+    await inPostgres(replica, /`(ALTER SUBSCRIPTION [^`]+)`/.exec(page)[1].replace('NAME', 'first_use'));
+
+    await charge(TODAY, source, 1, 2);
+    await expect
+      .poll(() => inPostgres(replica, "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"))
+      .toEqual([]);
+    await switchOnceReplicaHas(2);
+    await charge(TODAY, replica, 1, 2, 3);
+    expect(charges).toEqual([1, 2, 3]);
+  });
+
+  it.each([THIRD.name, TODAY])(
+    'repeats no effect of %s while a backup is restored under a running program',
+    async (maker) => {
+      const { source, charges, charge } = await newPair(`running_${maker}`);
+      await charge(maker, source, 1);
+      const [archive, clean] = [join(servers[0].folder, 'archive'), ['--clean', '--if-exists']];
+      tool('pg_dump', ['-Fc', '-f', archive, source]);
+      writeFileSync(`${archive}.sql`, tool('pg_dump', [...clean, source]));
+      const pool = new Pool({ connectionString: source });
+      onTestFinished(() => pool.end());
+      const store = postgresOnceStore(pool);
+      const again = () => once(store, 'order 1', () => charges.push(1), { onCrash: 'refuse' });
+      await again();
+      let isOver = false;
+      const callers = [1, 2].map(async () => {
+        while (!isOver) await again().catch(() => {});
+      });
+      try {
+        for (let round = 0; round < 3; round += 1) {
+          await promisify(execFile)('pg_restore', [...clean, '--exit-on-error', '-d', source, archive]);
+          await promisify(execFile)('psql', ['-X', '-v', 'ON_ERROR_STOP=1', '-f', `${archive}.sql`, source]);
+        }
+      } finally {
+        isOver = true;
+        await Promise.all(callers);
+      }
+      expect([await again(), charges]).toEqual([1, [1]]);
+    },
+  );
+});

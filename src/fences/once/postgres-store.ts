@@ -5,7 +5,7 @@ import { preparingOnce } from '../../collections/caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { DURABLY, postgresHandle } from '../postgres/client.ts';
 import { MarkerWatch } from './marker.ts';
-import { postgresStatements, prepareTable } from './postgres-table.ts';
+import { type Layout, postgresStatements, prepareTable } from './postgres-table.ts';
 import {
   ANSWER,
   answerIn,
@@ -53,11 +53,11 @@ export function postgresOnceStore(
   const client = postgresHandle(table, db);
   checkOutsideTransaction(table, client);
   const markers = new MarkerWatch(table);
-  let wasPlain = false;
+  let seen: Layout | undefined;
   const preparing = () =>
     preparingOnce(async () => {
-      const { hasLost, isPlain } = await prepareTable(client, table, wasPlain);
-      wasPlain = isPlain;
+      const { hasLost, layout } = await prepareTable(client, table, seen);
+      seen = layout;
       if (hasLost) markers.warn();
     });
   let prepare = preparing();

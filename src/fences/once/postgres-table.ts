@@ -1,4 +1,5 @@
 import type { SqlStatements } from '../../adapters/sql.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { ANSWER, answerIn, DEFAULT_TABLE, REVISION } from './sql.ts';
 import { type OnceStatements, onceStatements } from './statements.ts';
@@ -94,7 +95,8 @@ END; END IF;`;
 export function postgresOnceSql(table = DEFAULT_TABLE, wasPlain = false): string {
   const { create, mark } = postgresStatements(table);
   const isDefault = table === DEFAULT_TABLE;
-  // Reading a table refreshes the catalog cache of a connection that has waited for another.
+  // Reading a table refreshes the catalog cache of a connection that has waited for another. The marker comes after the move: logical
+  // replication would send it under the table's first name, which stops the subscriber.
   return `DO $pawl$ DECLARE granted record; BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('pawl once'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
@@ -105,34 +107,60 @@ ELSIF ${meansView(table)} AND ${HAS_HOME} THEN
 ELSE
   ${create};
   COMMENT ON TABLE ${table} IS '${formatComment(REVISION)}';
-  ${mark};
   ${isDefault && !wasPlain ? moveNewTable() : ''}
+  ${mark};
 END IF;
 END $pawl$;`;
+}
+
+/** What `public.pawl_once` is. */
+export type Layout = 'table' | 'view';
+
+/**
+ * A restore drops the table, and fills it some time later. A new one in between would let done effects run again, and the restore
+ * would fail to fill it. `psql` has many other uses, so it counts only while it is busy, and if the table was there before.
+ *
+ * @throws EngineUnavailableError
+ */
+async function refuseDuringRestore(client: SqlStatements, table: string, wasThere: boolean): Promise<void> {
+  const text = `SELECT concat('${ANSWER}', min(application_name)) AS state FROM pg_stat_activity
+    WHERE datname = current_database() AND pid <> pg_backend_pid() AND (application_name = 'pg_restore'
+      OR ${wasThere} AND application_name = 'psql' AND (state <> 'idle' OR state_change > clock_timestamp() - interval '1 s'))`;
+  // An account may lack the right to look.
+  const tool = await client.rows(text).then(
+    (rows) => answerIn(table, rows),
+    () => '',
+  );
+  if (tool === '') return;
+  throw new EngineUnavailableError(
+    `${table}, which has the records of once, is missing, and ${tool} is at work in its database. Try again when that has ended.`,
+    'definite',
+  );
 }
 
 /**
  * Creates what is missing. An account needs no right to create what exists.
  *
- * @param wasPlain `isPlain` of the last call
- * @returns whether the table has lost its records, and whether it is a plain table rather than a view
- * @throws FenceVersionError
+ * @param before the layout that the last call found
+ * @returns whether the table has lost its records, and its layout
+ * @throws FenceVersionError, EngineUnavailableError
  */
 export async function prepareTable(
   client: SqlStatements,
   table: string,
-  wasPlain: boolean,
-): Promise<{ hasLost: boolean; isPlain: boolean }> {
+  before: Layout | undefined,
+): Promise<{ hasLost: boolean; layout: Layout }> {
   const wasDropped = `${meansView(table)} AND to_regnamespace('pawl_once') IS NOT NULL AND NOT ${HAS_HOME}`;
   const look = `SELECT concat('${ANSWER}', to_regclass('${table}') IS NOT NULL, ${table === DEFAULT_TABLE} AND ${CAN_MERGE},
     (${wasDropped}) IS TRUE, ${HAS_HOME}, obj_description(to_regclass('${table}'), 'pg_class')) AS state`;
   const state = answerIn(table, await client.rows(look));
   const [exists, canMerge, isHomeless, hasHome] = [...state].map((flag) => flag === 't');
   const revision = checkFormat(table, state);
-  if (!exists || canMerge) await client.change(postgresOnceSql(table, wasPlain));
-  const isPlain = exists ? !hasHome : wasPlain;
-  if (!exists && isHomeless) return { hasLost: true, isPlain };
-  if (exists && revision < REVISION) return { hasLost: false, isPlain };
+  if (!exists) await refuseDuringRestore(client, table, before !== undefined);
+  if (!exists || canMerge) await client.change(postgresOnceSql(table, before === 'table'));
+  const layout = !hasHome && (exists || before === 'table') ? 'table' : 'view';
+  if (!exists && isHomeless) return { hasLost: true, layout };
+  if (exists && revision < REVISION) return { hasLost: false, layout };
   const marked = `SELECT concat('${ANSWER}', ${postgresStatements(table).marker}) AS state`;
-  return { hasLost: answerIn(table, await client.rows(marked)) === '', isPlain };
+  return { hasLost: answerIn(table, await client.rows(marked)) === '', layout };
 }
