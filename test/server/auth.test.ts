@@ -314,18 +314,21 @@ describe('serve', () => {
   });
 });
 
-it('two entries with one token give one warning that names both, and the last counts', () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const first = known('twin', [{ prefix: 'a', rights: ['read'] }]);
-  const twins = [first, { name: 'second', sha256: first.sha256.toUpperCase(), permissions: [] }];
-  const authenticator = new Authenticator(new SimulatedClock(), twins);
-  authenticator.change(twins);
-  expect(warn.mock.calls).toEqual([
-    [
-      expect.stringContaining('"twin", "second" of auth have the same access token'),
-      { code: 'PAWL_DUPLICATE_AUTH' },
-    ],
-  ]);
-  expect(authenticator.authenticate('twin').name).toBe('second');
-});
+it.each(['second', 'twin'])(
+  'two entries with one token give one warning that names both, and the last counts (%s)',
+  (name) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const first = known('twin', [{ prefix: 'a', rights: ['read'] }]);
+    const twins = [first, { name, sha256: first.sha256.toUpperCase(), permissions: [] }];
+    const authenticator = new Authenticator(new SimulatedClock(), twins);
+    authenticator.change(twins);
+    expect(warn.mock.calls).toEqual([
+      [
+        expect.stringContaining(`"twin", "${name}" of auth have the same access token`),
+        { code: 'PAWL_DUPLICATE_AUTH' },
+      ],
+    ]);
+    expect(authenticator.authenticate('twin').name).toBe(name);
+  },
+);
