@@ -1,6 +1,7 @@
 import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,
+  type Lend,
   otherDialect,
   type Row,
   type SqlDialect,
@@ -56,10 +57,8 @@ export const knex: Adapter<SqlHandle> = {
           (trx) => body(trx, { ...statements(trx, dialect), ...guardKnex(trx, guard) }),
           dialect === 'postgres' ? { isolationLevel: 'read committed' } : {},
         ),
-      async outside(text) {
-        const connection = await client.acquireRawConnection();
-        return sendOn(client, connection, text).finally(() => client.destroyRawConnection(connection));
-      },
+      outside: (text) => spareOfKnex(db)((run) => run(text)),
+      spare: spareOfKnex(db),
       source() {
         const { config, connectionSettings: settings } = client;
         if (typeof config.connection !== 'function' && config.pool?.afterCreate === undefined)
@@ -71,6 +70,15 @@ export const knex: Adapter<SqlHandle> = {
     };
   },
 };
+
+export function spareOfKnex({ client }: KnexDatabase): Lend {
+  return async (use) => {
+    const connection = await client.acquireRawConnection();
+    return use((text) => sendOn(client, connection, text)).finally(() =>
+      client.destroyRawConnection(connection),
+    );
+  };
+}
 
 /** The client of a transaction takes only its own connection, and nothing after its end. Its class takes everything. */
 function sendOn(client: Client, connection: unknown, text: string): Promise<unknown> {

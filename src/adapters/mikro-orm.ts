@@ -1,5 +1,5 @@
 import { type Adapter, has } from './adapter.ts';
-import { guardKnex, type KnexDatabase } from './knex.ts';
+import { guardKnex, type KnexDatabase, spareOfKnex } from './knex.ts';
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
 import { type Connection, compiled } from './kysely-drivers.ts';
 import {
@@ -35,6 +35,8 @@ interface Manager {
   getConnection(type: 'write'): {
     /** Only before MikroORM 7. */
     getKnex?(): KnexDatabase;
+    /** The driver's pool. Only in later versions of MikroORM 7. */
+    getNativeClient?(): Promise<{ promise?(): unknown }>;
     execute(text: string, values: unknown[], method: string, tx: unknown): Promise<unknown>;
     transactional<T>(body: (tx: unknown) => Promise<T>): Promise<T>;
   };
@@ -46,7 +48,7 @@ interface Manager {
 
 export const mikroOrm: Adapter<SqlHandle> = {
   name: 'MikroORM',
-  open(client) {
+  open(client, openDriver) {
     const given = has(client) && 'em' in client ? client.em : client;
     if (!has<Manager>(given, 'transactional', 'getUnitOfWork')) return undefined;
     const em = given.getContext(false);
@@ -75,6 +77,12 @@ export const mikroOrm: Adapter<SqlHandle> = {
             flush: () => fork.flush(),
           });
         }, options);
+      },
+      async spare(use) {
+        const connection = em.getConnection('write');
+        if (connection.getKnex !== undefined) return spareOfKnex(connection.getKnex())(use);
+        const pool = await connection.getNativeClient?.();
+        return (openDriver(pool?.promise?.() ?? pool) as SqlHandle | undefined)?.spare?.(use);
       },
       outside: (text) => statements(em, undefined).change(text),
     };

@@ -1,6 +1,7 @@
 import { type Adapter, has, overlay, unsupported } from './adapter.ts';
 import {
   inTurn,
+  type Lend,
   type Row,
   type SqlHandle,
   type SqlStatements,
@@ -33,9 +34,16 @@ export type Mysql2 = MysqlPool | MysqlConnection;
 
 export type Mysql2Transaction<D> = D extends MysqlPool ? Awaited<ReturnType<D['getConnection']>> : D;
 
+/** A pool or connection with callbacks. */
+interface Core {
+  readonly config?: { readonly stream?: unknown; readonly connectionConfig?: { readonly stream?: unknown } };
+  promise(): MysqlClient & { end(): Promise<unknown> };
+  on(event: 'error', listener: () => void): unknown;
+}
+
 interface Connection extends MysqlClient {
   /** The connection with callbacks. */
-  readonly connection?: { readonly config?: object; readonly _pool?: { promise(): MysqlClient } | null };
+  readonly connection?: Core & { readonly _pool?: Core | null };
   on?(event: 'error', listener: (error: Error) => void): unknown;
   off?(event: 'error', listener: (error: Error) => void): unknown;
 }
@@ -67,14 +75,15 @@ export function mysqlPool(pool: MysqlPool): SqlHandle {
     const connection = await pool.getConnection();
     return connection.query(text, values).finally(() => connection.release());
   };
-  const settings = (pool as { pool?: { config?: { connectionConfig?: object } } }).pool?.config
-    ?.connectionConfig;
+  const { pool: core } = pool as { pool?: Core };
+  const settings = core?.config?.connectionConfig;
   return {
     dialect: 'mysql',
     owner: pool,
     inTransaction: false,
     ...statements({ query }),
     ...(settings ? { source: () => ({ settings }) } : {}),
+    spare: spareLike(core),
     async transaction(body, guard) {
       const connection = await pool.getConnection();
       let isBroken = false;
@@ -96,12 +105,32 @@ export function mysqlConnection(client: Connection): SqlHandle {
     isSingle: true,
     ...statements(client),
     ...(settings ? { source: () => ({ settings }) } : {}),
+    spare: spareLike(pool ?? client.connection),
     transaction: (body, guard) => inTurn(client, isOpen, () => transact(client, body, guard, ignore)),
     ...(pool ? { outside: (text) => pool.promise().query(text) } : {}),
   };
 }
 
 function ignore(): void {}
+
+/** Makes another pool or connection of the same class and settings. A `stream` that is no function serves only one connection. */
+function spareLike(core: Core | undefined): Lend | undefined {
+  const config = core?.config;
+  if (config === undefined || typeof ((config.connectionConfig ?? config).stream || ignore) !== 'function')
+    return undefined;
+  return async (use) => {
+    const other: Core = Reflect.construct((core as Core).constructor, [{ config }]);
+    other.on('error', ignore);
+    const client = other.promise();
+    try {
+      // This opens the connection, so that `use` decides as late as possible what to send.
+      await client.query('DO 0');
+      return await use((text) => client.query(text));
+    } finally {
+      client.end().catch(ignore);
+    }
+  };
+}
 
 /** What the server's answer says about the connection. Answers with rows say nothing. */
 function isInTransaction(answer: unknown): boolean | undefined {

@@ -2,7 +2,9 @@ import { type Adapter, has, overlay, unsupported } from './adapter.ts';
 import {
   type ConnectionSource,
   inTurn,
+  type Lend,
   numbered,
+  SPARE_LIMIT_MS,
   type SqlHandle,
   type SqlStatements,
   type SqlTransaction,
@@ -45,9 +47,22 @@ export type Pg = PostgresPool | PostgresConnection;
 interface Pool extends PostgresPool, Pick<PostgresConnection, 'query'> {
   readonly options: { readonly password?: unknown };
   readonly totalCount: number;
-  readonly Client: unknown;
+  readonly Client: ClientClass;
   listeners(event: string): ((this: unknown, client: object) => void)[];
   off(event: 'error', listener: () => void): unknown;
+}
+
+type ClientClass = new (
+  settings: object,
+) => PostgresConnection & { connect(): Promise<unknown>; end(): Promise<unknown> };
+
+interface Client extends PostgresConnection {
+  readonly connectionParameters?: {
+    readonly host?: string;
+    readonly port?: number;
+    readonly password?: unknown;
+  };
+  readonly connection?: { readonly stream?: { readonly remotePort?: number } };
 }
 
 /** Each transaction asks for the handle of its pool again. */
@@ -59,13 +74,15 @@ export const pg: Adapter<SqlHandle> = {
   open(client) {
     // Other objects with `query` may run each statement on another connection, so a client must show that it is of `pg`.
     if (!has(client, 'query', 'connect')) return undefined;
-    if (has<PostgresConnection>(client, 'getTypeParser')) return pgConnection(client);
+    if (has<Client>(client, 'getTypeParser'))
+      return { ...pgConnection(client), spare: spareOfClient(client) };
     if (!('totalCount' in client)) return undefined;
     const pool = client as Pool;
     const handle = handles.get(pool) ?? {
       ...pgPool(pool),
       ...statements(pool),
       source: () => sourceOf(pool),
+      spare: (use) => spare(pool.Client, pool.options)(use),
     };
     handles.set(pool, handle);
     return handle;
@@ -185,6 +202,28 @@ function guarded(client: PostgresConnection, guard: StatementGuard): PostgresCon
   };
   // The pool would lend the connection to others, with the transaction still open.
   return overlay(client, { query, release: () => guard.check('ROLLBACK') });
+}
+
+/** A client does not show its option `stream`. Without that tunnel, its login could go to another server. */
+function spareOfClient(client: Client): Lend | undefined {
+  const { connectionParameters: settings, connection } = client;
+  const isDirect = settings?.host?.startsWith('/') || settings?.port === connection?.stream?.remotePort;
+  return settings && isDirect ? spare(client.constructor as ClientClass, settings) : undefined;
+}
+
+function spare(Client: ClientClass, settings: { readonly password?: unknown }): Lend {
+  return async (use) => {
+    const limits = { connectionTimeoutMillis: SPARE_LIMIT_MS, query_timeout: SPARE_LIMIT_MS };
+    const client = new Client({ ...settings, password: settings.password, ...limits });
+    survive(client);
+    try {
+      await client.connect();
+      // Only the role that has logged in may signal its other connections.
+      return await use((text) => client.query(`SET LOCAL ROLE NONE; ${text}`));
+    } finally {
+      client.end().catch(ignore);
+    }
+  };
 }
 
 function sourceOf(pool: Pool): ConnectionSource {

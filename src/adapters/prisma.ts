@@ -3,6 +3,7 @@ import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,
   INSTALL_GUARD,
+  type Lend,
   numbered,
   otherDialect,
   type Row,
@@ -41,13 +42,23 @@ interface Extensions {
   readonly previous?: Extensions;
 }
 
+interface DriverAdapter {
+  readonly adapterName?: string;
+  readonly externalPool?: unknown;
+  readonly config?: object;
+  connect(): Promise<{ executeRaw(query: object): Promise<unknown>; dispose(): Promise<unknown> }>;
+}
+
+/** Each `connect` of these makes a pool of its own. Others may share one connection, which `dispose` would close. */
+const MAKE_POOLS = /^@prisma\/adapter-(pg|mariadb)$/;
+
 interface Client {
   readonly _activeProvider: string;
   readonly _clientVersion?: string;
   readonly _extensions?: { readonly head?: Extensions };
   readonly _originalClient: Client;
   readonly _engineConfig: {
-    readonly adapter?: { readonly externalPool?: unknown; readonly config?: object };
+    readonly adapter?: DriverAdapter;
   };
   $queryRawUnsafe(text: string, ...values: unknown[]): Promise<Row[]>;
   $executeRawUnsafe(text: string, ...values: unknown[]): Promise<number>;
@@ -91,8 +102,13 @@ export const prisma: Adapter<SqlHandle> = {
           `security do, its queries run outside the fenced transaction. Use lease.transaction, which notices that. ${INSTALL_GUARD}`,
       );
     }
+    const { adapter } = client._engineConfig;
+    const external = adapter?.externalPool
+      ? (openDriver(adapter.externalPool) as SqlHandle | undefined)
+      : undefined;
     return {
       dialect,
+      spare: adapter?.externalPool ? external?.spare : spareOf(adapter),
       owner: client._engineConfig,
       inTransaction,
       ...statements(client, dialect),
@@ -116,14 +132,25 @@ export const prisma: Adapter<SqlHandle> = {
           return unsupported(
             'On MySQL, Prisma does not show its settings. Pass the address of its database.',
           );
-        const { externalPool, config } = client._engineConfig.adapter ?? {};
-        const pool = openDriver(externalPool) as SqlHandle | undefined;
-        if (pool?.source !== undefined) return pool.source();
+        if (external?.source !== undefined) return external.source();
+        const config = adapter?.config;
         return config ? { settings: config } : unsupported('This PrismaClient has no driver adapter for pg.');
       },
     };
   },
 };
+
+function spareOf(adapter: DriverAdapter | undefined): Lend | undefined {
+  if (adapter === undefined || !MAKE_POOLS.test(String(adapter.adapterName))) return undefined;
+  return async (use) => {
+    const pool = await adapter.connect();
+    const run = (sql: string) => pool.executeRaw({ sql, args: [], argTypes: [] });
+    // The first statement opens the connection, so that `use` decides as late as possible what to send.
+    return run('SELECT 1')
+      .then(() => use(run))
+      .finally(() => pool.dispose());
+  };
+}
 
 /** Whether an extension of the user sees queries. Inside Pawl's own extension, it is watched already. */
 function hasQueryExtension(last: Extensions | undefined): boolean {

@@ -3,6 +3,7 @@ import { type Adapter, has, unsupported } from './adapter.ts';
 import {
   dialectNamed,
   INSTALL_GUARD,
+  type Lend,
   otherDialect,
   type Row,
   type SqlHandle,
@@ -47,6 +48,18 @@ interface Options {
 
 interface Database {
   readonly options: { readonly storage?: string };
+  readonly dialect: {
+    readonly Query: new (
+      connection: unknown,
+      db: Database,
+      options: object,
+    ) => { run(sql: string): Promise<unknown> };
+  };
+  readonly connectionManager: {
+    readonly config: { readonly replication?: { readonly write?: object } };
+    _connect(config: object): Promise<unknown>;
+    _disconnect(connection: unknown): Promise<unknown>;
+  };
   getDialect(): string;
   query(text: string, options: object): Promise<unknown>;
   transaction<T>(options: object, body: (transaction: Transaction) => Promise<T>): Promise<T>;
@@ -85,10 +98,21 @@ export const sequelize: Adapter<SqlHandle> = {
         const options = dialect === 'postgres' ? { isolationLevel: 'READ COMMITTED' } : {};
         return db.transaction(options, (tx) => guarded(db, tx, guard, body));
       },
+      spare: spareOf(db),
       outside: (text) => statements(db, null).change(text),
     };
   },
 };
+
+function spareOf(db: Database): Lend {
+  return async (use) => {
+    const { connectionManager: manager, dialect } = db;
+    const connection = await manager._connect(manager.config.replication?.write ?? manager.config);
+    const run = (text: string) =>
+      new dialect.Query(connection, db, { type: 'RAW', logging: false }).run(text);
+    return use(run).finally(() => manager._disconnect(connection));
+  };
+}
 
 function classOf(db: object): Class {
   return db.constructor as Class;

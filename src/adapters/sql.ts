@@ -77,6 +77,12 @@ export const UNGUARDED: StatementGuard = {
 /** Runs a statement on another connection than that of a transaction. */
 export type RunOutside = (text: string) => Promise<unknown>;
 
+/** How long a spare connection may take to open, or to answer, in ms. */
+export const SPARE_LIMIT_MS = 5000;
+
+/** Lends a connection to `use`. */
+export type Lend = (use: (run: RunOutside) => Promise<unknown>) => Promise<unknown>;
+
 /** A user's client of an SQL database, whatever its library. */
 export interface SqlHandle<Tx = unknown> extends SqlStatements {
   readonly dialect: SqlDialect;
@@ -90,6 +96,8 @@ export interface SqlHandle<Tx = unknown> extends SqlStatements {
   transaction<T>(body: (tx: Tx, inside: SqlTransaction) => Promise<T>, guard: StatementGuard): Promise<T>;
   /** For a transaction: runs a statement on another connection. The fence creates its tables with it. */
   readonly outside?: RunOutside;
+  /** Opens a connection beside those of the client, which may all be in use, and closes it again. */
+  readonly spare?: Lend | undefined;
   /** For a transaction: why `lease.fence` cannot protect it, and what to do instead. */
   readonly unfenceable?: string | undefined;
   /** Why `transaction` cannot work, and what to do instead. */

@@ -85,6 +85,7 @@ export const typeorm: Adapter<SqlHandle> = {
           return body(tx, { ...statements(runner), sendPast, hasHooks: true });
         });
       },
+      spare: pool?.spare,
       outside: (text) => statements(undefined).change(text),
       ...(pool?.source === undefined ? {} : { source: pool.source }),
     };

@@ -1,3 +1,4 @@
+import type { RunOutside } from '../adapters/sql.ts';
 import type { Engine } from '../engines/engine.ts';
 import { forEitherNames } from '../engines/legacy/writes.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
@@ -37,5 +38,6 @@ export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () 
   const { maxWaiters } = options;
   if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
   const node = new LockNode(forEitherNames(engine), { ...options, isPrivate: true });
-  return new Pawl(node, options, closeStore, engine.runInPostgres?.bind(engine));
+  const { runInMysql } = engine as { readonly runInMysql?: RunOutside };
+  return new Pawl(node, options, closeStore, engine.runInPostgres?.bind(engine), runInMysql?.bind(engine));
 }

@@ -112,6 +112,7 @@ export class Pawl implements AsyncDisposable {
     options: PawlOptions = {},
     closeStore?: () => Promise<void>,
     runInPostgres?: RunOutside,
+    runInMysql?: RunOutside,
   ) {
     const { clock = systemClock, tracer, meter } = options;
     checkTracer(tracer);
@@ -129,6 +130,7 @@ export class Pawl implements AsyncDisposable {
       announcer,
       refusedWrites: this.#refusedWrites,
       runInPostgres,
+      runInMysql,
     });
     this.#flights = new Flights({
       clock,

@@ -9,6 +9,7 @@ import {
   type StaleTokenError,
   TokenJumpError,
 } from './errors.ts';
+import type { Spares } from './interruption.ts';
 import { checkKeys, verifySequencer } from './sequencer.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
 import { staleToken } from './stale-token.ts';
@@ -230,6 +231,8 @@ export interface Check {
   readonly bearer: Bearer;
   /** Aborts when the lease's `maxHoldMs` is over. Then the transaction must roll back, and throw the reason. */
   readonly signal?: AbortSignal | undefined;
+  /** With `signal`: from where to end a running statement. */
+  readonly spares?: Spares | undefined;
 }
 
 /** They must be sorted by resource. Otherwise two transactions could deadlock. */

@@ -23,6 +23,7 @@ export class Commit {
   /** Whether the library's COMMIT passes {@link byLibrary}. Then its other errors are those of hooks. */
   #isShown = false;
   #isLost = false;
+  #hasBegun = false;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(checks: Checks, steps: CommitSteps) {
@@ -33,6 +34,17 @@ export class Commit {
 
   get isAnswered(): boolean {
     return this.#state === 'answered';
+  }
+
+  /** Whether the `COMMIT` may be on its way. From then on, nothing may interrupt the connection. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
+  }
+
+  /** @throws the reason of the signal, if `maxHoldMs` is over */
+  begin(): void {
+    this.#checks[0].signal?.throwIfAborted();
+    this.#hasBegun = true;
   }
 
   allow(): void {
@@ -68,7 +80,7 @@ export class Commit {
           try {
             if (stopped !== undefined || this.#state === 'early')
               throw stopped ?? usedAfterEnd(this.#resource);
-            this.#checks[0].signal?.throwIfAborted();
+            this.begin();
             await this.#steps.beforeCommit?.(sendPast);
           } catch (error) {
             this.#failure = { error: failureBeforeCommit(this.#resource, error) };
@@ -107,6 +119,9 @@ function failureBeforeCommit(resource: string, error: unknown): unknown {
   return isConnectionError(error) ? new TransactionEndedError(resource, error) : error;
 }
 
+/** Error numbers of MySQL for a commit that was killed, timed out, or failed in replication. It may be stored all the same. */
+const CUT_SHORT = [1180, 1317, 1969, 3024];
+
 /** Only an answer of the database shows that a failed commit has not happened. */
 export function commitFailure(resource: string, error: unknown): unknown {
   const { code, errno } = databaseError(error);
@@ -115,6 +130,7 @@ export function commitFailure(resource: string, error: unknown): unknown {
   // From 45000 on, the numbers are those of the driver `mariadb`.
   const isAnswer = (errno > 0 && errno < 45000) || /^(\d|F0|HV|P[02W]|XX|SQLITE|ERR_SQLITE)/.test(code);
   // A proxy for MySQL passes on the numbers of its own client. The SQLSTATE means "statement completion unknown".
-  const isUnknown = (errno >= 2000 && errno < 3000 && !code.includes('SQLITE')) || code === '40003';
+  const isOpenEnded = (errno >= 2000 && errno < 3000) || CUT_SHORT.includes(errno);
+  const isUnknown = (isOpenEnded && !code.includes('SQLITE')) || code === '40003';
   return isAnswer && !isUnknown && !isConnectionError(error) ? error : new WriteUnknownError(resource, error);
 }

@@ -1,10 +1,18 @@
 import { databaseError, isConnectionError } from '../adapters/errors.ts';
-import { ConnectionBusy, type SqlHandle, type SqlTransaction, StatementRefused } from '../adapters/sql.ts';
+import {
+  ConnectionBusy,
+  type Lend,
+  type SqlHandle,
+  type SqlTransaction,
+  StatementRefused,
+} from '../adapters/sql.ts';
+import type { Timer } from '../runtime/clock.ts';
 import type { Checks } from './bearer.ts';
 import { Commit, type CommitSteps } from './commit.ts';
 import { FenceError, FenceUsageError, TransactionEndedError } from './errors.ts';
 import { type FenceCall, fencedAbove, occupiedAbove } from './fence-calls.ts';
 import { afterCommit, withGuardRefusal } from './guard-refusal.ts';
+import { type Interruption, interrupt } from './interruption.ts';
 import { Guard, type GuardRules } from './statement-guard.ts';
 import { aroundWork, callerOf, nested, surroundings, within } from './surrounding.ts';
 
@@ -18,8 +26,8 @@ export interface Steps extends Omit<GuardRules, 'caller'>, CommitSteps {
   isOpen?(inside: SqlTransaction, call: FenceCall): Promise<boolean>;
   /** Where equal tokens share the fence: keeps the transaction from waiting long for the rows of that of `lease.fence`. */
   limitWaiting?(inside: SqlTransaction): Promise<unknown>;
-  /** Finds out how another connection can end a statement of this transaction. @returns a function that does so */
-  interruption?(inside: SqlTransaction): Promise<() => Promise<unknown>>;
+  /** Finds out how another connection can end a statement of this transaction. */
+  interruption?(inside: SqlTransaction): Promise<Interruption>;
   /** Checks the tokens. */
   check(inside: SqlTransaction): Promise<void>;
   /** Makes sure that the transaction is intact after the work. */
@@ -51,17 +59,19 @@ export async function sqlTransaction<T>(
   if (occupied !== undefined) throw nested(occupied);
   const guard = new Guard(resource, handle.dialect, { ...steps, caller: () => callerOf(checks) });
   const commit = new Commit(checks, steps);
+  let interruption: Interruption | undefined;
+  let interrupting: Timer | undefined;
+  const onAbort = () => {
+    if (interruption !== undefined && !commit.hasBegun)
+      interrupting = interrupt(interruption, waysTo(handle, checks, interruption));
+  };
 
   const body = async (tx: unknown, given: SqlTransaction): Promise<Awaited<T>> => {
     const inside = guard.unguarded(given);
-    let interrupt = () => {};
     try {
       await refuseNested(handle, steps, inside, checks, shared);
-      if (signal !== undefined && !handle.isSingle && steps.interruption !== undefined) {
-        const run = await steps.interruption(inside);
-        interrupt = () => void run().catch(() => {});
-        signal.addEventListener('abort', interrupt);
-      }
+      if (signal !== undefined && (!handle.isSingle || handle.spare !== undefined))
+        interruption = await steps.interruption?.(inside);
       signal?.throwIfAborted();
       await steps.check(inside);
       const result = await within(handle, checks, () =>
@@ -71,7 +81,10 @@ export async function sqlTransaction<T>(
           return { value };
         }),
       );
-      signal?.throwIfAborted();
+      // Behind the `COMMIT`, such a statement could not be interrupted. If this fails, `finish` says why.
+      if (interruption !== undefined && guard.mayBeBusy) await inside.rows('SELECT 1').catch(() => {});
+      if (given.sendPast === undefined) commit.begin();
+      else signal?.throwIfAborted();
       await steps.finish(inside, commit);
       commit.allow();
       return result.value;
@@ -84,7 +97,6 @@ export async function sqlTransaction<T>(
       await steps.abandon?.(inside).catch(() => {});
       throw failure;
     } finally {
-      signal?.removeEventListener('abort', interrupt);
       if (given.sendPast !== undefined)
         guard.awaitEnd(commit.byLibrary(given.sendPast, given.hasHooks === true));
     }
@@ -93,6 +105,7 @@ export async function sqlTransaction<T>(
   // A library may replace the error of the body with that of its rollback, or give up before the body has ended.
   let running: Promise<Awaited<T>> | undefined;
   let failure: { readonly error: unknown } | undefined;
+  signal?.addEventListener('abort', onAbort);
   try {
     await steps.prepare?.();
     await aroundWork(handle, checks, () =>
@@ -104,12 +117,20 @@ export async function sqlTransaction<T>(
   } catch (error) {
     if (error instanceof ConnectionBusy) throw alreadyOpen(resource);
     failure = commit.failureFor(error);
+  } finally {
+    signal?.removeEventListener('abort', onAbort);
+    interrupting?.cancel();
   }
   guard.release(failure?.error);
   if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
   const result = await running;
   if (failure === undefined) return result;
   throw commit.isAnswered ? afterCommit(failure.error) : withGuardRefusal(failure.error, checks);
+}
+
+function waysTo(handle: SqlHandle, [{ spares }]: Checks, { onPool }: Interruption): Lend[] {
+  const ways = [handle.spare, handle.isSingle ? undefined : onPool, ...(spares?.sql(handle) ?? [])];
+  return ways.filter((way) => way !== undefined);
 }
 
 /**

@@ -40,6 +40,7 @@ export class Guard implements StatementGuard {
   /** The statement that the fence itself is sending. */
   #own: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
+  #unanswered = 0;
   /** Why the work may send nothing more. */
   #stopped: FenceUsageError | undefined;
 
@@ -61,6 +62,11 @@ export class Guard implements StatementGuard {
       this.#phase = 'over';
       await this.#last;
     }
+  }
+
+  /** In Postgres: whether a statement that the work has not awaited may still be running. */
+  get mayBeBusy(): boolean {
+    return this.#dialect === 'postgres' && this.#unanswered > 0;
   }
 
   /** From now on, the library ends the transaction. */
@@ -97,6 +103,11 @@ export class Guard implements StatementGuard {
   }
 
   check(text: string): void {
+    this.#check(text);
+    this.#unanswered += 1;
+  }
+
+  #check(text: string): void {
     if (this.#phase === 'checking' || text === this.#own || this.#isEnd(text)) return;
     const isHook = this.#ending?.hasHooks === true && this.#rules.caller() === 'library';
     if (this.#phase !== 'working' && !isHook) throw this.#givenUp ?? usedAfterEnd(this.#resource);
@@ -109,7 +120,11 @@ export class Guard implements StatementGuard {
     if (this.#ending !== undefined && this.#isEnd(text)) return this.#end(this.#ending, text, send);
     if (this.#dialect === 'postgres' || this.#phase === 'checking' || this.#phase === 'over') {
       this.check(text);
-      return send();
+      try {
+        return await send();
+      } finally {
+        this.#unanswered -= 1;
+      }
     }
     const sent = this.#last.then(() => this.#sendInTurn(text, send));
     this.#last = sent.catch(() => {});
@@ -165,7 +180,7 @@ export class Guard implements StatementGuard {
   }
 
   async #sendInTurn<T>(text: string, send: () => PromiseLike<T>): Promise<T> {
-    this.check(text);
+    this.#check(text);
     try {
       if (
         this.#rules.beforeUnusual !== undefined &&

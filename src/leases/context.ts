@@ -12,4 +12,6 @@ export interface ClientContext {
   readonly refusedWrites: RefusedWrites;
   /** Runs a statement in the store, if that is a Postgres database. */
   readonly runInPostgres?: RunOutside | undefined;
+  /** The same for MySQL. */
+  readonly runInMysql?: RunOutside | undefined;
 }

@@ -22,6 +22,7 @@ import { untilCutOff } from './cut-off-work.ts';
 import { handOver } from './handover.ts';
 import type { LeaseState, LockRequest } from './request.ts';
 import { firstOf, type Grants } from './request-state.ts';
+import { withSpares } from './spare-connections.ts';
 
 /** Reads what users do not see of a lease. Only the class itself can, so it sets this function. */
 let insideOf: (held: Held) => { request: LockRequest; fenced: boolean; checks: () => Checks };
@@ -282,7 +283,7 @@ export class Lease extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const checks = this.checksForWrite();
+    const checks = withSpares(this.checksForWrite(), db, this.request.context);
     const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
     return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }
@@ -360,7 +361,7 @@ export class LeaseSet extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const checks = this.checksForWrite();
+    const checks = withSpares(this.checksForWrite(), db, this.request.context);
     const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
     return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
   }

@@ -288,6 +288,21 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await total()).toBe(10);
   }, 30_000);
 
+  it('L1: maxHoldMs frees the data although the hanging operation has the only connection', async () => {
+    await using pawl = await connect(memoryEngine());
+    const narrow = new MongoClient(set.address, { maxPoolSize: 1 });
+    onTestFinished(() => narrow.close());
+    const own = narrow.db().collection('invoice');
+    const lease = await pawl.acquire('a', { maxHoldMs: 2500 });
+    const held = lease.transaction(narrow, async (session) => {
+      await own.updateOne({ _id: 42 }, { $inc: { total: 1 } }, { session });
+      await own.findOne({ $where: 'sleep(55000) || true' }, { session });
+    });
+    await expect(held).rejects.toThrow('maxHoldMs');
+    await own.updateOne({ _id: 42 }, { $inc: { total: 10 } });
+    expect(await total()).toBe(10);
+  }, 30_000);
+
   it('a holder with the same token waits, and ends nothing', async () => {
     const resume = await stopped((work) => fence.transaction(client, 'a', 1n, work));
     const second = fence.transaction(client, 'a', 1n, add(10));

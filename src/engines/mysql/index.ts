@@ -99,6 +99,11 @@ class MysqlEngine implements Engine {
     await this.#inboxes.delete(old).catch(leaveToThePoll);
   }
 
+  /** Runs a statement of a fence, which may be in the same server. */
+  runInMysql(text: string): Promise<unknown> {
+    return this.#database.run([text]);
+  }
+
   async read({ keys, ranges }: ReadQuery): Promise<ReadResult> {
     const bounds = ranges.map(({ prefix, limit }) => boundsOf(prefix, limit));
     const [entries = [], ...found] = await readEntries(this.#database, keys, bounds);

@@ -209,9 +209,9 @@ export class TransactionFence {
     });
   }
 
-  claimOf({ resource, bearer, signal }: Check): ResourceClaim {
+  claimOf({ resource, bearer, signal, spares }: Check): ResourceClaim {
     checkResource(resource);
-    return { resource, claim: claimOf(resource, bearer, this.#rules), signal };
+    return { resource, claim: claimOf(resource, bearer, this.#rules), signal, spares };
   }
 
   /** Runs statements of the fence itself, and names a right that they lack. */

@@ -7,10 +7,11 @@ import {
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
 import { dropOldest } from '../../collections/caches.ts';
-import { systemClock } from '../../runtime/clock.ts';
+import { systemClock, within } from '../../runtime/clock.ts';
 import type { Token } from '../../tokens/token.ts';
 import type { Claim } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
+import type { Spares } from '../interruption.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { nested, surroundings } from '../surrounding.ts';
 import { Eviction } from './eviction.ts';
@@ -29,6 +30,7 @@ export interface ResourceClaim {
   readonly resource: string;
   readonly claim: Claim;
   readonly signal?: AbortSignal | undefined;
+  readonly spares?: Spares | undefined;
 }
 
 /**
@@ -116,8 +118,13 @@ export class Store {
   }
 
   /** Ends the transaction of a session, also while one of its operations is running. Never rejects. */
-  interrupt(session: MongoSession): Promise<void> {
-    return this.#eviction.end({ sessions: [session.id], transactions: [transactionOf(session)] });
+  async interrupt(session: MongoSession, spares: Spares | undefined): Promise<void> {
+    const open = { sessions: [session.id], transactions: [transactionOf(session)] };
+    const onPool = this.#eviction.end(open);
+    if ((await within(systemClock, PATIENCE_MS, onPool)) === undefined)
+      await spares?.mongodb(this.client, (own) => new Eviction(own).end(open)).catch(() => {});
+    // The driver lends the session to others next.
+    await onPool;
   }
 
   async #raiseBriefly(each: ResourceClaim, session?: MongoSession): Promise<void> {

@@ -13,7 +13,7 @@ export async function runTransaction<T>(
   claims: readonly [ResourceClaim, ...ResourceClaim[]],
   work: (session: MongoSession) => T,
 ): Promise<Awaited<T>> {
-  const [{ resource, signal }] = claims;
+  const [{ resource, signal, spares }] = claims;
   const checks = claims.map((each) => ({ resource: each.resource, bearer: each.claim }));
   const session = await begin(stores, claims);
   const lent = revocable(session, (why) => {
@@ -39,7 +39,7 @@ export async function runTransaction<T>(
     return result;
   } catch (error) {
     // An abort would wait for an operation that is still running.
-    if (signal?.aborted && !isCommitting) await stores[0].interrupt(session);
+    if (signal?.aborted && !isCommitting) await stores[0].interrupt(session, spares);
     const failure = failureOf(error);
     if (failure === 'aborted' || (failure === 'killed' && !isCommitting)) {
       throw (await staleAmong(stores, claims)) ?? new TransactionEndedError(resource, error);

@@ -1,8 +1,13 @@
 import { databaseError } from '../../adapters/errors.ts';
-import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
-import { systemClock } from '../../runtime/clock.ts';
+import {
+  SPARE_LIMIT_MS,
+  type SqlHandle,
+  type SqlStatements,
+  type SqlTransaction,
+} from '../../adapters/sql.ts';
+import { systemClock, within } from '../../runtime/clock.ts';
 import { ownWrite } from '../own-write.ts';
-import { firstText, firstToken } from '../sql.ts';
+import { firstText } from '../sql.ts';
 import type { Steps } from '../sql-transaction.ts';
 import { endedEarly } from '../statement-guard.ts';
 import { NO_SUCH_SAVEPOINT } from './client.ts';
@@ -17,6 +22,8 @@ const SAVEPOINT = 'SAVEPOINT pawl_fence';
  */
 const OWN_LIMIT = 'CAST(COALESCE(@pawl_wait_timeout, @@wait_timeout) AS UNSIGNED)';
 const RESET = `SET wait_timeout = ${OWN_LIMIT}, @pawl_wait_timeout = NULL, @pawl_transaction = NULL`;
+/** Tells servers apart, because each numbers its own connections. Only MySQL reads the comment. */
+const SERVER = "CRC32(CONCAT_WS(' ', @@hostname, @@port, @@server_id /*!80000 , @@server_uuid */))";
 /** After this time, the server may have ended the idle transaction. It is half of the shortest limit. */
 const SURELY_ALIVE_MS = 500;
 
@@ -41,16 +48,29 @@ export function stepsAround(
   let mark: (() => Promise<void>) | undefined;
   let isMarked = false;
   let isRunning = true;
-  let killing: Promise<unknown> | undefined;
+  const kills: Promise<unknown>[] = [];
+  /** The library gives back the connection after this, so no `KILL` may come later. */
+  const reset = async (send: (text: string) => PromiseLike<unknown>) => {
+    isRunning = false;
+    if (kills.length > 0) {
+      await within(systemClock, SPARE_LIMIT_MS, Promise.allSettled(kills));
+      // A `KILL QUERY` may have hit the rollback, or may still hit the next statement.
+      for (const text of ['DO 0', 'ROLLBACK']) await Promise.resolve(send(text)).catch(() => {});
+    }
+    return send(RESET);
+  };
   return {
     async interruption(inside) {
-      const id = firstToken(resource, await inside.rows('SELECT CAST(CONNECTION_ID() AS CHAR) AS id'));
-      // By the time that the pool has a free connection, the transaction's own may serve somebody else.
-      return () =>
-        ownWrite(resource, handle, async (other) => {
-          killing = isRunning ? other.change(`KILL QUERY ${id}`) : undefined;
-          await killing;
-        });
+      const rows = await inside.rows(`SELECT CONCAT(CONNECTION_ID(), ' ', ${SERVER}) AS id`);
+      const [, id = 0, server = 0] = /^(\d+) (\d+)$/.exec(firstText(resource, rows) ?? '') ?? [];
+      return {
+        async send(run, isFinal) {
+          if (isRunning)
+            kills.push(run(`KILL ${isFinal ? 'CONNECTION' : 'QUERY'} IF(${SERVER} = ${server}, ${id}, 0)`));
+          await kills.at(-1);
+        },
+        onPool: (use) => ownWrite(resource, handle, (other) => use((text) => other.change(text))),
+      };
     },
     async check(inside) {
       const limit = `CAST(LEAST(${OWN_LIMIT}, ${Math.ceil(idleMs / 1000)}) AS UNSIGNED)`;
@@ -72,7 +92,6 @@ export function stepsAround(
     },
     beforeUnusual: async () => mark?.(),
     async finish(inside, commit) {
-      isRunning = false;
       // Either statement shows whether the connection has ended before the commit.
       if (isMarked) await release(resource, inside);
       else if (!inside.isWatched || systemClock.sinceBootMs() - startMs > SURELY_ALIVE_MS) {
@@ -85,11 +104,10 @@ export function stepsAround(
       await inside.change(RESET).catch(() => {});
     },
     async abandon(inside) {
-      isRunning = false;
-      await killing?.catch(() => {});
-      if (inside.sendPast === undefined) await inside.change('ROLLBACK').finally(() => inside.change(RESET));
+      if (inside.sendPast === undefined)
+        await inside.change('ROLLBACK').finally(() => reset((text) => inside.change(text)));
     },
-    afterEnd: (send) => send(RESET),
+    afterEnd: reset,
   };
 }
 

@@ -7,6 +7,7 @@ import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { answers, type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
+import type { Interruption } from '../interruption.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { firstText, outsideTransaction, rowsAfter, unconfirmed } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
@@ -296,15 +297,18 @@ async function interruption(
   resource: string,
   handle: SqlHandle,
   inside: SqlStatements,
-): Promise<() => Promise<unknown>> {
+): Promise<Interruption> {
   const identity = (pid: string, start: string) => `md5(concat(${pid}, ' ', extract(epoch FROM ${start})))`;
   const own = firstText(
     resource,
     await inside.rows(`SELECT ${identity('pg_backend_pid()', 'now()')} AS state`),
   );
-  return () =>
-    handle.rows(`SELECT concat(pg_cancel_backend(pid)) AS state FROM pg_stat_activity
-      WHERE ${identity('pid', 'xact_start')} = ${textValue(own ?? '')} AND state = 'active' AND query NOT ILIKE 'rollback%'`);
+  return {
+    send: (run, isFinal) =>
+      run(`SELECT concat(pg_${isFinal ? 'terminate' : 'cancel'}_backend(pid)) AS state FROM pg_stat_activity
+        WHERE ${identity('pid', 'xact_start')} = ${textValue(own ?? '')} AND query NOT ILIKE 'rollback'`),
+    onPool: (use) => use((text) => handle.rows(text)),
+  };
 }
 
 async function finish(resource: string, inside: SqlTransaction, commit: Commit): Promise<void> {

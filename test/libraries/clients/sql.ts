@@ -7,6 +7,7 @@ export const writing = (total: number) => `UPDATE invoice SET total = ${total} W
 export function statements(db, run) {
   return {
     db,
+    run,
     write: (tx, total) => run(tx, writing(total)),
     writeUnfenced: (total) => run(db, writing(total)),
     fail: (tx) => run(tx, FAIL),

@@ -1,0 +1,118 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createConnection } from 'mysql2/promise';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { connect } from '../../src/index.ts';
+import { CELLS } from './cells.ts';
+import { mysql2, pgPool } from './clients/drivers.ts';
+import { statements, writing } from './clients/sql.ts';
+import { mariadb, newMysql } from './databases/mysql.ts';
+import { postgres } from './databases/postgres.ts';
+
+/** More than the default size of each library's pool. */
+const CROWD = 12;
+const HOLD_MS = 3000;
+
+const oneConnection = {
+  library: 'mysql2, one connection',
+  async connect({ url }) {
+    const db = (await createConnection(url)).on('error', () => {});
+    return { ...statements(db, (tx, text) => tx.query(text)), close: () => db.destroy() };
+  },
+};
+
+describe.each([
+  ['Postgres', postgres, pgPool],
+  ['MySQL', newMysql(), mysql2],
+  ['MariaDB', mariadb, mysql2],
+])('maxHoldMs on %s', { timeout: 120_000 }, (name, deployment, openDriver) => {
+  if (!deployment.have()) return it.skip('needs the server');
+  beforeAll(() => deployment.start(), 600_000);
+  afterAll(() => deployment.stop());
+
+  /** The invoice 2 stays locked, so a statement on it hangs. */
+  async function blocked(open, { locksInDatabase = false } = {}) {
+    const database = await (await deployment.reserve())();
+    const address = await database.address();
+    const [client, other] = [await open(address), await openDriver(address)];
+    const pawl = await connect(locksInDatabase ? address.url : memoryEngine());
+    await pawl.transaction('first use', client.db, () => {});
+    await other.db.query('INSERT INTO invoice VALUES (2, 0)');
+    const [locked, unblock] = [Promise.withResolvers(), Promise.withResolvers()];
+    const blocker = other.transaction(async (tx) => {
+      locked.resolve(await tx.query('UPDATE invoice SET total = 1 WHERE id = 2'));
+      await unblock.promise;
+    });
+    await locked.promise;
+    return {
+      client,
+      pawl,
+      /** Runs the work, and then that of the next holder, whose pool is another one. */
+      async cutOff(work) {
+        const lease = await pawl.acquire('invoice', { maxHoldMs: HOLD_MS });
+        const call = lease.transaction(client.db, work, { maxIdleMs: 600_000 }).catch((error) => error);
+        const next = pawl.transaction('invoice', other.db, (tx) =>
+          tx.query('UPDATE invoice SET total = total + 1 WHERE id = 1'),
+        );
+        expect(
+          await Promise.race([next.then(() => 'written'), sleep(30_000, 'blocked', { ref: false })]),
+        ).toBe('written');
+        unblock.resolve();
+        expect(await call).toMatchObject({ message: expect.stringContaining('maxHoldMs') });
+        expect(await database.value()).toBe(1);
+      },
+      async [Symbol.asyncDispose]() {
+        unblock.resolve();
+        await blocker;
+        await Promise.all([pawl.close(), client.close(), other.close()]);
+        await database.stop();
+      },
+    };
+  }
+
+  const BLOCKED = 'UPDATE invoice SET total = 2 WHERE id = 2';
+  const cells = CELLS.filter(
+    ({ database, library, isInBun }) => database === name && !isInBun && library !== 'your own adapter',
+  );
+
+  it.concurrent.each(name === 'Postgres' ? cells : [...cells, oneConnection])(
+    'L1: the next holder writes although a statement hangs and the pool is full: $library',
+    async ({ library, connect: open }) => {
+      // Kysely hides its pool, so only the connections of the store are left.
+      await using scene = await blocked(open, { locksInDatabase: library.startsWith('Kysely') });
+      const { client } = scene;
+      const crowd = [];
+      await scene.cutOff(async (tx) => {
+        await client.write(tx, 100);
+        // These wait for the row of the work.
+        if (!library.includes('one '))
+          for (let i = 0; i < CROWD; i += 1)
+            crowd.push(
+              Promise.resolve(client.run(client.db, 'UPDATE invoice SET total = total WHERE id = 1')).catch(
+                () => {},
+              ),
+            );
+        await client.run(tx, BLOCKED);
+      });
+      await Promise.all(crowd);
+    },
+  );
+
+  const leftBehind = {
+    'a statement that it has not awaited': (tx) => void tx.query(BLOCKED).catch(() => {}),
+    'statements that the fence does not see': (tx) => {
+      for (let i = 0; i < 50; i += 1) (tx.connection?.query ? tx.connection : tx).query(BLOCKED, () => {});
+      return new Promise(() => {});
+    },
+  };
+  it.concurrent.each(Object.keys(leftBehind))(
+    'L1: the next holder writes although the work leaves %s',
+    async (what) => {
+      await using scene = await blocked(openDriver);
+      await scene.cutOff(async (tx) => {
+        await tx.query(writing(100));
+        await leftBehind[what](tx);
+      });
+    },
+  );
+});
