@@ -29,6 +29,8 @@ const TAKES_ANY_COMMAND = /^(call|callBuffer|send|send_command|sendCommand|addCo
 export interface Spelled {
   readonly name: string;
   readonly args: readonly unknown[];
+  /** The user has called a script that may write, which is sent in its read-only form. */
+  readonly isScript?: boolean;
 }
 
 export type MethodCall =
@@ -49,6 +51,10 @@ export function methodCall(method: string, args: readonly unknown[]): MethodCall
     return { kind: 'beginBatch', commands };
   }
   return { kind: 'commands', commands: spelled(method, args) };
+}
+
+export function takesAnyCommand(method: string): boolean {
+  return TAKES_ANY_COMMAND.test(method);
 }
 
 function spelled(method: string, args: readonly unknown[]): Spelled[] {

@@ -1,5 +1,5 @@
 import { Redis } from 'ioredis';
-import { createClient } from 'redis';
+import { createClient, defineScript } from 'redis';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
@@ -74,12 +74,74 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
     return client;
   };
 
+  const [READS, WRITES] = ["return redis.call('GET', KEYS[1])", "return redis.call('SET', KEYS[1], 1)"];
+  const withScripts = {
+    async ioredis() {
+      const client = await ioredis();
+      client.defineCommand('reads', { numberOfKeys: 1, lua: READS });
+      client.defineCommand('writes', { numberOfKeys: 1, lua: WRITES });
+      return client;
+    },
+    async nodeRedis() {
+      const script = (SCRIPT) =>
+        defineScript({ SCRIPT, NUMBER_OF_KEYS: 1, parseCommand: (parser, key) => parser.pushKey(key) });
+      const scripts = { reads: script(READS), writes: script(WRITES) };
+      const client = await createClient({
+        socket: { host: '127.0.0.1', port: redis.options.port },
+        scripts,
+      }).connect();
+      onTestFinished(() => client.destroy());
+      return client;
+    },
+  };
+
+  it.each([
+    [ioredis, (tx) => tx.eval(READS, 1, 'total')],
+    [ioredis, (tx) => tx.evalBuffer(READS, 1, 'total')],
+    [ioredis, async (tx) => tx.evalsha(await redis.script('LOAD', READS), 1, 'total')],
+    [ioredis, (tx) => tx.call('EVAL', READS, 1, 'total')],
+    [ioredis, async (tx) => (await tx.pipeline([['eval', READS, 1, 'total']]).exec())[0][1]],
+    [withScripts.ioredis, (tx) => tx.reads('total')],
+    [withScripts.ioredis, async (tx) => (await tx.multi().readsBuffer('total').exec())[0][1]],
+    [nodeRedis, (tx) => tx.eval(READS, { keys: ['total'] })],
+    [nodeRedis, (tx) => tx.sendCommand(['EVAL', READS, '1', 'total'])],
+    [
+      nodeRedis,
+      async (tx) =>
+        (
+          await tx
+            .multi()
+            .EVAL(READS, { keys: ['total'] })
+            .exec()
+        )[0],
+    ],
+    [withScripts.nodeRedis, (tx) => tx.reads('total')],
+  ])('U1: tx runs a script that only reads: %#', async (open, read) => {
+    await redis.set('total', 5);
+    await redis.script('FLUSH');
+    await lease.transaction(await open(), async (tx) => [['SET', 'copy', String(await read(tx))]]);
+    expect(await redis.get('copy')).toBe('5');
+  });
+
   it.each([
     [ioredis, (tx) => tx.set('total', 1)],
     [ioredis, (tx) => tx.incr('total').catch(() => {})],
     [ioredis, (tx) => void tx.incr('total')],
     [ioredis, (tx) => tx.call('SET', 'total', 1)],
     [ioredis, (tx) => tx.eval("return redis.call('SET', 'total', 1)", 0)],
+    [ioredis, (tx) => tx.call('EVAL', WRITES, 1, 'total').catch(() => {})],
+    [ioredis, (tx) => tx.pipeline().eval(WRITES, 1, 'total').exec()],
+    [ioredis, (tx) => void tx.multi([['eval', WRITES, 1, 'total']]).exec()],
+    [withScripts.ioredis, (tx) => tx.writes('total')],
+    [withScripts.nodeRedis, (tx) => tx.writes('total')],
+    [
+      nodeRedis,
+      (tx) =>
+        tx
+          .multi()
+          .eval(WRITES, { keys: ['total'] })
+          .exec(),
+    ],
     [ioredis, (tx) => tx.multi().get('total').set('total', 1).exec()],
     [ioredis, (tx) => tx.pipeline([['set', 'total', 1]]).exec()],
     [ioredis, (tx) => tx.sort('list', 'STORE', 'total')],

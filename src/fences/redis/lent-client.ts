@@ -6,6 +6,7 @@ import {
   namesInRedis,
   type Spelled,
 } from '../../adapters/redis-methods.ts';
+import { isRefusedScript, readOnlyScript } from '../../adapters/redis-scripts.ts';
 import { FenceUsageError } from '../errors.ts';
 
 /** The client behind each `tx`. */
@@ -36,7 +37,17 @@ export class Lender {
   async lend(resource: string, work: (tx: unknown) => unknown): Promise<unknown> {
     let hasEnded = false;
     const approvals: Promise<void>[] = [];
-    const send = (commands: readonly Spelled[], call: () => unknown): unknown => {
+    const send = (commands: readonly Spelled[], plain: () => unknown): unknown => {
+      const call = () => {
+        if (!commands.some(({ isScript }) => isScript)) return plain();
+        const answer = unlessRefused(resource, plain());
+        const refusal = answer.then(ignore, (error) =>
+          error instanceof FenceUsageError ? Promise.reject(error) : undefined,
+        );
+        refusal.catch(ignore);
+        approvals.push(refusal);
+        return answer;
+      };
       const unknown = commands.filter((command) => !isKnownRead(command));
       if (!hasEnded && unknown.length === 0) return call();
       const approval = hasEnded ? Promise.reject(ended(resource)) : this.#approve(resource, unknown);
@@ -79,6 +90,22 @@ export class Lender {
   }
 }
 
+/** @throws FenceUsageError if a script has tried to write. A pipeline of ioredis has that error in its answer. */
+async function unlessRefused(resource: string, sent: unknown): Promise<unknown> {
+  const check = (found: unknown) => {
+    const { replies = found } = (found ?? {}) as { replies?: unknown };
+    if ([found, replies].flat(2).some(isRefusedScript)) throw writes(resource, 'a script that may write');
+  };
+  const answer = await Promise.resolve(sent).catch((error) => {
+    check(error);
+    throw error;
+  });
+  check(answer);
+  return answer;
+}
+
+function ignore(): void {}
+
 type Send = (commands: readonly Spelled[], call: () => unknown) => unknown;
 
 /**
@@ -93,8 +120,9 @@ function readingView(target: object, send: Send, module = '', batch?: Spelled[])
     if (isModule(member) && !name.startsWith('_')) return readingView(member, send, `${name}.`, batch);
     if (typeof member !== 'function') return member;
     return (...args: unknown[]) => {
-      const method = methodCall(module + name, args);
-      const call = () => member.apply(target, args);
+      const script = module === '' ? readOnlyScript(target, name, args) : undefined;
+      const method = methodCall(script?.method ?? module + name, script?.args ?? args);
+      const call = script?.run ?? (() => member.apply(target, args));
       /** A call that may return a client or a pipeline, so that the next call can follow it. */
       const chained = (list: Spelled[] | undefined) => {
         const result = call();
@@ -104,9 +132,10 @@ function readingView(target: object, send: Send, module = '', batch?: Spelled[])
       };
       if (method.kind === 'sendBatch') return send(batch ?? [{ name, args }], () => chained(batch));
       if (!('commands' in method)) return chained(batch);
-      if (batch === undefined && method.kind === 'commands') return send(method.commands, call);
+      const commands = method.commands.map((command) => ({ ...command, isScript: script !== undefined }));
+      if (batch === undefined && method.kind === 'commands') return send(commands, call);
       const list = batch ?? [];
-      for (const command of method.commands) list.push(command);
+      for (const command of commands) list.push(command);
       return chained(list);
     };
   };
@@ -124,6 +153,6 @@ function writes(resource: string, name: string): FenceUsageError {
   return new FenceUsageError(
     resource,
     `The work on "${resource}" called ${name} on tx, but in Redis, tx can only read. Nothing was written. ` +
-      "Return each write as a command, such as [['SET', key, value]]. For a script that only reads, use EVAL_RO or your own client.",
+      "Return each write as a command, such as [['SET', key, value]]. Before Redis 7, run a script that only reads on your own client.",
   );
 }
