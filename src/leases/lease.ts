@@ -4,7 +4,7 @@ import type { Check, Checks } from '../fences/bearer.ts';
 import type { StaleTokenError } from '../fences/errors.ts';
 import type { FileChange, FileData } from '../fences/files/index.ts';
 import type { MongodbClient } from '../fences/mongodb/types.ts';
-import { ON_REFUSED } from '../fences/stale-token.ts';
+import { IS_HELD, ON_REFUSED } from '../fences/stale-token.ts';
 import {
   type FencedDatabase,
   fencedTransaction,
@@ -291,6 +291,13 @@ export class Lease extends Held {
   protected checksForWrite(): Checks {
     this.checkMayWrite();
     return [{ resource: this.resource, bearer: this, signal: this.request.cutOffSignal }];
+  }
+
+  /** Called by a fence that has a higher token, which may be of another lock. */
+  protected async [IS_HELD](): Promise<boolean> {
+    const { name, token, slot } = this.first;
+    const { holders } = await this.request.context.service.ask({ method: 'inspect', name });
+    return holders.some((holder) => holder.token === token && holder.slot === slot && !holder.lockDelay);
   }
 
   /** Called by a fence that refuses the token of this lease. */

@@ -258,6 +258,27 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     }
   });
 
+  it('U1, S7: tenants with the same resource do not refuse each other, but a later holder is still refused', async () => {
+    const [north, south] = ['north', 'south'].map((name) => mongoose.connection.useDb(name));
+    const engine = memoryEngine();
+    await engine.raiseVersion(100n);
+    const [low, high] = [await connect(memoryEngine()), await connect(engine)];
+    onTestFinished(() => Promise.all([low.close(), high.close()]));
+    const [ofNorth, ofSouth] = [await low.acquire('plan'), await high.acquire('plan')];
+    await ofSouth.transaction(south, () => {});
+    expect(await ofNorth.transaction(north, () => 'written')).toBe('written');
+    await fence.raise(north, 'plan', ofNorth);
+    await expect(ofNorth.transaction(south, () => {})).rejects.toThrow(stale);
+    // A session does not show its database.
+    await north.transaction((session) => fence.fenced(session, 'plan', 200n));
+    await expect(ofNorth.transaction(north, () => {})).rejects.toThrow(stale);
+
+    const earlier = await low.acquire('both');
+    await earlier.release();
+    await low.transaction('both', south, () => {});
+    await expect(fence.transaction(north, 'both', earlier, () => {})).rejects.toThrow(stale);
+  });
+
   it('S7: with its storage of sessions, a transaction of Mongoose inside the work is part of the fenced one', async () => {
     const other = new Mongoose().set('transactionAsyncLocalStorage', true);
     onTestFinished(() => other.disconnect());

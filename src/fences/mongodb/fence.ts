@@ -25,7 +25,7 @@ import {
 import { FenceUsageError } from '../errors.ts';
 import { fencedAbove, noteFenceCall } from '../fence-calls.ts';
 import { nested } from '../surrounding.ts';
-import { enter, type ResourceClaim, Store, type Stores } from './store.ts';
+import { despiteTenants, enter, type ResourceClaim, Store, type Stores } from './store.ts';
 import { runTransaction } from './transaction.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
 
@@ -106,10 +106,11 @@ export function mongodbFence(options: MongodbFenceOptions = {}): MongodbFence {
     fenced: async (session, resource, bearer) =>
       fence.fence(mongoOf(resource, session), [{ resource, bearer }]),
     raise: (db, resource, bearer) =>
-      using(db, resource, async (stores) => {
-        const claim = fence.claimOf({ resource, bearer });
-        for (const store of stores) await store.raise(claim);
-      }),
+      using(db, resource, (all) =>
+        despiteTenants(all, fence.claimOf({ resource, bearer }), async (stores, claim) => {
+          for (const store of stores) await store.raise(claim);
+        }),
+      ),
     forget: (db, below) =>
       using(db, 'mongodb', async (stores) => {
         checkToken('mongodb', below);
@@ -187,7 +188,10 @@ export class TransactionFence {
       await found[0].create();
       return found;
     });
-    return runTransaction(mongo, stores, claims, work);
+    if (others.length > 0) return runTransaction(mongo, stores, claims, work);
+    return await despiteTenants(stores, claims[0], (some, claim) =>
+      runTransaction(mongo, some, [claim], work),
+    );
   }
 
   async fence(mongo: MongoHandle, checks: Checks): Promise<void> {

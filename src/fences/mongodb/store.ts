@@ -13,6 +13,7 @@ import type { Claim } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import type { Spares } from '../interruption.ts';
 import { warnOfLostTokens } from '../proof.ts';
+import { isStillHeld } from '../stale-token.ts';
 import { nested, surroundings } from '../surrounding.ts';
 import { Eviction } from './eviction.ts';
 import { checkClaim, PATIENCE_MS, READING, type Stored, Tokens } from './tokens.ts';
@@ -31,7 +32,12 @@ export interface ResourceClaim {
   readonly claim: Claim;
   readonly signal?: AbortSignal | undefined;
   readonly spares?: Spares | undefined;
+  /** The store that only gets a copy of the token. All databases of a client share it. */
+  readonly copyIn?: Store | undefined;
 }
+
+/** The higher token in the shared store is of another database, and of another lock. It says nothing about this call. */
+export class OtherTenant extends Error {}
 
 /**
  * The fence's collection in one deployment.
@@ -131,7 +137,7 @@ export class Store {
     const { resource, claim, signal } = each;
     for (let waitedMs = 0; waitedMs < LONGEST_WAIT_MS; waitedMs += PATIENCE_MS) {
       signal?.throwIfAborted();
-      const result = await this.tokens.raise(resource, claim.token, session);
+      const result = await this.tokens.raise(resource, claim.token, session, each.copyIn === this);
       if (result === 'done') return void this.#evictedSince.delete(resource);
       const stored = await this.#check(each);
       if (result === 'refused') continue;
@@ -145,14 +151,17 @@ export class Store {
     );
   }
 
-  /** @throws StaleTokenError, TokenJumpError */
-  async #check({ resource, claim }: ResourceClaim, session?: MongoSession): Promise<Stored> {
+  /** @throws StaleTokenError, TokenJumpError, OtherTenant */
+  async #check({ resource, claim, copyIn }: ResourceClaim, session?: MongoSession): Promise<Stored> {
     const stored = await this.tokens.read(resource, session);
     // The snapshot of a transaction may be older than the collection.
     if (!stored.isCreated && session === undefined) {
       warnOfLostTokens(`The collection ${this.name}`);
       this.#isCreated = false;
     }
+    const isHigherCopy = copyIn === this && stored.isCopy && (stored.token ?? 0n) > claim.token;
+    // No later holder of the same lock can exist while this lease is held.
+    if (isHigherCopy && (await isStillHeld(claim.bearer))) throw new OtherTenant();
     checkClaim(resource, claim, stored);
     return stored;
   }
@@ -169,6 +178,21 @@ export class Store {
 
 /** The places that hold the tokens of one fence. */
 export type Stores = readonly [Store, ...Store[]];
+
+/** Runs `use` on both stores, or only on the first if another tenant has the resource in the second. */
+export async function despiteTenants<T>(
+  stores: Stores,
+  each: ResourceClaim,
+  use: (stores: Stores, each: ResourceClaim) => Promise<T>,
+): Promise<T> {
+  const [own, copyIn] = stores;
+  try {
+    return await use(stores, { ...each, copyIn });
+  } catch (error) {
+    if (!(error instanceof OtherTenant)) throw error;
+    return use([own], each);
+  }
+}
 
 /** Checks the tokens in each store, in the session's transaction. */
 export async function enter(

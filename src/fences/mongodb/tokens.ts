@@ -15,6 +15,7 @@ import { parseSortable, sortable } from '../sortable-token.ts';
  * The fence's collection has one document for each resource: `{ _id: resource, token, sessions, transactions, writes }`.
  * `sessions` lists the sessions of the token's holder that may be inside a transaction. `transactions` has the same with the number
  * of each transaction, except for earlier releases. `writes` counts up, because MongoDB locks a document only for a write that changes it.
+ * `copied` is the last token that a call has stored here as well as in the database of its own connection.
  * The document with the empty `_id` has `layout`, and the `floor` of `forget`.
  */
 
@@ -33,6 +34,8 @@ const BRIEFLY = { writeConcern: { w: 1 }, maxTimeMS: PATIENCE_MS };
 export interface Stored {
   /** `undefined` if the resource has no document. */
   readonly token: Token | undefined;
+  /** Whether the token is a copy from the fence of another database. */
+  readonly isCopy: boolean;
   readonly floor: Token | undefined;
   readonly sessions: readonly unknown[];
   readonly transactions: readonly TransactionId[];
@@ -74,6 +77,7 @@ export class Tokens {
     if (shared !== undefined) checkLayout(resource, shared.layout, where(SHARED));
     return {
       token: own && tokenIn(resource, own.token),
+      isCopy: own !== undefined && own.copied === own.token,
       floor: shared?.floor === undefined ? undefined : tokenIn(SHARED, shared.floor),
       sessions: Array.isArray(own?.sessions) ? own.sessions : [],
       transactions: Array.isArray(own?.transactions) ? own.transactions.map(transactionIn) : [],
@@ -91,16 +95,18 @@ export class Tokens {
     resource: string,
     token: Token,
     session: MongoSession | undefined,
+    isCopy: boolean,
   ): Promise<'done' | 'refused' | 'blocked'> {
     const own = sortable(token);
+    const copied = isCopy ? { copied: own } : undefined;
     const takeOver = {
       filter: { _id: resource, token: { $lt: own, $regex: TOKEN } },
-      update: { $set: { token: own, sessions: [], transactions: [] } },
+      update: { $set: { token: own, sessions: [], transactions: [], ...copied } },
     };
     const listed = session && { $addToSet: { sessions: session.id, transactions: transactionOf(session) } };
     const join = {
       filter: { _id: resource, token: own },
-      update: { ...listed, $inc: { writes: 1 } },
+      update: { ...listed, ...(copied && { $setOnInsert: copied }), $inc: { writes: 1 } },
       upsert: true,
     };
     try {
