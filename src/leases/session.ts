@@ -13,7 +13,10 @@ import type { RequestEvent } from './request-state.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const LONGEST_TICK_MS = 1000;
-/** A session without requests is closed when its renewal is due, or after this time, in ms. Then the client is silent. */
+/**
+ * A session without requests is closed when its renewal is due. Then the client is silent. Unless the session remembers request ids of
+ * the user, that happens after this time at the latest, in ms.
+ */
 const LONGEST_UNUSED_MS = 7000;
 /** The maximum number of renewals that wait for an answer at the same time. */
 const MOST_RENEWALS = 3;
@@ -210,7 +213,8 @@ export class ClientSession implements RequestSession {
       this.#tellAll({ kind: 'renewalOverdue', sinceMs, ttlMs: this.ttlMs, cause: this.#lastFailure });
     const isDue = this.#renewalDueInMs() <= 0;
     const unusedMs = this.#context.clock.monotonicMs() - this.#usedAtMs;
-    if (this.#requests.size === 0 && (isDue || unusedMs >= LONGEST_UNUSED_MS))
+    const isUnused = unusedMs >= LONGEST_UNUSED_MS && this.#remembered === 0;
+    if (this.#requests.size === 0 && (isDue || isUnused))
       void this.close(new SessionEndedError('no request used it'));
     else if (isDue) void this.#renew();
     if (this.#ended === undefined) this.#arm();

@@ -111,6 +111,15 @@ describe('acquire', () => {
     await expect(pawl.acquire('y', { requestId: 'job-7' })).rejects.toThrow(code('PAWL_REQUEST_FINISHED'));
   });
 
+  it('S5, U1: an idle client remembers a finished request id until its renewal is due', async () => {
+    const world = new World();
+    const { pawl } = world.process();
+    const settings = { requestId: 'job-9', ttlMs: 60_000 };
+    await (await pawl.acquire('x', settings)).release();
+    await world.advance(19_000);
+    await expect(pawl.acquire('x', settings)).rejects.toThrow(code('PAWL_REQUEST_FINISHED'));
+  });
+
   it('S5: the same request id for other locks is refused, also while it is under way', async () => {
     const world = new World();
     const { pawl } = world.process();
