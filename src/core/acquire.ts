@@ -139,6 +139,8 @@ function repeat(draft: Draft, repeated: AcquireCommand, known: RequestRecord): A
       grants.push(grantOf(name, holder));
     }
     if (known.inbox !== command.inbox) moveHolders(draft, command, known);
+    // A read can show a commit that no replica has confirmed, as after a cancel. The confirmation of this write covers it (S9).
+    draft.putRequest(command, { ...known, inbox: command.inbox });
     return { kind: 'granted', grants };
   }
   return claim(draft, command, known);
@@ -180,7 +182,6 @@ function moveHolders(draft: Draft, command: AcquireCommand, known: RequestRecord
     const holder = holderOf(lock, command);
     if (holder !== undefined) replaceHolder(lock, command, [{ ...holder, inbox }]);
   }
-  draft.putRequest(command, { ...known, inbox });
 }
 
 function moveWaiters(draft: Draft, command: AcquireCommand, known: RequestRecord): void {

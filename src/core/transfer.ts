@@ -10,8 +10,10 @@ export function transfer(draft: Draft, command: TransferCommand): TransferOutcom
   const { names, tokens, to, owner, inbox, forget } = command;
   const { ended } = draft.surroundings;
   if (ended.has(to.session)) return { kind: 'notHeld' };
-  // An earlier copy of this command has already moved the lock, but its answer was lost.
-  if (draft.request(to) !== null) return transferred(draft, names, to);
+  // An earlier copy of this command has already moved the lock, but its answer was lost. Writing again confirms it, as for an acquire.
+  const moved = draft.request(to);
+  if (moved?.state === 'held') draft.putRequest(to, moved);
+  if (moved !== null) return transferred(draft, names, to);
   const known = draft.request(command);
   if (ended.has(command.session) || known?.state !== 'held') return { kind: 'notHeld' };
   if (names.some((name, i) => holderOf(draft.lock(name), command)?.token !== tokens[i]))

@@ -1,4 +1,9 @@
-import { EngineUnavailableError, type ErrorOutcome } from '../errors/index.ts';
+import {
+  EngineUnavailableError,
+  type ErrorOutcome,
+  type PawlError,
+  StoreUnusableError,
+} from '../errors/index.ts';
 import { isError } from '../runtime/builtins.ts';
 import { type Clock, within } from '../runtime/clock.ts';
 import type { CommitResult } from './engine.ts';
@@ -47,6 +52,23 @@ export function unavailable(
 ): EngineUnavailableError {
   const message = `${store} failed: ${why.replace(/\.$/, '')}. ${advice}`;
   return new EngineUnavailableError(message, outcome, cause === undefined ? undefined : { cause });
+}
+
+/**
+ * The error for a login that the store refuses. The first one shows wrong settings. But settings that have worked may work again, as
+ * during the rotation of a password, so then it is an outage.
+ *
+ * @param where the subject of the sentence "… cannot be used"
+ */
+export function refusedLogin(
+  { store, where }: { readonly store: string; readonly where: string },
+  hasLoggedIn: boolean,
+  said: string,
+  advice: string,
+  cause: unknown,
+): PawlError {
+  if (hasLoggedIn) return unavailable(store, said, 'definite', cause, `${advice}.`);
+  return new StoreUnusableError(where, `${said.replace(/\.$/, '')}. ${advice}`, { cause });
 }
 
 /**

@@ -70,11 +70,19 @@ describe('the write', () => {
     expect(decided(world, command).missing).toEqual(['y']);
   });
 
+  it('S9: a repeated grant is written again, because a replica may lack the first one', () => {
+    const world = new World();
+    world.run(acquire('a', 'r', 'x'));
+    expect(decided(world, acquire('a', 'r', 'x')).write).toMatchObject({
+      puts: [{ key: 'req/a/r' }],
+      deletes: [],
+    });
+  });
+
   it('nothing is written where nothing changes', () => {
     const world = worldWith('ab');
     world.run(acquire('a', 'r', 'x'));
     world.run(acquire('b', 'r', 'x'));
-    expect(decided(world, acquire('a', 'r', 'x')).write).toBeNull();
     for (const command of [acquire('b', 'r', 'x'), acquire('b', 'other', 'x', { wait: false })])
       expect(decided(world, command).write).toMatchObject({
         alive: ['a'],

@@ -72,6 +72,7 @@ export class EtcdConnection {
   #current = 0;
   /** Resolves with `undefined` while etcd has authentication switched off. */
   #token: Promise<string | undefined> | undefined;
+  #hasLoggedIn = false;
   #closed = false;
 
   /** @throws InvalidArgumentError if an address or a certificate is not valid. */
@@ -133,7 +134,9 @@ export class EtcdConnection {
         await this.#reach(client, member);
         const metadata = await this.#metadata(client);
         sent = true;
-        return await send(client, metadata, turn);
+        const answer = await send(client, metadata, turn);
+        this.#hasLoggedIn = true;
+        return answer;
       } catch (error) {
         if (error instanceof ClosedError) throw error;
         lastError = error;
@@ -143,7 +146,7 @@ export class EtcdConnection {
         if (!surelyNot && !repeatable) break;
       }
     }
-    throw toPawlError(lastError, sent);
+    throw toPawlError(lastError, sent, this.#hasLoggedIn);
   }
 
   /** Uses the next member from now on. Call this if the current member accepts connections but does not work. */

@@ -1,7 +1,7 @@
 import type { ServiceError } from '@grpc/grpc-js';
-import { type PawlError, StoreUnusableError } from '../../errors/index.ts';
+import type { PawlError } from '../../errors/index.ts';
 import { isError } from '../../runtime/builtins.ts';
-import { unavailable } from '../failures.ts';
+import { refusedLogin, unavailable } from '../failures.ts';
 
 /** The gRPC status codes that Pawl uses. */
 export const STATUS = {
@@ -92,10 +92,16 @@ function adviceFor(said: string, secure: boolean): string {
 }
 
 /** Converts an error of gRPC to an error of Pawl. @param sent whether etcd may have received the request. */
-export function toPawlError(error: unknown, sent: boolean): PawlError {
+export function toPawlError(error: unknown, sent: boolean, hasLoggedIn: boolean): PawlError {
   const said = detailsOf(error);
   if (/invalid user ID or password|user name is empty/.test(said))
-    return new StoreUnusableError('This etcd', `${said}. Check user and password`, { cause: error });
+    return refusedLogin(
+      { store: 'etcd', where: 'This etcd' },
+      hasLoggedIn,
+      said,
+      'Check user and password',
+      error,
+    );
   const outcome = sent && !REFUSED.has(codeOf(error)) ? 'indefinite' : 'definite';
   return unavailable('etcd', said, outcome, error, adviceOn(error, said));
 }

@@ -61,6 +61,7 @@ export class Connection {
   readonly #lastAnswer: LastAnswer;
   readonly #inTransaction = new Set<ClientSession>();
   #client: MongoClient | undefined;
+  #hasLoggedIn = false;
   #isClosed = false;
 
   /**
@@ -231,7 +232,7 @@ export class Connection {
       return await inTime(this.#clock, this.#repeat(attempt, call), lastFailure, this.#limitMs);
     } catch (error) {
       call.isOver = true;
-      throw toPawlError(error, call.mayHaveWritten ? 'indefinite' : 'definite');
+      throw toPawlError(error, call.mayHaveWritten ? 'indefinite' : 'definite', this.#hasLoggedIn);
     }
   }
 
@@ -242,6 +243,7 @@ export class Connection {
       try {
         const result = await attempt(client, call);
         this.#lastAnswer.heard();
+        this.#hasLoggedIn = true;
         return result;
       } catch (error) {
         call.failure = error;

@@ -1,10 +1,5 @@
-import {
-  type ErrorOutcome,
-  InvalidArgumentError,
-  PawlError,
-  StoreUnusableError,
-} from '../../errors/index.ts';
-import { messageOf, unavailable } from '../failures.ts';
+import { type ErrorOutcome, InvalidArgumentError, PawlError } from '../../errors/index.ts';
+import { messageOf, refusedLogin, unavailable } from '../failures.ts';
 
 export const UNAUTHORIZED = 13;
 const AUTHENTICATION_FAILED = 18;
@@ -73,18 +68,18 @@ export function tooLarge(): InvalidArgumentError {
 }
 
 /** Converts an error of the driver to an error of Pawl. */
-export function toPawlError(error: unknown, outcome: ErrorOutcome): PawlError {
+export function toPawlError(error: unknown, outcome: ErrorOutcome, hasLoggedIn = false): PawlError {
   if (error instanceof PawlError) return error;
   if (TOO_LARGE.has(codeOf(error)) && outcome === 'definite') return tooLarge();
   // The server's refusal quotes the whole command.
   const said = messageOf(error).replace(/ to execute command \{ (\w+).*/s, ' to execute "$1"');
   const advice = outcome === 'definite' ? loginAdviceFor(error, said) : undefined;
   if (advice !== undefined)
-    return new StoreUnusableError('This MongoDB', `${said.replace(/\.$/, '')}. ${advice}`, { cause: error });
+    return refusedLogin({ store: 'MongoDB', where: 'This MongoDB' }, hasLoggedIn, said, advice, error);
   return unavailable('MongoDB', said, outcome, error, adviceFor(error));
 }
 
-/** A refused login is no outage. Atlas has a code of its own for it. */
+/** Atlas has a code of its own for a refused login. */
 function loginAdviceFor(error: unknown, said: string): string | undefined {
   if (codeOf(error) === AUTHENTICATION_FAILED || said.startsWith('bad auth'))
     return 'Check the user, the password and authSource';

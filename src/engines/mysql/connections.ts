@@ -55,6 +55,7 @@ export class Connections {
   readonly #running = new Set<Promise<unknown>>();
   readonly #ending = new AbortController();
   #killing: Promise<void> | undefined;
+  #hasLoggedIn = false;
   #isClosed = false;
 
   constructor(settings: Settings, clock: Clock) {
@@ -128,8 +129,15 @@ export class Connections {
       for (const each of idle) if (each.isOld) each.destroy();
   }
 
-  #open(): Promise<Connection> {
-    return Connection.open(this.#settings, this.#clock, this.#ending.signal);
+  async #open(): Promise<Connection> {
+    const connection = await Connection.open(
+      this.#settings,
+      this.#clock,
+      this.#ending.signal,
+      this.#hasLoggedIn,
+    );
+    this.#hasLoggedIn = true;
+    return connection;
   }
 
   /** Ends what failed statements have left in the server. Until then, their connection keeps its place in the pool. */

@@ -1,5 +1,5 @@
-import { InvalidArgumentError, PawlError, StoreUnusableError } from '../../errors/index.ts';
-import { messageOf, unavailable } from '../failures.ts';
+import { InvalidArgumentError, PawlError } from '../../errors/index.ts';
+import { messageOf, refusedLogin, unavailable } from '../failures.ts';
 
 export const DEADLOCK = 1213;
 /** A number is out of range. The guard of `database.ts` fails with this error. */
@@ -65,14 +65,14 @@ const LOGIN_ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** The error for a connection that could not be opened. A refused login is no outage. */
-export function notLoggedIn(cause: unknown): PawlError {
+/** The error for a connection that could not be opened. */
+export function notLoggedIn(cause: unknown, hasLoggedIn: boolean): PawlError {
   const said = messageOf(cause) || 'no connection';
   const advice = LOGIN_ADVICE.find(([pattern]) =>
     pattern.test(`${(cause as { code?: unknown }).code} ${said}`),
   )?.[1];
   if (advice === undefined) return notConnected(said, cause);
-  return new StoreUnusableError('The MySQL database', `${said.replace(/\.$/, '')}. ${advice}`, { cause });
+  return refusedLogin({ store: 'MySQL', where: 'The MySQL database' }, hasLoggedIn, said, advice, cause);
 }
 
 export function readOnly(): PawlError {

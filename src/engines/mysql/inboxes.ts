@@ -1,3 +1,4 @@
+import { decodeNotification } from '../../core/notifications.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { ExpiryFeed } from '../expiry-feed.ts';
 import { type InboxListener, Subscribers } from '../inboxes.ts';
@@ -105,10 +106,13 @@ export class Inboxes {
     const dueMs = Number(due[0]?.[0]);
     if (dueMs <= PAUSES.standby.longest) this.#expiryFeed.lookWithin(Math.max(0, dueMs));
     if (messages.length === 0) return;
+    // A message can be visible before a replica has confirmed its commit. The confirmation of the deletion covers it (S9).
+    const grants = messages.some(([, , , text = '']) => decodeNotification(text, 0n)?.kind === 'granted');
+    if (grants) await this.delete(messages);
     for (const [inbox = '', version = '', , text = ''] of messages)
       for (const listener of [...this.#listeners.of(inbox)]) listener(text, BigInt(version));
     this.hurry();
-    await this.delete(messages);
+    if (!grants) await this.delete(messages);
   }
 
   /** A query for the messages that nobody has read. */

@@ -25,6 +25,7 @@ export interface PostgresClient {
     event: 'notification',
     listener: (notification: { channel: string; payload?: string | undefined }) => void,
   ): unknown;
+  on(event: 'notice', listener: (notice: { routine?: string | undefined }) => void): unknown;
   on(event: 'error' | 'end', listener: (error?: Error) => void): unknown;
   release(destroy?: boolean): void;
   /** Lets the process exit while the connection is open. */

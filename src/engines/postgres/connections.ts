@@ -17,6 +17,9 @@ export class Connections {
   readonly #lastGivenBack: LastAnswer;
   /** Counts how often all connections were replaced. */
   #generation = 0;
+  #hasLoggedIn = false;
+  /** Connections on which somebody has cancelled the wait for a synchronous standby. */
+  readonly #unconfirmed = new WeakSet<PostgresClient>();
   readonly #known = new WeakMap<
     PostgresClient,
     { readonly generation: number; readonly lastAnswer: LastAnswer }
@@ -42,10 +45,12 @@ export class Connections {
       try {
         client = await this.#pool.connect();
       } catch (cause) {
-        throw new NotConnectedError(messageOf(cause), { cause });
+        throw Object.assign(new NotConnectedError(messageOf(cause), { cause }), {
+          hasLoggedIn: this.#hasLoggedIn,
+        });
       }
-      if (!this.#known.has(client))
-        this.#known.set(client, { generation: this.#generation, lastAnswer: new LastAnswer(this.#clock) });
+      this.#hasLoggedIn = true;
+      if (!this.#known.has(client)) this.#meet(client);
       if (this.#isCurrent(client) && (!this.mayBeDead(client) || (await this.isAlive(client)))) return client;
       close(client);
     }
@@ -73,11 +78,19 @@ export class Connections {
     return false;
   }
 
+  /** Runs one statement. Postgres reports a commit that no standby has confirmed as a success, with a warning. This throws. */
+  async send(client: PostgresClient, text: string, values?: unknown[]): Promise<unknown[]> {
+    const { rows } = await client.query(text, values);
+    if (this.#unconfirmed.delete(client))
+      throw new Error('the wait for its synchronous standby was cancelled');
+    return rows;
+  }
+
   /** Runs one statement on any free connection. @throws NotConnectedError, or the error of `pg`. */
   async query(text: string, values?: unknown[]): Promise<unknown[]> {
     const client = await this.take();
     try {
-      const { rows } = await client.query(text, values);
+      const rows = await this.send(client, text, values);
       this.giveBack(client);
       return rows;
     } catch (error) {
@@ -103,6 +116,11 @@ export class Connections {
   /** Closes the connections when their statements have finished. */
   end(): Promise<void> {
     return this.#pool.end();
+  }
+
+  #meet(client: PostgresClient): void {
+    this.#known.set(client, { generation: this.#generation, lastAnswer: new LastAnswer(this.#clock) });
+    client.on('notice', ({ routine }) => routine === 'SyncRepWaitForLSN' && this.#unconfirmed.add(client));
   }
 
   #isCurrent(client: PostgresClient): boolean {

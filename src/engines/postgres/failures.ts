@@ -1,6 +1,6 @@
 import { PawlError, StoreUnusableError } from '../../errors/index.ts';
 import { isError } from '../../runtime/builtins.ts';
-import { messageOf, unavailable } from '../failures.ts';
+import { messageOf, refusedLogin, unavailable } from '../failures.ts';
 
 /** Pawl's own SQLSTATE code: the isolation level is too strict, so a transaction may not see the latest commits. */
 export const OUTDATED = 'PW010';
@@ -14,14 +14,17 @@ const CUT_OFF = /^(57P0[12]|08)/;
 
 /** SQLSTATE codes that mean: a table, the schema, a function, a primary key or the row of `meta` is missing. */
 const DAMAGE = new Set(['42P01', '3F000', '42883', '42P10', '23502']);
-/** Codes of a login that Postgres or TLS refuses however often it is tried. */
+/** Codes of a login that Postgres or TLS refuses. */
 const REFUSED_LOGIN = /^(28...|3D000|42501)$|CERT|^UNABLE_TO_VERIFY/;
 /** The same in the words of `pg`, and of PgBouncer, which has one code for all errors. */
 const REFUSED_IN_WORDS =
   /authentication failed|no such (database|user)|SSL required|does not support SSL|^SASL: /;
 
 /** Pawl could not open a connection to Postgres, so it sent nothing. */
-export class NotConnectedError extends Error {}
+export class NotConnectedError extends Error {
+  /** Whether an earlier connection of the engine was opened. */
+  hasLoggedIn = true;
+}
 
 /** The code of an error: an SQLSTATE such as `40001`, or a system error such as `ECONNREFUSED`. Empty if the error has none. */
 export function codeOf(error: unknown): string {
@@ -57,8 +60,14 @@ export function toPawlError(error: unknown): PawlError {
     error instanceof NotConnectedError &&
     (REFUSED_LOGIN.test(codeOf(error.cause)) || REFUSED_IN_WORDS.test(said))
   ) {
-    const detail = `${said.replace(/\.$/, '')}. Check the user, the password, the database and the TLS settings of the address`;
-    return new StoreUnusableError('The Postgres database', detail, { cause: error.cause });
+    const advice = 'Check the user, the password, the database and the TLS settings of the address';
+    return refusedLogin(
+      { store: 'Postgres', where: 'The Postgres database' },
+      error.hasLoggedIn,
+      said,
+      advice,
+      error.cause,
+    );
   }
   if (codeOf(error) === OUTDATED) return new StoreUnusableError('The Postgres store', said, { cause: error });
   if (codeOf(error) === READ_ONLY)

@@ -109,7 +109,7 @@ export class KeptConnection {
       if (failure !== undefined)
         throw new NotConnectedError('the connection was lost', { cause: failure.error });
       try {
-        const { rows } = await client.query(text, values);
+        const rows = await this.#connections.send(client, text, values);
         this.#connections.heard(client);
         return rows;
       } catch (error) {

@@ -1,0 +1,157 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MongoClient } from 'mongodb';
+import { createPool } from 'mysql2/promise';
+import pg from 'pg';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { connect } from '../../src/index.ts';
+import { haveMongodb } from '../fences/mongodb-server.ts';
+import { PATIENT } from './expired-session-checks.ts';
+import { MongodbTrio } from './mongodb-trio.ts';
+import { ask, MYSQL_SERVERS } from './mysql-fixture.ts';
+import { havePostgres, PostgresServer } from './postgres-server.ts';
+
+/* Each store is set to wait for a replica that confirms nothing. Until it is told to go on alone, no call may report success. */
+
+const LONG = { ttlMs: 600_000 };
+
+async function postgres() {
+  const server = new PostgresServer();
+  onTestFinished(() => server.stop());
+  await server.start();
+  const address = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
+  const admin = new pg.Pool({ connectionString: address }).on('error', () => {});
+  const db = new pg.Pool({ connectionString: address, statement_timeout: 3000 }).on('error', () => {});
+  onTestFinished(() => void Promise.all([admin.end(), db.end()]));
+  await admin.query('CREATE TABLE payment (id int)');
+  const WAITING = `FROM pg_stat_activity WHERE wait_event = 'SyncRep'`;
+  return {
+    address,
+    db,
+    pay: (tx) => tx.query('INSERT INTO payment VALUES (1)'),
+    async needReplica(isNeeded) {
+      await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${isNeeded ? 'absent' : ''}'`);
+      await admin.query('SELECT pg_reload_conf()');
+      if (!isNeeded) return;
+      // The checkpointer passes the setting on. A write that gets cancelled shows that it has.
+      const cancelsOne = async () => {
+        const write = admin.query('INSERT INTO payment VALUES (0)');
+        await sleep(200);
+        const { rowCount } = await admin.query(`SELECT pg_cancel_backend(pid) ${WAITING}`);
+        await write;
+        return rowCount;
+      };
+      await expect.poll(cancelsOne, PATIENT).toBeGreaterThan(0);
+    },
+    cancelWaits: () => admin.query(`SELECT pg_cancel_backend(pid) ${WAITING}`),
+  };
+}
+
+const mysql =
+  ({ kind, Server }) =>
+  async () => {
+    const side = kind === 'MySQL' ? 'source' : 'master';
+    const server = new Server([kind === 'MySQL' ? '--plugin-load-add=semisync_source.so' : '--log-bin=log']);
+    onTestFinished(() => server.stop());
+    await server.start();
+    const { address } = server;
+    const db = createPool(address);
+    onTestFinished(() => void db.end().catch(() => {}));
+    await ask(address, 'CREATE TABLE payment (id int)', `SET GLOBAL rpl_semi_sync_${side}_timeout = 3600000`);
+    return {
+      address,
+      db,
+      pay: (tx) => tx.query('INSERT INTO payment VALUES (1)'),
+      needReplica: (isNeeded) =>
+        ask(address, `SET GLOBAL rpl_semi_sync_${side}_enabled = ${Number(isNeeded)}`),
+    };
+  };
+
+async function mongodb() {
+  const trio = new MongodbTrio();
+  onTestFinished(() => trio.stop());
+  await trio.start();
+  const db = new MongoClient(trio.address(), { w: 1 });
+  onTestFinished(() => db.close());
+  const payments = await db.db().createCollection('payment');
+  return {
+    address: trio.address(),
+    db,
+    pay: (session) => payments.insertOne({}, { session }),
+    async needReplica(isNeeded) {
+      await trio.cutOff(isNeeded);
+      // A request of a secondary that is under way still fetches writes.
+      const write = () => payments.insertOne({}, { writeConcern: { w: 'majority', wtimeoutMS: 2000 } });
+      if (isNeeded) await expect.poll(() => write().catch(({ code }) => code), PATIENT).toBe(64);
+    },
+  };
+}
+
+const STORES = [
+  ...(havePostgres() ? [['Postgres', postgres]] : []),
+  ...MYSQL_SERVERS.map((each) => [each.kind, mysql(each)]),
+  ...(haveMongodb() ? [['MongoDB', mongodb]] : []),
+];
+
+async function client(where) {
+  const pawl = await connect(where);
+  onTestFinished(() => pawl.close());
+  return pawl;
+}
+
+/** Notes the names of the calls that succeed. */
+function successes(calls: Record<string, Promise<unknown>>): string[] {
+  const names: string[] = [];
+  for (const [name, call] of Object.entries(calls))
+    call.then(
+      () => names.push(name),
+      () => {},
+    );
+  return names;
+}
+
+describe('a commit that no replica has confirmed', { timeout: 300_000 }, () => {
+  it.each(STORES)('S9: is no grant, and no committed transaction: %s', async (_, start) => {
+    const { address, db, pay, needReplica } = await start();
+    const [single, holder, waiter, exporter, resumer] = await Promise.all(
+      [1, 2, 3, 4, 5].map(() => client(address)),
+    );
+    const held = await holder.acquire('passed on', LONG);
+    const waiting = waiter.acquire('passed on', LONG);
+    await expect.poll(async () => (await holder.inspect('passed on')).waiting, PATIENT).toBe(1);
+    const exported = await (await exporter.acquire('exported', LONG)).export();
+    for (const [i, each] of [single, resumer].entries()) await each.acquire(`keeps the session ${i}`, LONG);
+    const inMemory = await client(memoryEngine());
+    await inMemory.transaction('payment', db, pay);
+    await needReplica(true);
+
+    const limited = await inMemory.acquire('payment', { maxHoldMs: 2000 });
+    const paying = limited.transaction(db, pay);
+    held.release().catch(() => {});
+    const confirmed = successes({
+      acquire: single.acquire('free', { ...LONG, waitMs: 60_000 }),
+      waiting,
+      resume: resumer.resume(exported),
+      paying,
+    });
+    // The engine gives up a statement after 5 s, and the client then asks again.
+    await sleep(9000);
+    expect(confirmed).toEqual([]);
+
+    await needReplica(false);
+    await paying.catch((error) => expect(error.message).toMatch(/maxHoldMs|may have been written/));
+    await single.acquire('later', LONG);
+  });
+
+  it.runIf(havePostgres())('S9: is no grant if an operator cancels its wait', async () => {
+    const { address, needReplica, cancelWaits } = await postgres();
+    const pawl = await client(address);
+    await pawl.acquire('keeps the session', LONG);
+    await needReplica(true);
+    const confirmed = successes({ acquire: pawl.acquire('free', LONG) });
+    let cancels = 0;
+    await expect.poll(async () => (cancels += (await cancelWaits()).rowCount), PATIENT).toBeGreaterThan(1);
+    expect(confirmed).toEqual([]);
+    await needReplica(false);
+  });
+});
