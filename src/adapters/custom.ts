@@ -2,7 +2,7 @@ import { type Adapter, has } from './adapter.ts';
 import type { SqlHandle } from './sql.ts';
 
 /** What {@link adapt} needs to know of a client. */
-export type SqlClientDescription<Tx> = Omit<SqlHandle<Tx>, 'owner' | 'inTransaction'> &
+export type SqlClientDescription<Tx> = Omit<SqlHandle<Tx>, 'owner' | 'inTransaction' | 'spare'> &
   Partial<Pick<SqlHandle, 'owner' | 'inTransaction'>>;
 
 /** A client that {@link adapt} has made. */
@@ -28,7 +28,7 @@ export function adapt<Tx>(client: SqlClientDescription<Tx>): AdaptedClient<Tx> {
   const { owner = client, inTransaction = false } = client;
   const transaction: SqlHandle<Tx>['transaction'] = (body, guard) =>
     client.transaction((tx, inside) => body(tx, detached(inside, {})), guard);
-  return { pawlHandle: detached(client, { owner, inTransaction, transaction }) };
+  return { pawlHandle: detached(client, { owner, inTransaction, transaction, spare: undefined }) };
 }
 
 /**

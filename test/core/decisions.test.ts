@@ -71,7 +71,7 @@ describe('the write', () => {
   });
 
   it('S9: a repeated grant is written again, because a replica may lack the first one', () => {
-    const world = new World();
+    const world = worldWith('a');
     world.run(acquire('a', 'r', 'x'));
     expect(decided(world, acquire('a', 'r', 'x')).write).toMatchObject({
       puts: [{ key: 'req/a/r' }],

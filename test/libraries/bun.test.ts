@@ -74,3 +74,23 @@ it.skipIf(!havePostgres())(
     expect(JSON.parse(stdout)).toEqual([null, expect.stringMatching(/SSL|TLS|certificate/)]);
   },
 );
+
+it.skipIf(!havePostgres())(
+  'L1: maxHoldMs ends a statement of Bun.SQL that has the only connection',
+  async () => {
+    const place = new PostgresDatabase();
+    await place.create();
+    const program = `
+    import { connect } from 'pawl';
+    import { memoryEngine } from 'pawl/engines/memory';
+    const [sql, pawl] = [new Bun.SQL(process.argv[1], { max: 1 }), await connect(memoryEngine())];
+    await pawl.transaction('a', sql, () => {});
+    const lease = await pawl.acquire('a', { maxHoldMs: 2500 });
+    const cutOff = await lease.transaction(sql, (tx) => tx.unsafe('SELECT pg_sleep(600)')).catch((error) => error.message);
+    console.log(cutOff, await pawl.transaction('a', sql, () => 'written'));
+    process.exit(0);`;
+    const flags = ['--no-install', '--conditions=pawl-source', '--eval', program, place.url];
+    const options = { cwd: pathOf('.'), env: { ...process.env, DO_NOT_TRACK: '1' }, timeout: 30_000 };
+    expect((await promisify(execFile)(BUN, flags, options)).stdout).toMatch(/maxHoldMs.*written/);
+  },
+);

@@ -24,7 +24,7 @@ const SET_UP = [
   `SET autocommit = 1, completion_type = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00',
     sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = ${2 ** 32 - 1}, group_concat_max_len = ${2 ** 30},
     innodb_lock_wait_timeout = ${SERVER_LIMIT_S}, lock_wait_timeout = ${SERVER_LIMIT_S}, net_write_timeout = ${SERVER_LIMIT_S}
-    /*!80000 , range_optimizer_max_mem_size = 0 */ /*M!100318 , in_predicate_conversion_threshold = 0, max_statement_time = 0 */`,
+    /*!80000 , range_optimizer_max_mem_size = 0 */ /*M!100318 , in_predicate_conversion_threshold = 0 */`,
   'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED',
   USUAL_IDLE_LIMIT,
   'SELECT @@max_allowed_packet',
