@@ -20,6 +20,7 @@ const tests = [
   'postgres-builders',
   'postgres-fence',
   'postgres-guard',
+  'postgres-real-tables',
   'redis',
   'refused-settings',
   'rules',
@@ -27,6 +28,7 @@ const tests = [
   'sequencer-fields',
   'sqlite',
   'sqlite-guard',
+  'sqlite-real-tables',
   'update-if-unchanged',
 ];
 

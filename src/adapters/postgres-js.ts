@@ -67,7 +67,8 @@ export const postgresJs: Adapter<SqlHandle> = {
       noTransaction: has(sql, 'begin')
         ? undefined
         : 'A reserved connection of postgres.js 3 begins no transaction. Pass its client.',
-      unfenceable: has(sql, 'savepoint') && !has(sql, 'begin') ? VERSION_3 : undefined,
+      unfenceable:
+        (has(sql, 'savepoint') || has(sql, 'release')) && !has(sql, 'begin') ? VERSION_3 : undefined,
       ...statements(sql),
       transaction: (body, guard) => transact(sql, body, guard),
       ...(options === undefined ? {} : { source: () => sourceOf(options) }),

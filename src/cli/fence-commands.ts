@@ -43,12 +43,13 @@ export const FENCE_COMMANDS = {
       },
       table: { type: 'text', value: 'NAME', meaning: 'the table, for install and remove' },
       resource: {
-        type: 'text',
+        type: 'texts',
         value: 'NAME',
         meaning:
-          'accept only tokens of this resource; {column} stands for a value of the row, as in invoice:{id}',
+          'accept only tokens of this resource; {column} stands for a value of the row, as in invoice:{id}; repeat it for each kind of writer',
         otherwise: 'any resource',
       },
+      'allow-insert': { type: 'flag', meaning: 'let new rows pass without a token' },
       audit: { type: 'flag', meaning: 'record writes without a current token' },
       enforce: { type: 'flag', meaning: 'refuse writes without a current token' },
       sql: {

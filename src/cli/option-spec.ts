@@ -11,6 +11,8 @@ export interface OptionTypes {
    */
   time: number;
   text: string;
+  /** A text that the user can give several times. It has no environment variable and no default. */
+  texts: readonly string[];
   /** A whole number, at least 0. */
   count: number;
   /** A number from 0 to 1. */

@@ -41,7 +41,7 @@ export function parseCommand<C extends CommandName>(name: C, args: readonly stri
 }
 
 /** The value that the user gave for an option. `undefined` if the user left the option out. */
-type Given = string | boolean | undefined;
+type Given = string | string[] | boolean | undefined;
 
 function split(
   name: string,
@@ -53,6 +53,7 @@ function split(
       option,
       {
         type: type === 'flag' ? ('boolean' as const) : ('string' as const),
+        multiple: type === 'texts',
         ...(short === undefined ? {} : { short }),
       },
     ]),
@@ -95,7 +96,11 @@ function valueFor(
   option: string,
   spec: OptionSpec,
   given: Given,
-): string | number | boolean | bigint | undefined {
+): Given | number | bigint {
+  if (spec.type === 'texts') {
+    for (const text of [given ?? []].flat()) valueFor(command, option, { ...spec, type: 'text' }, text);
+    return given;
+  }
   const variable = variableOf(spec);
   const inherited = spec.type === 'text' ? variable : variable || undefined;
   if (spec.type === 'flag') return given === true || isSet(spec.env, inherited);

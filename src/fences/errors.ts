@@ -132,7 +132,7 @@ export class FenceBusyError extends FenceError {
 }
 
 /**
- * The connection to the database ended before the commit, so nothing was written. For example, the database was restarted, or it
+ * The connection to the database ended before the commit, so it was rolled back. For example, the database was restarted, or it
  * ended the transaction of a paused process.
  */
 export class TransactionEndedError extends FenceError {
@@ -143,7 +143,7 @@ export class TransactionEndedError extends FenceError {
   constructor(resource: string, cause: unknown) {
     super(
       resource,
-      `The transaction on "${resource}" ended before its commit, so it changed nothing (${messageOf(cause)}). Earlier transactions stay. Acquire the lock again. Do slow work before the transaction.`,
+      `The transaction on "${resource}" ended before its commit, so it changed nothing (${messageOf(cause)}). Earlier transactions stay, and so does a write that went past its tx. Acquire the lock again. Do slow work before the transaction.`,
       { cause },
     );
   }

@@ -15,18 +15,81 @@ export interface GuardOptions {
   /**
    * The resource whose token a write needs. Default: a current token of any resource is enough. The name can contain columns, as
    * in `invoice:{id}`. Then the guard inserts the values of the row, so each row has its own resource.
+   *
+   * With a list, a token of any of them is enough. Their locks do not exclude each other.
    */
-  readonly resource?: string;
+  readonly resource?: string | readonly string[];
   /** `audit` records writes without a current token. `enforce` refuses them. */
   readonly mode: GuardMode;
+  /** Lets new rows pass without a token. This is safe if a late insert does no harm. Default: `false`. */
+  readonly allowInsert?: boolean;
 }
 
 /** An installed guard. */
 export interface GuardState {
   readonly table: string;
   readonly mode: GuardMode;
-  readonly resource: string | undefined;
+  /** A list only if the guard has several resources. Test for that with `Array.isArray`. */
+  readonly resource: string | (string & readonly string[]) | undefined;
+  /** Present if new rows pass without a token. */
+  readonly allowInsert?: true;
 }
+
+/** What a guard stores of its options. No resources means that any is enough. */
+export interface GuardSettings {
+  readonly mode: GuardMode;
+  readonly resources: readonly string[];
+  readonly allowInsert: boolean;
+}
+
+/** The names of the options that all databases share. */
+export const GUARD_OPTIONS = { table: 1, resource: 1, mode: 1, allowInsert: 1 } as const;
+
+/** @throws FenceUsageError if an option is invalid */
+export function settingsOf({ table, resource, mode, allowInsert = false }: GuardOptions): GuardSettings {
+  if (mode !== 'audit' && mode !== 'enforce')
+    throw new FenceUsageError(table, `The mode of a guard is "audit" or "enforce", but was "${mode}".`);
+  if (typeof allowInsert !== 'boolean')
+    throw new FenceUsageError(table, `allowInsert must be true or false, but was "${allowInsert}".`);
+  const given: readonly string[] =
+    resource === undefined ? [] : Array.isArray(resource) ? resource : [resource];
+  if (resource !== undefined && given.length === 0)
+    throw new FenceUsageError(
+      table,
+      'The list of resources is empty. To accept the token of any resource, leave it out.',
+    );
+  for (const each of given) parseResourcePattern(each);
+  return { mode, resources: [...new Set(given)], allowInsert };
+}
+
+export function guardState(table: string, { mode, resources, allowInsert }: GuardSettings): GuardState {
+  const resource = (resources.length > 1 ? resources : resources[0]) as GuardState['resource'];
+  return { table, mode, resource, ...(allowInsert && { allowInsert }) };
+}
+
+/** The settings as the triggers of MySQL and SQLite store them. Earlier releases know only `mode` and `resource`. */
+export interface StoredSettings {
+  readonly mode: GuardMode;
+  readonly resource?: string | undefined;
+  readonly resources?: readonly string[];
+  readonly allowInsert?: boolean;
+}
+
+export function toStored(settings: GuardSettings): StoredSettings {
+  return { ...settings, resource: settings.resources.join(' or ') || undefined };
+}
+
+export function fromStored({
+  mode,
+  resource,
+  resources,
+  allowInsert = false,
+}: StoredSettings): GuardSettings {
+  return { mode, resources: resources ?? (resource === undefined ? [] : [resource]), allowInsert };
+}
+
+/** The end of the refusal of an insert. */
+export const INSERT_ADVICE = 'If new rows need no lock, install the guard with --allow-insert.';
 
 /** Why a write had no current token. */
 export type UnfencedReason = 'no token' | 'stale token' | 'token of another resource';
@@ -88,8 +151,10 @@ export function parseResourcePattern(pattern: unknown): readonly PatternPart[] {
   });
 }
 
-export function columnsOf(parts: readonly PatternPart[]): string[] {
-  return parts.flatMap((part) => ('column' in part ? [part.column] : []));
+/** The columns that these resources name. Braces of a pattern that is no longer valid are ignored. */
+export function columnsOf(resources: readonly string[]): string[] {
+  const found = resources.flatMap((each) => [...each.matchAll(/\{([^{}]+)\}/gu)]);
+  return [...new Set(found.map(([, column = '']) => column))];
 }
 
 /** The columns that the records of all databases share. */
@@ -109,12 +174,6 @@ export function unfencedWrites(
 ): UnfencedWrites {
   const [firstAt, lastAt] = [new Date(Number(first_ms)), new Date(Number(last_ms))];
   return { table: relation, operation, reason, ...known, count: Number(count), firstAt, lastAt };
-}
-
-/** @throws FenceUsageError if `mode` is neither `audit` nor `enforce` */
-export function checkMode(table: string, mode: unknown): void {
-  if (mode === 'audit' || mode === 'enforce') return;
-  throw new FenceUsageError(table, `The mode of a guard is "audit" or "enforce", but was "${mode}".`);
 }
 
 /** @throws FenceUsageError unless `lockTimeoutMs` is a whole number, at least 0 */
@@ -141,10 +200,10 @@ export function noSuchTable(table: string): FenceUsageError {
  */
 export function checkColumns(
   table: string,
-  pattern: readonly PatternPart[] | undefined,
+  { resources }: GuardSettings,
   found: { readonly name: string; readonly columns: readonly string[] },
 ): void {
-  const missing = columnsOf(pattern ?? []).find((column) => !found.columns.includes(column));
+  const missing = columnsOf(resources).find((column) => !found.columns.includes(column));
   if (missing === undefined) return;
   throw new FenceUsageError(
     table,

@@ -130,17 +130,14 @@ describe('the guard in SQLite', () => {
     const table = 'CREATE TABLE a (id INTEGER PRIMARY KEY); CREATE TABLE b (id INTEGER PRIMARY KEY)';
     const names = (db: DatabaseSync) =>
       db.prepare("SELECT name FROM sqlite_master WHERE type <> 'index' ORDER BY name").all();
-    const sample = new DatabaseSync(':memory:');
-    sample.exec(table);
-    installGuard(sample, { table: 'a', mode: 'enforce' });
-    const made = sample.prepare("SELECT name FROM sqlite_master WHERE type = 'trigger' ORDER BY rowid").all();
-    const taken = String(made.at(-1)?.name);
-    sample.close();
-
     const db = new DatabaseSync(':memory:');
-    db.exec(`${table}; CREATE TRIGGER "${taken}" AFTER DELETE ON b BEGIN SELECT 1; END`);
+    db.exec(table);
     const before = names(db);
-    expect(() => installGuard(db, { table: 'a', mode: 'enforce' })).toThrow(/already exists/);
+    const failing = {
+      prepare: (text) => db.prepare(text),
+      exec: (text) => db.exec(text.includes('AFTER DELETE') ? 'SELECT * FROM missing' : text),
+    };
+    expect(() => installGuard(failing, { table: 'a', mode: 'enforce' })).toThrow(/no such table: missing/);
     expect(names(db)).toEqual(before);
     db.exec('BEGIN; INSERT INTO a VALUES (1); COMMIT');
     db.close();

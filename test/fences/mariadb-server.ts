@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { LocalServer } from '../../packages/lab/src/torture/servers/local-server.ts';
 import { madeOnce } from '../engines/made-once.ts';
 import { freePort, havePackage, works } from '../engines/server-tools.ts';
@@ -36,6 +36,8 @@ export class MariadbServer extends LocalServer {
     const common = [
       '--no-defaults',
       `--datadir=${data}`,
+      // At its start, a server deletes the temporary tables in this folder, also those of other servers.
+      `--tmpdir=${dirname(data)}`,
       '--innodb-log-file-size=8M',
       '--skip-innodb-use-native-aio',
     ];

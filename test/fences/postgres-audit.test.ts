@@ -102,7 +102,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres, in audit', () => {
     const { unfenced } = await guardReport(invoices.pool);
     expect(unfenced.map(({ operation, count }) => `${operation} ${count}`).sort()).toEqual([
       'DELETE 1',
-      'INSERT 2',
+      'INSERT 1',
       'UPDATE 2',
     ]);
   });

@@ -170,13 +170,11 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       );
       await expect(all).rejects.toThrow(missingInWork);
       // An update may not move a row from one resource to another.
-      for (const text of [
-        'UPDATE invoices SET id = 11 WHERE id = 1',
-        'UPDATE invoices SET id = 1 WHERE id = 3',
-      ]) {
-        await expect(
-          invoices.fence.transaction(invoices.pool, 'invoice:1', 1n, (client) => client.query(text)),
-        ).rejects.toThrow(missingInWork);
+      for (const resource of ['invoice:1', 'invoice:11']) {
+        const move = (client) => client.query('UPDATE invoices SET id = 11 WHERE id = 1');
+        await expect(invoices.fence.transaction(invoices.pool, resource, 1n, move)).rejects.toThrow(
+          missingInWork,
+        );
       }
       await invoices.inTransaction(async (client) => {
         await invoices.fence.fenced(client, 'invoice:2', 1n);
@@ -247,9 +245,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
         await invoices.fence.transaction(invoices.pool, 'ledger', 1n, (client) => client.query(text));
       }
       await expect(invoices.pool.query('TRUNCATE parts')).rejects.toThrow(missing);
-      // The user empties one partition only. Postgres then does not run the trigger of the whole table. The documentation says
-      // so.
-      await invoices.pool.query('TRUNCATE parts_1');
+      await expect(invoices.pool.query('TRUNCATE parts_1')).rejects.toThrow(missing);
       expect((await guardReport(invoices.pool)).guards).toContainEqual({
         table: 'public.parts',
         mode: 'enforce',

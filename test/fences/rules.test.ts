@@ -158,7 +158,7 @@ describe('the resource of a guard', () => {
       { column: 'no' },
       { text: '.' },
     ]);
-    expect(columnsOf(parts)).toEqual(['id', 'no']);
+    expect(columnsOf(['a:{id}/{no}.', '{id}'])).toEqual(['id', 'no']);
     expect(parseResourcePattern('plain')).toEqual([{ text: 'plain' }]);
     for (const pattern of ['{', 'a}', '{}', '{a', 'a{b}}', '{a{b}'])
       expect(() => parseResourcePattern(pattern), pattern).toThrow(

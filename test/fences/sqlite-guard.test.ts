@@ -122,7 +122,7 @@ describe('the guard in SQLite, enforced', () => {
       .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name LIKE 'pawl_fence%'")
       .all();
     const others = tables.map(({ name }) => String(name)).filter((name) => name !== 'pawl_fence');
-    expect(others).toHaveLength(3);
+    expect(others).toHaveLength(5);
     for (const table of others) expect(() => sqliteFence(db, { table })).toThrow(usage);
   });
 

@@ -95,6 +95,23 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
     await expect(lease.transaction(db, slowly, { maxIdleMs: 1000 })).rejects.toMatchObject(ended);
   });
 
+  it('S7: lease.fence refuses a reserved connection of postgres.js 3, and takes one of version 4', async () => {
+    const fenceOn = async (from) => {
+      const { default: postgresJs } = await import(from);
+      const { db, pawl } = await setUp(postgres, ({ url }) => {
+        const sql = postgresJs(url, { onnotice() {} });
+        return { db: sql, close: () => sql.end({ timeout: 0 }) };
+      });
+      const reserved = await db.reserve();
+      await reserved`BEGIN`;
+      await pawl
+        .withLock('a', (lease) => lease.fence(reserved))
+        .finally(() => reserved`ROLLBACK`.finally(reserved.release));
+    };
+    await expect(fenceOn('postgres-oldest')).rejects.toThrow('postgres.js 3');
+    await fenceOn('postgres');
+  });
+
   describe.each(['postgres-oldest', 'postgres'])('Kysely on %s', (from) => {
     it.each(['transaction', 'fence'])(
       'S7: after the idle limit of lease.%s, nothing more is written',

@@ -1,4 +1,4 @@
-import type { GuardMode, GuardReport, UnfencedWrites } from '../../fences/guard.ts';
+import type { GuardMode, GuardReport, GuardState, UnfencedWrites } from '../../fences/guard.ts';
 import { EXIT } from '../exit-codes.ts';
 import type { Parsed } from '../options.ts';
 import { print } from '../terminal.ts';
@@ -17,26 +17,33 @@ type Options = Parsed<'fence'>['options'];
 const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
   install: (options) => {
     const [table, mode] = [tableOf('install', options), modeOf(options)];
-    const { resource } = options;
-    const guard = { table, mode, ...(resource === undefined ? {} : { resource }) };
-    const data = { table, mode, resource: resource ?? null };
+    const resources = [...new Set(options.resource)];
+    const resource = resources.length > 1 ? resources : resources[0];
+    const inserts = options['allow-insert'] && { allowInsert: true };
+    const guard = { table, mode, ...(resource !== undefined && { resource }), ...inserts };
+    const data = { table, mode, resource: resource ?? null, ...inserts };
     return async (database) => {
+      const former = await database.guardOf(table);
+      const notes = former === undefined ? [] : [`It replaces the guard: ${guardLine(former)}`];
       if (options.sql) {
         const statements = await database.statements(guard);
-        return { data: { ...data, statements }, text: script(statements, database) };
+        return { data: { ...data, statements }, text: script(statements, notes, database), notes };
       }
       await database.install(guard);
-      return {
-        data,
-        text: `The guard on ${printable(table)} ${EFFECT[mode]}\n${database.caution === undefined ? '' : `${database.caution}\n`}`,
-      };
+      const lines = [`The guard on ${printable(table)} ${EFFECT[mode]}`, ...notes, database.caution ?? []];
+      return { data, text: `${lines.flat().join('\n')}\n`, notes };
     };
   },
   report: (options) => {
     only('report', options, []);
     return async (database) => {
-      const report = await database.report();
-      return { data: report, text: reportText(report) };
+      const { report, problems } = await database.report();
+      const notes = problems.map(printable);
+      return {
+        data: report,
+        text: [reportText(report), ...notes.map((note) => `${note}\n`)].join('\n'),
+        notes,
+      };
     };
   },
   remove: (options) => {
@@ -55,7 +62,10 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
   },
 };
 
-type Action = (database: GuardedDatabase) => Promise<{ data: unknown; text: string }>;
+/** `notes` are the lines of `text` that `data` lacks. With `--json`, they go to standard error. */
+type Action = (
+  database: GuardedDatabase,
+) => Promise<{ data: unknown; text: string; notes?: readonly string[] }>;
 
 const EFFECT: Readonly<Record<GuardMode, string>> = {
   audit:
@@ -78,7 +88,8 @@ export async function fence({ options, positionals }: Parsed<'fence'>): Promise<
     );
   }
   const action = make(options);
-  const { data, text } = await withDatabase(options.db, options.fence, action);
+  const { data, text, notes = [] } = await withDatabase(options.db, options.fence, action);
+  if (options.json) for (const note of notes) print(`${note}\n`, process.stderr);
   if (options.json) process.stdout.write(toJson(data));
   // `print` would break long lines, also inside of strings.
   else if (options.sql) process.stdout.write(text);
@@ -86,13 +97,22 @@ export async function fence({ options, positionals }: Parsed<'fence'>): Promise<
   return EXIT.ok;
 }
 
-function script(statements: readonly string[], { caution, needsDelimiter }: GuardedDatabase): string {
+/** Drizzle's migrator splits a file at this line. To Postgres and SQLite, it is a comment. */
+const BREAKPOINT = '\n--> statement-breakpoint\n';
+
+function script(
+  statements: readonly string[],
+  notes: readonly string[],
+  { caution, needsDelimiter }: GuardedDatabase,
+): string {
   const delimited = (text: string) =>
     needsDelimiter && text.includes(';') ? `DELIMITER //\n${text}//\nDELIMITER ;` : `${text};`;
-  const notes = needsDelimiter
+  const advice = needsDelimiter
     ? [caution, 'If your tool does not know DELIMITER, take the list of statements from --sql --json.']
-    : ['Run these statements in one transaction.'];
-  return `${[notes.map((note) => `-- ${note}`).join('\n'), ...statements.map(delimited)].join('\n\n')}\n`;
+    : ['A guard of Pawl. Run this in one transaction.'];
+  // Knex replaces a question mark even in a comment.
+  const head = [...advice, ...notes].map((note) => `-- ${note?.replaceAll('?', '_')}\n`).join('');
+  return `${head}${statements.map(delimited).join(needsDelimiter ? '\n\n' : BREAKPOINT)}\n`;
 }
 
 function tableOf(action: string, { table }: Options): string {
@@ -116,6 +136,7 @@ function only(action: string, options: Options, allowed: readonly string[]): voi
     audit,
     enforce,
     sql,
+    'allow-insert': options['allow-insert'],
     'once-older-than': options['once-older-than'],
   })) {
     if (value === undefined || value === false || allowed.includes(name)) continue;
@@ -128,15 +149,17 @@ function only(action: string, options: Options, allowed: readonly string[]): voi
  */
 export function reportText({ guards, unfenced }: GuardReport): string {
   if (guards.length === 0 && unfenced.length === 0) return 'No table has a guard.\n';
-  const state = guards.map(
-    ({ table, mode, resource }) =>
-      `${printable(table)}  ${mode}  needs the token of ${resource === undefined ? 'any resource' : printable(resource)}`,
-  );
   const seen =
     unfenced.length === 0
       ? ['No write without a current token was recorded.']
       : ['Written without a current token:', ...unfenced.map(entry)];
-  return `${[...state, '', ...seen].join('\n')}\n`;
+  return `${[...guards.map(guardLine), '', ...seen].join('\n')}\n`;
+}
+
+function guardLine({ table, mode, resource = 'any resource', allowInsert }: GuardState): string {
+  return printable(
+    `${table}  ${mode}  needs the token of ${[resource].flat().join(' or ')}${allowInsert ? ', except for inserts' : ''}`,
+  );
 }
 
 function entry(each: UnfencedWrites): string {

@@ -1,4 +1,5 @@
-import type { GuardOptions, GuardReport } from '../../fences/guard.ts';
+import type { GuardOptions, GuardState } from '../../fences/guard.ts';
+import type { Inspection } from '../../fences/guard-problems.ts';
 import type { Token } from '../../tokens/token.ts';
 import { UsageError } from '../usage-error.ts';
 
@@ -18,7 +19,9 @@ export interface GuardedDatabase {
   /** Whether the database's own client needs another delimiter around statements that contain a `;`. */
   readonly needsDelimiter?: boolean;
   remove(table: string): Promise<void>;
-  report(): Promise<GuardReport>;
+  /** The guard that a table has now. This only reads the database. */
+  guardOf(table: string): Promise<GuardState | undefined>;
+  report(): Promise<Inspection>;
   /**
    * Removes the resources whose highest token is below `below` from the fence. From then on, the fence refuses lower tokens for
    * every resource.
@@ -39,11 +42,11 @@ export interface GuardedDatabase {
 /** The methods for a kind of database that has a fence, but no guards. */
 export function withoutGuards(
   kind: string,
-): Pick<GuardedDatabase, 'install' | 'statements' | 'remove' | 'report'> {
+): Pick<GuardedDatabase, 'install' | 'statements' | 'remove' | 'guardOf' | 'report'> {
   const refuse = async () => {
     throw new UsageError(
       `Guards exist only for Postgres, MySQL, MariaDB and SQLite. In ${kind}, only pawl fence clean works.`,
     );
   };
-  return { install: refuse, statements: refuse, remove: refuse, report: refuse };
+  return { install: refuse, statements: refuse, remove: refuse, guardOf: refuse, report: refuse };
 }

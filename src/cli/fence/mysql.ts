@@ -1,7 +1,8 @@
 import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsOfAddress } from '../../engines/mysql/address.ts';
 import { guardStatements } from '../../fences/mysql/guard.ts';
-import { guardReport, installGuard, mysqlFence, removeGuard } from '../../fences/mysql/index.ts';
+import { guardOf, inspectGuards } from '../../fences/mysql/guard-report.ts';
+import { installGuard, mysqlFence, removeGuard } from '../../fences/mysql/index.ts';
 import { FLOOR } from '../../fences/mysql/table.ts';
 import { DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
@@ -27,7 +28,8 @@ export async function withMysql<T>(
       statements: (options) => guardStatements(pool, { ...options, fenceTable: table }),
       needsDelimiter: true,
       remove: (guarded) => removeGuard(pool, { table: guarded, fenceTable: table }),
-      report: () => guardReport(pool, { fenceTable: table }),
+      guardOf: (guarded) => guardOf(pool, guarded, table),
+      report: () => inspectGuards(pool, table),
       forget: (below) => fence.forget(pool, below),
       highest: async () => {
         await fence.migrate(pool);

@@ -59,10 +59,9 @@ async function withSqlite<T>(
 ): Promise<T> {
   // SQLite would create a missing file, and nobody would notice a wrong path.
   if (!existsSync(path)) throw new StoreUnusableError(`"${path}"`, 'there is no such file; check the path');
-  const { guardReport, installGuard, removeGuard, sqliteFence } = await import(
-    '../../fences/sqlite/index.ts'
-  );
+  const { installGuard, removeGuard, sqliteFence } = await import('../../fences/sqlite/index.ts');
   const { guardStatements } = await import('../../fences/sqlite/guard.ts');
+  const { guardOf, inspectGuards } = await import('../../fences/sqlite/guard-report.ts');
   const table = fenceTable ?? DEFAULT_TABLE;
   const own = { fenceTable: table };
   const db = openSqlite(path);
@@ -76,7 +75,8 @@ async function withSqlite<T>(
       install: async (options) => installGuard(db, { ...options, ...own }),
       statements: async (options) => guardStatements(db, { ...options, ...own }),
       remove: async (table) => removeGuard(db, { table, ...own }),
-      report: async () => guardReport(db, own),
+      guardOf: async (guarded) => guardOf(db, guarded),
+      report: async () => inspectGuards(db, table),
       forget: async (below) => sqliteFence(db, { table }).forget(below),
       highest: async () => highest(),
       reached: async () => highest('true'),
@@ -94,10 +94,9 @@ async function withPostgres<T>(
   work: (database: GuardedDatabase) => Promise<T>,
 ): Promise<T> {
   const { Client } = await loadPg();
-  const { guardReport, installGuard, postgresFence, removeGuard } = await import(
-    '../../fences/postgres/index.ts'
-  );
+  const { installGuard, postgresFence, removeGuard } = await import('../../fences/postgres/index.ts');
   const { guardStatements } = await import('../../fences/postgres/guard.ts');
+  const { guardOf, inspectGuards } = await import('../../fences/postgres/guard-report.ts');
   const own = schema === undefined ? {} : { schema };
   const fence = postgresFence(own);
   const table = `${schema ?? DEFAULT_SCHEMA}.token`;
@@ -110,7 +109,8 @@ async function withPostgres<T>(
       install: (options) => installGuard(client, { ...options, ...own }),
       statements: (options) => guardStatements(client, { ...options, ...own }),
       remove: (table) => removeGuard(client, { table, ...own }),
-      report: () => guardReport(client, own),
+      guardOf: (guarded) => guardOf(client, guarded, schema),
+      report: () => inspectGuards(client, schema),
       forget: (below) => fence.forget(client, below),
       highest: async () => {
         await fence.migrate(client);

@@ -4,7 +4,7 @@ import type { CommandSpec } from '../option-spec.ts';
 import { print } from '../terminal.ts';
 
 /** The options on the command line, by name. */
-type Values = Readonly<Record<string, string | boolean | undefined>>;
+type Values = Readonly<Record<string, string | string[] | boolean | undefined>>;
 
 /**
  * Adds `ms` to each time that has no unit, and warns: `--wait 600` is easily meant as seconds. With `--json` it does not warn,

@@ -1,6 +1,13 @@
 import { createHash } from 'node:crypto';
 import { FenceVersionError } from '../errors.ts';
-import { columnsOf, type GuardMode, type PatternPart } from '../guard.ts';
+import {
+  columnsOf,
+  type GuardSettings,
+  type PatternPart,
+  parseResourcePattern,
+  type StoredSettings,
+  toStored,
+} from '../guard.ts';
 import { hex } from '../sql.ts';
 import { identifier } from './client.ts';
 
@@ -18,8 +25,12 @@ import { identifier } from './client.ts';
 /** The format of the triggers. Each has it in its mark. */
 const FORMAT = 1;
 const OPERATIONS = ['INSERT', 'UPDATE', 'DELETE'] as const;
-/** The message of a SIGNAL can have 128 characters. */
-const LONGEST_TABLE_IN_MESSAGE = 28;
+/** The characters that the message of a SIGNAL can have. */
+const LONGEST_MESSAGE = 128;
+/** Error number: a column was renamed or dropped. */
+const NO_SUCH_COLUMN = 1054;
+/** An SQL condition: the connection lets a migration pass. */
+const IS_BYPASSED = "CAST(@pawl_bypass_guards AS BINARY) <=> _binary'1'";
 
 export interface Trigger {
   readonly name: string;
@@ -27,10 +38,8 @@ export interface Trigger {
 }
 
 /** What a trigger of Pawl says about itself. That on the fence's table has no mode. */
-export interface Mark {
+export interface Mark extends Partial<StoredSettings> {
   readonly fenceTable: string;
-  readonly mode?: GuardMode;
-  readonly resource?: string | undefined;
 }
 
 export interface Target {
@@ -72,32 +81,31 @@ ${forgetEarlierTokens(target)}
 }
 
 /** The triggers of a guard. They run after the write, because a new row may have no key before. */
-export function guardTriggers(
-  target: Target,
-  table: string,
-  { mode, resource }: { readonly mode: GuardMode; readonly resource?: string | undefined },
-  pattern: readonly PatternPart[] | undefined,
-): Trigger[] {
+export function guardTriggers(target: Target, table: string, settings: GuardSettings): Trigger[] {
   const { fenceTable } = target;
+  const { mode, resources, allowInsert } = settings;
   const { tokens, checkedAt } = variablesOf(fenceTable);
-  return OPERATIONS.map((operation) => {
-    const perRow = operation === 'UPDATE' && columnsOf(pattern ?? []).length > 0;
+  return OPERATIONS.filter((operation) => operation !== 'INSERT' || !allowInsert).map((operation) => {
+    const perRow = operation === 'UPDATE' && columnsOf(resources).length > 0;
     const rows = perRow ? ['OLD', 'NEW'] : [operation === 'DELETE' ? 'OLD' : 'NEW'];
+    // An audit must not fail the write, whatever is missing.
+    const handler = mode === 'audit' ? '\n  DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END;' : '';
     // All rows of a statement have the same NOW, so only the first asks for the transaction.
     const body = `  DECLARE reason VARBINARY(32);
   DECLARE needed, rest LONGBLOB;
   DECLARE highest BIGINT;
-  DECLARE message VARCHAR(128) CHARACTER SET utf8mb4;
+  DECLARE lacks_column BOOLEAN DEFAULT FALSE;
+  DECLARE message VARCHAR(${LONGEST_MESSAGE}) CHARACTER SET utf8mb4;${handler}
   IF ${tokens} IS NOT NULL AND NOT ${checkedAt} <=> CAST(NOW(6) AS BINARY) THEN
     SET ${checkedAt} = CAST(NOW(6) AS BINARY);
 ${forgetEarlierTokens(target).replaceAll(/^/gm, '  ')}
   END IF;
   IF ${tokens} IS NULL THEN SET reason = 'no token'; END IF;
-${pattern === undefined ? checkAnyResource(fenceTable) : rows.map((row) => checkResourceOf(fenceTable, pattern, row)).join('\n')}
-  IF reason IS NOT NULL THEN
+${resources.length === 0 ? checkAnyResource(fenceTable) : rows.map((row) => checkRow(fenceTable, resources, row)).join('\n')}
+  IF reason IS NOT NULL AND NOT (${IS_BYPASSED}) THEN
 ${mode === 'enforce' ? refuse(table, operation) : record(fenceTable, table, operation)}
   END IF;`;
-    return trigger(target, table, `AFTER ${operation}`, { fenceTable, mode, resource }, body);
+    return trigger(target, table, `AFTER ${operation}`, { fenceTable, ...toStored(settings) }, body);
   });
 }
 
@@ -176,27 +184,58 @@ function checkAnyResource(fenceTable: string): string {
   END IF;`;
 }
 
-function checkResourceOf(fenceTable: string, pattern: readonly PatternPart[], row: string): string {
-  return `  IF reason IS NULL THEN
-    SET needed = ${resourceValue(pattern, row)};
-    IF LOCATE(CAST(CONCAT(',', HEX(needed), ':') AS BINARY), ${variablesOf(fenceTable).tokens}) > 0 THEN
+/** Tries each name that the row has, until one has a current token. */
+function checkRow(fenceTable: string, resources: readonly string[], row: string): string {
+  const names = resources.flatMap((resource) => {
+    const pattern = parseResourcePattern(resource);
+    return [...new Set([asText, asDigits].map((spell) => resourceValue(pattern, row, spell)))];
+  });
+  const tries = names.map(
+    (name) => `    IF reason IS NOT NULL THEN BEGIN
+      DECLARE EXIT HANDLER FOR ${NO_SUCH_COLUMN} SET lacks_column = TRUE;
+      SET needed = ${name};
+      IF LOCATE(CAST(CONCAT(',', HEX(needed), ':') AS BINARY), ${variablesOf(fenceTable).tokens}) > 0 THEN
       ${compare(fenceTable)}
-    ELSE
-      SET reason = 'token of another resource';
-    END IF;
+      END IF;
+    END; END IF;`,
+  );
+  return `  IF reason IS NULL THEN
+    SET reason = 'token of another resource';
+${tries.join('\n')}
   END IF;`;
 }
 
 /** An SQL expression for the bytes of the resource whose token a write needs. Its value is NULL if no token allows the write. */
-function resourceValue(pattern: readonly PatternPart[], row: string): string {
+function resourceValue(
+  pattern: readonly PatternPart[],
+  row: string,
+  spell: (column: string) => string,
+): string {
   const parts = pattern.map((part) => {
     if ('text' in part) return bytes(part.text);
-    const value = `CAST(CONVERT(${row}.${identifier(part.column)} USING utf8mb4) AS BINARY)`;
+    const value = spell(`${row}.${identifier(part.column)}`);
     if (part.end === undefined) return value;
     const end = bytes(part.end);
     return `IF(LOCATE(${end}, CONCAT(${value}, ${end})) > LENGTH(${value}), ${value}, NULL)`;
   });
   return `CONCAT(${parts.join(', ')})`;
+}
+
+/** The trigger looks at the type when it runs, because a migration may change it. `HEX` tells a number from its digits. */
+function ifBinary(column: string, value: string): string {
+  const isBinary = `CHARSET(CONCAT(${column})) = 'binary' AND HEX(${column}) = HEX(CONCAT(${column}))`;
+  return `IF(${isBinary}, CAST(${value} AS BINARY), CAST(CONVERT(${column} USING utf8mb4) AS BINARY))`;
+}
+
+function asText(column: string): string {
+  return ifBinary(column, column);
+}
+
+/** Like {@link asText}, but 16 bytes give their UUID, and other bytes their hexadecimal digits. */
+function asDigits(column: string): string {
+  const digits = `LOWER(HEX(${column}))`;
+  const uuid = [21, 17, 13, 9].reduce((text, at) => `INSERT(${text}, ${at}, 0, '-')`, digits);
+  return ifBinary(column, `IF(LENGTH(${column}) = 16, ${uuid}, ${digits})`);
 }
 
 /** A literal for the UTF-8 of a text, whatever the connection's character set and `sql_mode`. Plain texts stay readable. */
@@ -205,23 +244,24 @@ export function bytes(text: string): string {
 }
 
 function refuse(table: string, operation: string): string {
-  const name = [...table].slice(0, LONGEST_TABLE_IN_MESSAGE).join('');
-  return `    SET message = CONVERT(CONCAT(${bytes(`${name} is fenced and refused this ${operation}: its transaction carries `)}, CASE reason
-      WHEN 'no token' THEN 'no token. Write in lease.transaction.'
-      WHEN 'stale token' THEN CONCAT_WS(' below ', 'a stale token', highest)
-      ELSE 'only the token of another resource.' END) USING utf8mb4);
+  const say = (what: string, reserve = 0) => {
+    const rest = ` is fenced and refused this ${operation}: its transaction carries ${what}`;
+    return bytes([...table].slice(0, LONGEST_MESSAGE - rest.length - reserve).join('') + rest);
+  };
+  const isInsert = operation === 'INSERT';
+  return `    SET message = CONVERT(CASE
+      WHEN reason = 'no token' THEN ${say(`no token. ${isInsert ? 'Fence it, or see --allow-insert' : 'Write in lease.transaction.'}`)}
+      WHEN reason = 'stale token' THEN CONCAT_WS(' below ', ${say('a stale token', ' below '.length + 19)}, highest)
+      WHEN lacks_column THEN ${say('no token for a lost column. Run pawl fence report')}
+      ELSE ${say(`only the token of another resource.${isInsert ? ' See --allow-insert' : ''}`)} END USING utf8mb4);
     IF reason = 'stale token' THEN SIGNAL SQLSTATE 'PW001' SET MESSAGE_TEXT = message; END IF;
     SIGNAL SQLSTATE 'PW002' SET MESSAGE_TEXT = message;`;
 }
 
 const NOW_MS = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000";
 
-/** A write must not fail because somebody has dropped the table of the records (1146). */
 function record(fenceTable: string, table: string, operation: string): string {
-  return `    BEGIN
-      DECLARE CONTINUE HANDLER FOR 1146 BEGIN END;
-      INSERT INTO ${unfencedTable(fenceTable)}
-        VALUES (${bytes(table)}, '${operation}', reason, LEFT(writer, LENGTH(writer) - LOCATE('@', REVERSE(writer))), CONNECTION_ID(), 1, ${NOW_MS}, ${NOW_MS})
-        ON DUPLICATE KEY UPDATE count = count + 1, last_ms = ${NOW_MS};
-    END;`;
+  return `    INSERT INTO ${unfencedTable(fenceTable)}
+      VALUES (${bytes(table)}, '${operation}', reason, LEFT(writer, LENGTH(writer) - LOCATE('@', REVERSE(writer))), CONNECTION_ID(), 1, ${NOW_MS}, ${NOW_MS})
+      ON DUPLICATE KEY UPDATE count = count + 1, last_ms = ${NOW_MS};`;
 }

@@ -3,34 +3,30 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlClient, MysqlPool } from '../../adapters/mysql2.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
-import {
-  checkColumns,
-  checkLockTimeout,
-  checkMode,
-  checkTable,
-  type GuardOptions,
-  type GuardReport,
-  noSuchTable,
-  parseResourcePattern,
-  type RecordedWrites,
-  unfencedWrites,
-} from '../guard.ts';
-import { checkFenceTable, DEFAULT_TABLE, hex, textsOf } from '../sql.ts';
+import { checkColumns, checkLockTimeout, GUARD_OPTIONS, type GuardOptions, settingsOf } from '../guard.ts';
+import { DEFAULT_TABLE } from '../sql.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import { identifier, LOCKED } from './client.ts';
+import { identifier, LOCKED, mysqlHandle } from './client.ts';
 import { mysqlFence } from './fence.ts';
+import {
+  checkClient,
+  checkGuardedFence,
+  findTable,
+  select,
+  triggersOf,
+  unlessMissing,
+} from './guard-catalog.ts';
 import {
   bytes,
   carryTrigger,
   createUnfencedTable,
   guardTriggers,
-  type Mark,
   MYSQL_TRANSACTION,
-  readMark,
   type Trigger,
   unfencedTable,
 } from './guard-triggers.ts';
 import { tableStatements } from './table.ts';
+import { notedTable, noteGuard, vanishedGuards } from './vanished-guards.ts';
 
 /** Options of `installGuard`. */
 export interface MysqlGuardOptions extends GuardOptions {
@@ -44,9 +40,7 @@ export interface MysqlGuardOptions extends GuardOptions {
 }
 
 const LOCK_TIMEOUT_MS = 5000;
-/** The names of the guards' table and variables are longer than that of the fence, and can have 64 characters. */
-const LONGEST_FENCE_TABLE = 55;
-const NO_SUCH_TABLE = 1146;
+const COMMIT = 'COMMIT AND NO CHAIN NO RELEASE';
 /** Error numbers: the account lacks a right, or with a binary log `SUPER`. */
 const NOT_ALLOWED = [1044, 1142, 1227, 1419];
 
@@ -55,7 +49,7 @@ const NOT_ALLOWED = [1044, 1142, 1227, 1419];
  * from any program. While a guard changes, the old one stays until the new one works.
  *
  * Like all triggers of MySQL, the guard does not see `TRUNCATE`, or changes through a foreign key. It runs with the rights of the
- * account that installs it, so that account must stay. Upgrade all writers of the table first.
+ * account that installs it, so that account must stay. All writers of the table need Pawl 0.2 or newer.
  *
  * @param client a pool of `mysql2/promise`, or a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column, or the account lacks a right; FenceBusyError after `lockTimeoutMs`
@@ -63,20 +57,27 @@ const NOT_ALLOWED = [1044, 1142, 1227, 1419];
 export async function installGuard(client: MysqlClient, options: MysqlGuardOptions): Promise<void> {
   const { table, fenceTable, lockTimeoutMs } = checked(options);
   await changingGuards(client, table, lockTimeoutMs, async (connection) => {
-    const { wanted, outdated, present } = await plan(connection, options);
+    const { wanted, outdated, present, noting } = await plan(connection, options);
     await mysqlFence({ table: fenceTable }).migrate(connection);
     await connection.query(createUnfencedTable(fenceTable));
     for (const { name, create } of wanted) if (!present.includes(name)) await connection.query(create);
     for (const name of outdated) await connection.query(drop(name));
+    for (const statement of [...noting, COMMIT]) await connection.query(statement);
   });
 }
 
 /** The statements of {@link installGuard}, with those that create the fence. This only reads the database. */
 export async function guardStatements(client: MysqlClient, options: MysqlGuardOptions): Promise<string[]> {
   const { fenceTable } = checked(options);
-  const { wanted, outdated } = await plan(client, options);
+  const { wanted, outdated, noting } = await plan(client, options);
   const creates = wanted.flatMap(({ name, create }) => [drop(name), create]);
-  return [...tableStatements(fenceTable), createUnfencedTable(fenceTable), ...creates, ...outdated.map(drop)];
+  return [
+    ...tableStatements(fenceTable),
+    createUnfencedTable(fenceTable),
+    ...creates,
+    ...outdated.map(drop),
+    ...noting,
+  ];
 }
 
 /**
@@ -96,87 +97,38 @@ export async function removeGuard(
     const triggers = await triggersOf(connection);
     const own = triggers.filter(({ on, mode }) => on === name && mode !== undefined);
     const rest = triggers.filter((each) => each.fenceTable === fenceTable && !own.includes(each));
-    const isLast = rest.every(({ mode }) => mode === undefined);
-    for (const trigger of isLast ? [...own, ...rest] : own) await connection.query(drop(trigger.name));
-    const records = unfencedTable(fenceTable);
-    await connection
-      .query(
-        isLast ? `DROP TABLE IF EXISTS ${records}` : `DELETE FROM ${records} WHERE relation = ${bytes(name)}`,
-      )
-      .catch(unlessMissing);
-    await connection.query('COMMIT AND NO CHAIN NO RELEASE');
+    const tables = [unfencedTable(fenceTable), notedTable(fenceTable)];
+    const forget = (each: string) =>
+      connection.query(`DELETE FROM ${each} WHERE relation = ${bytes(name)}`).catch(unlessMissing);
+    for (const trigger of own) await connection.query(drop(trigger.name));
+    for (const each of tables) await forget(each);
+    await connection.query(COMMIT);
+    if (rest.some(({ mode }) => mode !== undefined)) return;
+    // The warning about another table needs the note, and the trigger on the fence's table.
+    const isLast = (await vanishedGuards(mysqlHandle(table, connection), fenceTable)).length === 0;
+    if (isLast) for (const trigger of rest) await connection.query(drop(trigger.name));
+    await connection.query(isLast ? `DROP TABLE IF EXISTS ${tables.join(', ')}` : COMMIT);
   });
 }
 
-/** Lists the guards, and the writes without a current token that they allowed. The account needs the right `TRIGGER` to see guards. */
-export async function guardReport(
-  client: MysqlClient,
-  options: { readonly fenceTable?: string } = {},
-): Promise<GuardReport> {
-  const { fenceTable = DEFAULT_TABLE } = options;
-  checkFenceOptions('guard', options, { fenceTable: 1 });
-  checkGuardedFence(fenceTable);
-  checkClient('guard', client);
-  const guards = (await triggersOf(client)).flatMap(({ on, mode, resource, ...mark }) =>
-    mode !== undefined && mark.fenceTable === fenceTable
-      ? [[on, { table: on, mode, resource }] as const]
-      : [],
-  );
-  const records = await select(
-    client,
-    ['relation', 'operation', 'reason', 'role', 'SUM(count)', 'MIN(first_ms)', 'MAX(last_ms)'],
-    `FROM ${unfencedTable(fenceTable)} GROUP BY relation, operation, reason, role ORDER BY SUM(count) DESC, relation, operation`,
-  ).catch(unlessMissing);
-  return {
-    guards: [...new Map(guards).values()],
-    unfenced: (records ?? []).map(([relation, operation, reason, role, count, first, last]) => {
-      const recorded = { relation, operation, reason, count, first_ms: Number(first), last_ms: Number(last) };
-      return unfencedWrites(recorded as RecordedWrites, {
-        application: undefined,
-        role,
-        query: undefined,
-        row: undefined,
-      });
-    }),
-  };
-}
-
 function checked(options: MysqlGuardOptions) {
-  const { table, mode, fenceTable = DEFAULT_TABLE, lockTimeoutMs = LOCK_TIMEOUT_MS } = options;
-  checkFenceOptions(table, options, { table: 1, resource: 1, mode: 1, fenceTable: 1, lockTimeoutMs: 1 });
+  const { table, fenceTable = DEFAULT_TABLE, lockTimeoutMs = LOCK_TIMEOUT_MS } = options;
+  checkFenceOptions(table, options, { ...GUARD_OPTIONS, fenceTable: 1, lockTimeoutMs: 1 });
   checkGuardedFence(fenceTable);
-  checkMode(table, mode);
   checkLockTimeout(table, lockTimeoutMs);
   return { table, fenceTable, lockTimeoutMs };
-}
-
-function checkGuardedFence(fenceTable: string): void {
-  checkFenceTable(fenceTable);
-  if (fenceTable.length <= LONGEST_FENCE_TABLE) return;
-  throw new FenceUsageError(
-    fenceTable,
-    `With guards, the name of a fence's table can have at most ${LONGEST_FENCE_TABLE} characters.`,
-  );
-}
-
-function checkClient(table: string, client: unknown): void {
-  if (has(client, 'query', 'escapeId') && !has(client, 'promise')) return;
-  throw new FenceUsageError(
-    table,
-    'Guards in MySQL need a pool or a connection of mysql2/promise. Or run: pawl fence install',
-  );
 }
 
 /** Compares the triggers that the guard needs with those that the database has. */
 async function plan(
   client: MysqlClient,
   options: MysqlGuardOptions,
-): Promise<{ wanted: Trigger[]; outdated: string[]; present: string[] }> {
-  const { table, resource, fenceTable = DEFAULT_TABLE } = options;
-  const pattern = resource === undefined ? undefined : parseResourcePattern(resource);
+): Promise<{ wanted: Trigger[]; outdated: string[]; present: string[]; noting: string[] }> {
+  const { table, fenceTable = DEFAULT_TABLE } = options;
+  const settings = settingsOf(options);
   const found = await findTable(client, table);
-  checkColumns(table, pattern, found);
-  if (found.name === fenceTable || found.name === unfencedTable(fenceTable))
+  checkColumns(table, settings, found);
+  if ([fenceTable, unfencedTable(fenceTable), notedTable(fenceTable)].includes(found.name))
     throw new FenceUsageError(table, `${table} belongs to the fence itself. Guard the tables of your data.`);
   if (found.engine !== 'InnoDB')
     throw new FenceUsageError(
@@ -186,9 +138,13 @@ async function plan(
   const triggers = await triggersOf(client);
   const isTaken = (name: string, on: string) => triggers.some((each) => each.name === name && each.on !== on);
   const target = { fenceTable, isMariadb: await checkServer(client, table), isTaken };
-  const wanted = [carryTrigger(target), ...guardTriggers(target, found.name, options, pattern)];
+  const [carry, triggersOfGuard] = [carryTrigger(target), guardTriggers(target, found.name, settings)];
+  const wanted = [carry, ...triggersOfGuard];
   const present = triggers.filter(({ on }) => on === found.name || on === fenceTable).map(({ name }) => name);
-  return { wanted, present, outdated: present.filter((name) => !wanted.some((each) => each.name === name)) };
+  const outdated = present.filter((name) => !wanted.some((each) => each.name === name));
+  // Every guard ends with its trigger for DELETE.
+  const noting = noteGuard(fenceTable, found.name, triggersOfGuard.at(-1)?.name ?? '', carry.name);
+  return { wanted, present, outdated, noting };
 }
 
 /** @returns whether the server is MariaDB */
@@ -224,46 +180,6 @@ async function checkServer(client: MysqlClient, table: string): Promise<boolean>
     );
   }
   return false;
-}
-
-async function findTable(client: MysqlClient, table: unknown) {
-  checkTable(table);
-  // Some servers ignore the case of names, and all compare them without it here.
-  const same = `(CAST(t.TABLE_NAME AS BINARY) = X'${hex(table)}' OR (@@lower_case_table_names > 0 AND CAST(LOWER(t.TABLE_NAME) AS BINARY) = X'${hex(table.toLowerCase())}'))`;
-  const [[name, engine] = []] = await select(
-    client,
-    ['t.TABLE_NAME', 't.ENGINE'],
-    `FROM information_schema.TABLES t WHERE t.TABLE_SCHEMA = DATABASE() AND t.TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND ${same}`,
-  );
-  if (name === undefined) throw noSuchTable(table);
-  const columns = await select(
-    client,
-    ['COLUMN_NAME'],
-    `FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND CAST(TABLE_NAME AS BINARY) = X'${hex(name)}' ORDER BY ORDINAL_POSITION`,
-  );
-  return { name, engine, columns: columns.flat() };
-}
-
-/** Pawl's triggers. It finds them by their text, because a table keeps its triggers when it is renamed. */
-async function triggersOf(client: MysqlClient): Promise<(Mark & { name: string; on: string })[]> {
-  const rows = await select(
-    client,
-    ['TRIGGER_NAME', 'EVENT_OBJECT_TABLE', 'ACTION_STATEMENT'],
-    'FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() ORDER BY EVENT_OBJECT_TABLE',
-  );
-  return rows.flatMap(([name = '', on = '', body = '']) => {
-    const mark = readMark(body);
-    return mark === undefined ? [] : [{ ...mark, name, on }];
-  });
-}
-
-/** Reads values as texts, whatever the client's settings for types and character sets. NULL is an empty text. */
-async function select(client: MysqlClient, values: readonly string[], rest: string): Promise<string[][]> {
-  const columns = values.map((value) => `COALESCE(HEX(CAST(${value} AS BINARY)), '')`);
-  const [rows] = await client.query(`SELECT CONCAT(${columns.join(", ' ', ")}) AS found ${rest}`);
-  return (rows as Record<string, unknown>[]).map((row) =>
-    (textsOf('guard', [row])[0] ?? '').split(' ').map((digits) => Buffer.from(digits, 'hex').toString()),
-  );
 }
 
 /** Runs `work` on one connection, after other changes of guards, and with a limit on each wait for a table. */
@@ -330,8 +246,4 @@ function busy(table: string, seconds: number, cause?: unknown): FenceBusyError {
 
 function drop(trigger: string): string {
   return `DROP TRIGGER IF EXISTS ${identifier(trigger)}`;
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (databaseError(error).errno !== NO_SUCH_TABLE) throw error;
 }

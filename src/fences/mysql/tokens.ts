@@ -1,10 +1,11 @@
-import { databaseError } from '../../adapters/errors.ts';
+import { databaseError, isConnectionError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
 import { type Check, type Checks, checkResource, checkRules, claimOf, refusal } from '../bearer.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { forgetFenceCalls, noteFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
+import { warnOfGuards } from '../guard-problems.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import { isInTransaction, ownWrite } from '../own-write.ts';
 import { warnOfLostTokens } from '../proof.ts';
@@ -23,6 +24,7 @@ import { DEADLOCK, despiteDeadlocks, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
 import { isSameConnection, type Known, stepsAround } from './steps.ts';
 import { createTable, FLOOR, floorRow, LONGEST_NAME, orLacksRights } from './table.ts';
+import { vanishedGuards, vanishedGuardsBeforeReads } from './vanished-guards.ts';
 
 const NO_SUCH_TABLE = 1146;
 /** Error number: the transaction has read before the table was created. */
@@ -47,6 +49,7 @@ export class MysqlTokens {
   readonly #known: Known = { hasSavepoints: true };
   /** Whether this fence has created the table without its first row, so that no token is lost. */
   #lacksFloor = false;
+  #hasLookedForGuards = false;
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: MysqlFenceOptions) {
@@ -94,6 +97,19 @@ export class MysqlTokens {
         this.#lacksFloor = !created.value;
         await this.#check(handle, check);
       });
+    }
+    await this.#lookForGuards(handle, vanishedGuardsBeforeReads);
+  }
+
+  async #lookForGuards(client: SqlStatements, find: typeof vanishedGuards): Promise<void> {
+    if (this.#hasLookedForGuards) return;
+    this.#hasLookedForGuards = true;
+    try {
+      warnOfGuards(await find(client, this.table));
+    } catch (error) {
+      // A warning is not worth a write, unless the error may have ended the transaction.
+      const { errno } = databaseError(error);
+      if (!(errno > 0) || isConnectionError(error) || [...ROLLED_BACK, LOCKED].includes(errno)) throw error;
     }
   }
 
@@ -210,11 +226,22 @@ export class MysqlTokens {
         () => false,
         (error) => [NOT_WAITING, LOCKED].includes(databaseError(error).errno),
       );
-    return {
-      ...stepsAround(resource, handle, idleLimitMs(bearer, this.#options), this.#known, async (inside) => {
+    const around = stepsAround(
+      resource,
+      handle,
+      idleLimitMs(bearer, this.#options),
+      this.#known,
+      async (inside) => {
         for (const check of checks) await this.#check(inside, check, true);
         forgetFenceCalls(checks);
-      }),
+      },
+    );
+    return {
+      ...around,
+      finish: async (inside, commit) => {
+        await this.#lookForGuards(inside, vanishedGuards);
+        await around.finish(inside, commit);
+      },
       wouldWait,
       isOpen: (inside, { check }) => wouldWait(inside, check.resource),
       isFatal: (error) => (this.#fatal ?? ROLLED_BACK).includes(databaseError(error).errno),

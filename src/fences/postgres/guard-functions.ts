@@ -1,23 +1,12 @@
 /**
- * Creates the database functions of the guards. A guard is a trigger that finds writes without a current token. Every program
- * that writes to the table runs these functions, so they have the rights of the user who installed them. For safety, they do not
- * use the search path of the program.
+ * Creates the database functions that the guards of all releases share, and those that earlier releases need to install theirs.
  *
- * - `lacks` runs before each write. It returns true if the transaction has not shown a current token. It also reads and locks the
- *   stored token, so a program cannot cheat with a forged setting.
- * - `guard` runs only if `lacks` returned true. It refuses or records the write.
  * - `first_guard` runs before a guard is installed. From then on, `honour`, which checks tokens, also saves the tokens of each
  *   transaction for the guards. The first time, `first_guard` waits for all transactions that have not saved their tokens.
  *   Otherwise a new guard would not find these tokens.
- *
- * A guard that only records must not block writers:
- *
- * - It counts in a row that no other transaction has locked. If there is none, it adds a row. So the same kind of write can have
- *   several rows.
- * - It counts each statement once, and remembers this in a setting.
- * - If the isolation level is above READ COMMITTED, an UPDATE of a count could fail the writer's transaction. So it only adds
- *   rows.
- * - If it cannot record a write, it only gives a warning.
+ * - `outline` shortens a statement for the report.
+ * - The guards of earlier releases call `lacks` before each write, and `guard` if it returned true. Those stay as they are. Today's
+ *   guards call the function of `guard-check.ts`.
  */
 export function guardFunctions(schema: string): string {
   return `
@@ -152,15 +141,4 @@ BEGIN
   RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
 END $$;
 `;
-}
-
-/** A statement that replaces the functions of the releases, whose message recommends a deprecated call, if the account owns them. */
-export function renewGuardFunctions(schema: string): string {
-  return `DO $renew$ BEGIN
-PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
-IF EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc('${schema}.guard') AND strpos(prosrc, 'call fenced(tx, lease') > 0) THEN
-${guardFunctions(schema)}
-END IF;
-EXCEPTION WHEN insufficient_privilege THEN NULL;
-END $renew$`;
 }

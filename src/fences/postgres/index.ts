@@ -9,4 +9,5 @@ export type { GuardMode, GuardReport, GuardState, UnfencedReason, UnfencedWrites
 export type { PostgresClient } from './client.ts';
 export { type ColumnFence, columnFence, type PostgresReader } from './column-fence.ts';
 export { type PostgresFence, type PostgresFenceOptions, postgresFence } from './fence.ts';
-export { guardReport, installGuard, type PostgresGuardOptions, removeGuard } from './guard.ts';
+export { installGuard, type PostgresGuardOptions, removeGuard } from './guard.ts';
+export { guardReport } from './guard-report.ts';

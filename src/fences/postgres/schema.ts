@@ -6,6 +6,7 @@ import { checkFormat, FORMAT, formatComment } from '../format.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { firstText, unreadable } from '../sql.ts';
 import { block, textValue } from './client.ts';
+import { createGuardCheck } from './guard-check.ts';
 import { guardFunctions } from './guard-functions.ts';
 import { procedures } from './procedures.ts';
 
@@ -13,7 +14,7 @@ export const DEFAULT_SCHEMA = 'pawl_fence';
 
 /**
  * Increase this number whenever you change a procedure. Revision 1 has `admit`, and a `honour` that knows of `forget`. In
- * revision 2, `admit` answers.
+ * revision 2, `admit` answers, and guards have `check_write`.
  */
 const REVISION = 2;
 /** SQLSTATE: the account lacks a right. */
@@ -76,6 +77,7 @@ IF NOT (${hasTables(schema)}) THEN ${tables(schema)} END IF;
 IF ${isCurrent} THEN RETURN; END IF;
 COMMENT ON TABLE ${schema}.meta IS '${formatComment(REVISION)}';
 ${procedures(schema)}
+${createGuardCheck(schema)}
 EXCEPTION WHEN no_data_found THEN NULL; WHEN insufficient_privilege THEN
   IF NOT (${hasTables(schema)}) THEN RAISE; END IF;
 END $setup$;

@@ -6,6 +6,7 @@ import { type Check, type Checks, checkResource, checkRules, claimOf } from '../
 import type { Commit } from '../commit.ts';
 import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../errors.ts';
 import { answers, type FenceCall, fencedAbove, noteFenceCall } from '../fence-calls.ts';
+import { warnOfGuards } from '../guard-problems.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
 import type { Interruption } from '../interruption.ts';
 import { warnOfLostTokens } from '../proof.ts';
@@ -29,6 +30,7 @@ import type { PostgresFenceOptions } from './fence.ts';
 import { checkBySelect } from './legacy/check.ts';
 import { ANSWER, EMPTIED, JUMP, queueOf, STALE } from './procedures.ts';
 import { DEFAULT_SCHEMA, type Installed, lacksRights, NOT_ALLOWED, prepareSchema } from './schema.ts';
+import { vanishedGuards } from './vanished-guards.ts';
 
 /** This fails outside a transaction, and in one that has failed. COMMIT alone would not. */
 const SAVEPOINT = 'SAVEPOINT pawl_fence';
@@ -60,6 +62,7 @@ export class PostgresTokens {
   readonly schema: string;
   readonly #options: PostgresFenceOptions;
   #installed: Installed | undefined;
+  #hasLookedForGuards = false;
 
   /** @throws FenceUsageError if an option is invalid */
   constructor(options: PostgresFenceOptions) {
@@ -175,6 +178,9 @@ export class PostgresTokens {
   async #prepare(client: SqlStatements, outside?: readonly RunOutside[]): Promise<void> {
     if (this.#installed?.isLasting !== true)
       this.#installed = await prepareSchema(client, this.schema, outside);
+    if (this.#hasLookedForGuards) return;
+    this.#hasLookedForGuards = true;
+    warnOfGuards(await vanishedGuards(client, this.schema));
   }
 
   /** Runs `attempt` once more if somebody has dropped the fence, which it then creates. */

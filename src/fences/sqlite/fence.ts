@@ -11,6 +11,7 @@ import {
   claimOf,
   refusal,
 } from '../bearer.ts';
+import { warnOfGuards } from '../guard-problems.ts';
 import { withGuardRefusal } from '../guard-refusal.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
@@ -33,6 +34,7 @@ import {
   whenFree,
   whenFreeInOwn,
 } from './client.ts';
+import { vanishedGuards } from './vanished-guards.ts';
 
 /** Options of `sqliteFence`. */
 export interface SqliteFenceOptions extends BearerRules {
@@ -115,6 +117,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
 
   /** Whether this fence has committed a token. From then on, the table is never empty. */
   let hasStored = false;
+  let hasLookedForGuards = false;
 
   /** Creates the table again if somebody has dropped it. */
   const despiteDrop = <T>(act: () => T): T => {
@@ -133,6 +136,8 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     checkResource(resource);
     const claim = claimOf(resource, bearer, options);
     const { token, floor } = claim;
+    if (!hasLookedForGuards) warnOfGuards(vanishedGuards(db, table));
+    hasLookedForGuards = true;
     const tokenIn = (rows: unknown[]) => firstToken(resource, rows as Row[]);
     const stored = tokenIn(despiteDrop(() => current.all(resource)));
     // Most writes have the same token as the write before. Then the token is already stored.

@@ -1,18 +1,12 @@
 import { FenceUsageError } from '../errors.ts';
-import { columnsOf, type GuardMode, type PatternPart } from '../guard.ts';
+import { columnsOf, fromStored, type GuardSettings, INSERT_ADVICE, toStored } from '../guard.ts';
 import { identifier } from '../sql.ts';
 import { literal, type SqliteDatabase } from './client.ts';
+import { despiteDrop, OTHER, reasonFor } from './guard-conditions.ts';
 import { guardTables } from './guard-tables.ts';
+import type { GuardedTable } from './guarded-table.ts';
 
-export interface GuardedTable {
-  readonly name: string;
-  readonly columns: readonly string[];
-  /** The columns of the primary key. `undefined` if the table has a rowid. */
-  readonly key: readonly string[] | undefined;
-}
-
-const OPERATIONS = ['INSERT', 'UPDATE', 'DELETE'] as const;
-type Operation = (typeof OPERATIONS)[number];
+type Operation = 'INSERT' | 'UPDATE' | 'DELETE';
 
 /** The format of a guard's triggers and tables. Each trigger has it in its comment. */
 const FORMAT = 2;
@@ -20,48 +14,119 @@ const FORMAT = 2;
 /** How many columns a record of an UPDATE looks at. SQLite limits the depth of an expression. */
 const MOST_COLUMNS = 200;
 
-export function triggerNames(table: string): string[] {
-  return OPERATIONS.map((operation) => triggerName(table, operation));
-}
+/** The ends of the names of a guard's triggers. */
+export const ROLES = [
+  'insert',
+  'update',
+  'delete',
+  'before_insert',
+  'insert_replaces',
+  'before_update',
+  'update_replaces',
+];
 
-function triggerName(table: string, operation: string): string {
-  return `pawl_guard_${table}_${operation.toLowerCase()}`;
+export interface Guard {
+  readonly table: GuardedTable;
+  readonly fenceTable: string;
+  readonly settings: GuardSettings;
+  /** The name of the trigger for one of {@link ROLES}. */
+  nameOf(role: string): string;
 }
 
 /**
  * The SQL statements that create the triggers of a guard. The triggers run after the write, because a new row may have no key
- * before. If a trigger refuses the write, SQLite undoes the whole statement. An SQL comment in each trigger stores the settings
- * of the guard.
+ * before. If a trigger refuses the write, SQLite undoes the whole statement.
  */
-export function guardTriggers(
-  table: GuardedTable,
-  fenceTable: string,
-  mode: GuardMode,
-  resource: string | undefined,
-  pattern: readonly PatternPart[] | undefined,
-): string[] {
-  return OPERATIONS.map((operation) => {
-    const perRow = columnsOf(pattern ?? []).length > 0;
-    const both = operation === 'UPDATE' && perRow ? ['OLD', 'NEW'] : [operation === 'DELETE' ? 'OLD' : 'NEW'];
-    const covered = both.map((row) => isCovered(fenceTable, resourceValue(pattern, row)));
-    const reason = reasonExpression(
-      fenceTable,
-      both.map((row) => resourceValue(pattern, row)),
-    );
-    const body =
-      mode === 'enforce'
-        ? refuse(table.name, operation, resource, reason)
-        : record(table, fenceTable, operation, reason);
-    return `CREATE TRIGGER ${identifier(triggerName(table.name, operation))} AFTER ${operation} ON ${identifier(table.name)}
-WHEN NOT (${covered.join(' AND ')}) ${mark(mode, resource)}
+export function guardTriggers(guard: Guard): string[] {
+  const { fenceTable, settings } = guard;
+  const columns = columnsOf(settings.resources);
+  const judge = (operation: Operation, rows: readonly string[]) => {
+    const reasons = rows.map((row) => reasonFor(fenceTable, settings.resources, row));
+    const reason = despiteDrop(`coalesce(${reasons.join(', ')}, NULL)`, columns);
+    const body = objection(guard, operation, reason);
+    return trigger(guard, operation.toLowerCase(), `AFTER ${operation}`, `${reason} IS NOT NULL`, body);
+  };
+  return [
+    // SQLite runs the newest trigger first, so these come last in a refusal.
+    ...replacementTriggers(guard, 'INSERT'),
+    ...replacementTriggers(guard, 'UPDATE'),
+    ...(settings.allowInsert ? [] : [judge('INSERT', ['NEW'])]),
+    judge('UPDATE', columns.length > 0 ? ['OLD', 'NEW'] : ['NEW']),
+    judge('DELETE', ['OLD']),
+  ];
+}
+
+/**
+ * `REPLACE` deletes the rows that are in its way without running their triggers. So one trigger notes each such row that the
+ * transaction may not write. A second runs only if the write has happened, unlike an upsert or `OR IGNORE`. It objects if the
+ * new row is then alone with its key, because the index may have been dropped.
+ */
+function replacementTriggers(guard: Guard, operation: 'INSERT' | 'UPDATE'): string[] {
+  const { table, fenceTable, settings } = guard;
+  const { conflicts } = guardTables(fenceTable);
+  const named = columnsOf(settings.resources);
+  // Otherwise the writer of the new row may also delete any other.
+  if (named.length === 0 && !(operation === 'INSERT' && settings.allowInsert)) return [];
+  const rowid = table.rowid === undefined ? [] : [[{ name: table.rowid, collation: 'BINARY' }]];
+  const keys = [...rowid, ...table.uniques];
+  if (keys.length === 0) return [];
+  const columns = [...named, ...table.uniques.flat().map(({ name }) => name)];
+  const isEqual = (key: (typeof keys)[number], row: string, is = '=') =>
+    key
+      .map(
+        ({ name, collation }) =>
+          `${row}.${identifier(name)} ${is} NEW.${identifier(name)} COLLATE ${identifier(collation)}`,
+      )
+      .join(' AND ');
+  const rowsWith = (key: (typeof keys)[number]) =>
+    `FROM ${identifier(table.name)} AS ${OTHER} WHERE ${isEqual(key, OTHER)}`;
+  const changes = (key: (typeof keys)[number]) =>
+    operation === 'INSERT' ? '1' : `NOT (${isEqual(key, 'OLD', 'IS')})`;
+  const writer = literal(guard.nameOf(operation.toLowerCase()));
+  const forget = `DELETE FROM ${conflicts} WHERE writer = ${writer};`;
+  // Before an insert, a generated rowid is -1.
+  const newRowid = (index: number) => (index < rowid.length ? `NEW.${table.rowid}` : 'NULL');
+  const notes = keys.map((key, index) => {
+    const reason = `(SELECT ${reasonFor(fenceTable, settings.resources, OTHER)} ${rowsWith(key)} AND ${changes(key)})`;
+    return `INSERT INTO ${conflicts} SELECT ${writer}, ${index}, ${newRowid(index)}, reason
+  FROM (SELECT ${despiteDrop(reason, columns)} AS reason) WHERE reason IS NOT NULL;`;
+  });
+  const isReplaced = keys.map(
+    (key, index) =>
+      `WHEN ${index} THEN n.new_rowid IS ${newRowid(index)} AND (SELECT count(*) ${rowsWith(key)}) = 1`,
+  );
+  const reason = despiteDrop(
+    `(SELECT n.reason FROM ${conflicts} AS n WHERE n.writer = ${writer} AND CASE n.unique_key ${isReplaced.join(' ')} END)`,
+    columns,
+  );
+  const when = operation === 'INSERT' ? '1' : despiteDrop(keys.map(changes).join(' OR '), columns);
+  const role = operation.toLowerCase();
+  return [
+    trigger(guard, `before_${role}`, `BEFORE ${operation}`, when, [forget, ...notes].join('\n')),
+    trigger(
+      guard,
+      `${role}_replaces`,
+      `AFTER ${operation}`,
+      `${when} AND ${reason} IS NOT NULL`,
+      `${objection(guard, 'DELETE', reason, 'NEW')}\n${forget}`,
+    ),
+  ];
+}
+
+/** A comment in each trigger stores the settings of the guard, and how many unique indexes it knows. */
+function trigger(
+  { table, settings, nameOf }: Guard,
+  role: string,
+  event: string,
+  when: string,
+  body: string,
+): string {
+  const mark = JSON.stringify({ format: FORMAT, ...toStored(settings), uniques: table.uniques.length });
+  return `CREATE TRIGGER ${identifier(nameOf(role))} ${event} ON ${identifier(table.name)}
+WHEN ${when} /*pawl ${mark.replaceAll('*/', '*\\/')}*/
 BEGIN
 ${body}
 END`;
-  });
-}
-
-function mark(mode: GuardMode, resource: string | undefined): string {
-  return `/*pawl ${JSON.stringify({ format: FORMAT, mode, resource }).replaceAll('*/', '*\\/')}*/`;
 }
 
 /** All triggers of the database, also those of the user. */
@@ -76,73 +141,51 @@ export function triggersOf(db: SqliteDatabase): { name: string; on: string; sql:
  *
  * @throws FenceUsageError if the guard has a higher format
  */
-export function readMark(sql: string): { mode: GuardMode; resource: string | undefined } | undefined {
+export function readMark(sql: string): { settings: GuardSettings; uniques: number | undefined } | undefined {
   const [, text] = /\/\*pawl (\{.*?\})\*\/\n/s.exec(sql) ?? [];
   if (text === undefined) return undefined;
-  const { format, mode, resource } = JSON.parse(text);
+  const { format, uniques, ...stored } = JSON.parse(text);
   if (format > FORMAT) {
     throw new FenceUsageError(
       'guard',
       `A guard has format ${format}, but this Pawl only reads up to ${FORMAT}. Upgrade Pawl.`,
     );
   }
-  return { mode, resource };
+  return { settings: fromStored(stored), uniques };
 }
 
 /**
- * An SQL expression for the resource whose token a write needs. Its value is NULL if no token allows the write. `undefined` if
- * the token of any resource is enough.
+ * The SQL statements that refuse or record a write. They begin with a probe: a record without a table. A migration passes by a
+ * temporary trigger of its connection, which ignores new records. SQLite shows a trigger no other state of the connection.
  */
-function resourceValue(pattern: readonly PatternPart[] | undefined, row: string): string | undefined {
-  return pattern
-    ?.map((part) => {
-      if ('text' in part) return literal(part.text);
-      // Without the cast, SQLite would compare numbers, and "01" would equal 1.
-      const value = `CAST(${row}.${identifier(part.column)} AS TEXT)`;
-      if (part.end === undefined) return value;
-      const end = literal(part.end);
-      return `CASE WHEN instr(${value} || ${end}, ${end}) > length(${value}) THEN ${value} END`;
-    })
-    .join(' || ');
-}
-
-function isCovered(fenceTable: string, resource: string | undefined): string {
-  const { carried } = guardTables(fenceTable);
-  return (
-    `EXISTS (SELECT 1 FROM ${carried} AS c JOIN ${fenceTable} AS f ON f.resource = c.resource ` +
-    `WHERE c.token >= f.token${resource === undefined ? '' : ` AND c.resource = ${resource}`})`
-  );
-}
-
-/** An SQL expression that says why a write has no current token. @param resources the resources whose tokens the write needs */
-function reasonExpression(fenceTable: string, resources: readonly (string | undefined)[]): string {
-  const { carried } = guardTables(fenceTable);
-  const others = resources.flatMap((resource) =>
-    resource === undefined
-      ? []
-      : [
-          `WHEN NOT EXISTS (SELECT 1 FROM ${carried} WHERE resource = ${resource}) THEN 'token of another resource'`,
-        ],
-  );
-  return [
-    `CASE WHEN NOT EXISTS (SELECT 1 FROM ${carried}) THEN 'no token'`,
-    ...others,
-    "ELSE 'stale token' END",
-  ].join(' ');
+function objection(
+  guard: Guard,
+  operation: Operation,
+  reason: string,
+  row = operation === 'DELETE' ? 'OLD' : 'NEW',
+): string {
+  const { unfenced } = guardTables(guard.fenceTable);
+  const probed = `(SELECT p.reason FROM ${unfenced} AS p WHERE p.relation = '')`;
+  return `INSERT INTO ${unfenced} VALUES ('', '', ${reason}, '', '', 0, 0, 0);
+${guard.settings.mode === 'enforce' ? refuse(guard, operation, probed) : record(guard, operation, probed, row)}
+DELETE FROM ${unfenced} WHERE relation = '';`;
 }
 
 /** The SQL statement that refuses a write. SQLite needs a constant text for an error, so each reason has its own text. */
-function refuse(table: string, operation: Operation, resource: string | undefined, reason: string): string {
+function refuse({ table, settings: { resources } }: Guard, operation: Operation, reason: string): string {
+  const needs = resources.length === 0 ? '' : ` where it needs that of "${resources.join('" or "')}"`;
   const say = (what: string, fix: string) =>
-    `RAISE(ABORT, ${literal(`${table} is fenced and refused this ${operation}: its transaction carries ${what}${resource === undefined ? '' : ` where it needs that of "${resource}"`}. ${fix}`)})`;
-  const name = resource === undefined ? 'RESOURCE' : `'${resource}'`;
-  const fix =
-    `To fix it, acquire the lock and write in fence.transaction(${name}, lease, …) of pawl/fences/sqlite. ` +
-    `To let such writes pass and only record them: pawl fence install --table ${table} --audit`;
+    `RAISE(ABORT, ${literal(`${table.name} is fenced and refused this ${operation}: its transaction carries ${what}${needs}. ${fix}`)})`;
+  const name = resources.length === 1 ? `'${resources[0]}'` : 'RESOURCE';
+  const fix = [
+    `To fix it, acquire the lock and write in fence.transaction(${name}, lease, …) of pawl/fences/sqlite.`,
+    ...(operation === 'INSERT' ? [INSERT_ADVICE] : []),
+    `To let such writes pass and only record them: pawl fence install --table ${table.name} --audit`,
+  ].join(' ');
   return `SELECT CASE ${reason}
   WHEN 'no token' THEN ${say('no token', fix)}
   WHEN 'stale token' THEN ${say('a stale token', 'Stop, and acquire the lock again.')}
-  ELSE ${say('only the token of another resource', fix)} END;`;
+  WHEN 'token of another resource' THEN ${say('only the token of another resource', fix)} END;`;
 }
 
 const NOW_MS = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)";
@@ -151,9 +194,8 @@ const NOW_MS = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)";
  * The SQL statements that record a write. They do not use `ON CONFLICT`. If the write itself has an `OR …` clause, SQLite would
  * use that clause in the trigger instead.
  */
-function record(table: GuardedTable, fenceTable: string, operation: Operation, reason: string): string {
+function record({ table, fenceTable }: Guard, operation: Operation, reason: string, row: string): string {
   const { unfenced } = guardTables(fenceTable);
-  const row = operation === 'DELETE' ? 'OLD' : 'NEW';
   // The record must not fail the write. So replace NULL, which a column named rowid can have, and bytes, which JSON cannot
   // contain.
   const key =
@@ -163,7 +205,8 @@ function record(table: GuardedTable, fenceTable: string, operation: Operation, r
   const statement = operation === 'UPDATE' ? changedColumns(table.columns) : "''";
   const same = `relation = ${literal(table.name)} AND operation = '${operation}' AND reason = ${reason} AND statement = ${statement}`;
   return `INSERT INTO ${unfenced} (relation, operation, reason, statement, row, count, first_ms, last_ms)
-  SELECT ${literal(table.name)}, '${operation}', ${reason}, ${statement}, '', 0, ${NOW_MS}, 0 WHERE NOT EXISTS (SELECT 1 FROM ${unfenced} WHERE ${same});
+  SELECT ${literal(table.name)}, '${operation}', ${reason}, ${statement}, '', 0, ${NOW_MS}, 0
+  WHERE ${reason} IS NOT NULL AND NOT EXISTS (SELECT 1 FROM ${unfenced} WHERE ${same});
 UPDATE ${unfenced} SET count = count + 1, row = ${key}, last_ms = ${NOW_MS} WHERE ${same};`;
 }
 
@@ -176,11 +219,10 @@ function withoutBytes(value: string): string {
  * itself.
  */
 function changedColumns(columns: readonly string[]): string {
-  const changed = columns
-    .slice(0, MOST_COLUMNS)
-    .map(
-      (column) =>
-        `CASE WHEN OLD.${identifier(column)} IS NOT NEW.${identifier(column)} THEN ${literal(`, ${column}`)} ELSE '' END`,
-    );
-  return `('UPDATE ' || substr(${changed.join(' || ')}, 3))`;
+  const listed = columns.slice(0, MOST_COLUMNS);
+  const changed = listed.map(
+    (column) =>
+      `CASE WHEN OLD.${identifier(column)} IS NOT NEW.${identifier(column)} THEN ${literal(`, ${column}`)} ELSE '' END`,
+  );
+  return despiteDrop(`'UPDATE ' || substr(${changed.join(' || ')}, 3)`, listed);
 }

@@ -1,4 +1,5 @@
 export type { GuardMode, GuardReport, GuardState, UnfencedReason, UnfencedWrites } from '../guard.ts';
 export type { SqliteDatabase } from './client.ts';
 export { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
-export { guardReport, installGuard, removeGuard, type SqliteGuardOptions } from './guard.ts';
+export { installGuard, removeGuard, type SqliteGuardOptions } from './guard.ts';
+export { guardReport } from './guard-report.ts';

@@ -4,6 +4,7 @@ import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import { answers, noteFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
+import { warnOfGuards } from '../guard-problems.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
@@ -17,6 +18,7 @@ import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
 import { definitionOf, fenceTable, isDropped, reservation } from './client.ts';
 import { guardTables } from './guard-tables.ts';
+import { vanishedGuardsAsync } from './vanished-guards.ts';
 
 /** Checks tokens in one table of SQLite, through a library whose transactions are asynchronous. */
 export class SqliteTokens {
@@ -24,6 +26,7 @@ export class SqliteTokens {
   #isPrepared = false;
   /** Whether this fence has committed a token. From then on, the table is never empty. */
   #hasStored = false;
+  #hasLookedForGuards = false;
 
   /** @throws FenceUsageError if the name of the table is invalid */
   constructor({ table = DEFAULT_TABLE }: { readonly table?: string }) {
@@ -90,6 +93,8 @@ export class SqliteTokens {
       await this.#prepare(client);
       warnOfLostTokens(`The table ${table}`);
     }
+    if (!this.#hasLookedForGuards) warnOfGuards(await vanishedGuardsAsync(client, table));
+    this.#hasLookedForGuards = true;
     if (!this.#hasStored) return;
     const state = firstText(
       table,

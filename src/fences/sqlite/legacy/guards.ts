@@ -1,6 +1,6 @@
 import { identifier } from '../../sql.ts';
 import { atomically, inTransaction, type SqliteDatabase, whenFree } from '../client.ts';
-import { createGuardTables, guardTables } from '../guard-tables.ts';
+import { createSharedTables, guardTables } from '../guard-tables.ts';
 import { triggersOf } from '../guard-triggers.ts';
 
 /* The release 4c317ed named the tables of guards with `_` instead of `$`. */
@@ -30,7 +30,7 @@ function upgrade(db: SqliteDatabase, fenceTable: string): void {
   // Another process was faster.
   if (old === undefined) return;
   // Today's tables exist already if e9f8702 has installed a guard.
-  db.exec(createGuardTables(fenceTable));
+  db.exec(createSharedTables(fenceTable).join('; '));
   db.exec(
     `INSERT INTO ${guardTables(fenceTable).unfenced} SELECT * FROM ${old} WHERE true
      ON CONFLICT (relation, operation, reason, statement) DO UPDATE SET count = count + excluded.count,

@@ -1,0 +1,43 @@
+import { warnOnce } from '../runtime/warnings.ts';
+import { columnsOf, type GuardReport, type GuardSettings } from './guard.ts';
+
+/* A migration can remove a guard, or change the table under it. Each problem is a sentence that says what to do. */
+
+export interface Inspection {
+  readonly report: GuardReport;
+  readonly problems: readonly string[];
+}
+
+const INSTALL_AGAIN = 'Run pawl fence install again';
+
+export function vanished(table: string): string {
+  return `The guard of ${table} is gone, so late writes can land. A migration may have rebuilt the table. ${INSTALL_AGAIN}, or pawl fence remove if it needs no guard.`;
+}
+
+/** @param what the end of a sentence that begins with the guard */
+export function outdated(table: string, what: string): string {
+  return `The guard of ${table} ${what}. ${INSTALL_AGAIN}.`;
+}
+
+/** @param columns those that the table has now */
+export function missingColumns(
+  table: string,
+  { resources }: GuardSettings,
+  columns: readonly string[],
+): string[] {
+  return columnsOf(resources)
+    .filter((column) => !columns.includes(column))
+    .map(
+      (column) =>
+        `The guard of ${table} names the column ${column}, which was renamed or dropped. ${INSTALL_AGAIN}, with a present column in --resource.`,
+    );
+}
+
+export function warnOfGuards(problems: readonly string[]): void {
+  for (const problem of problems) warnOnce('PAWL_GUARD_LIMITED', problem);
+}
+
+export function reportAndWarn({ report, problems }: Inspection): GuardReport {
+  warnOfGuards(problems);
+  return report;
+}

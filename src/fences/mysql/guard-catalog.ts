@@ -1,0 +1,82 @@
+import { has } from '../../adapters/adapter.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { MysqlClient } from '../../adapters/mysql2.ts';
+import { FenceUsageError } from '../errors.ts';
+import { checkTable, noSuchTable } from '../guard.ts';
+import { checkFenceTable, hex, textsOf } from '../sql.ts';
+import { type Mark, readMark } from './guard-triggers.ts';
+
+/* What the installation and the report of guards read about tables and triggers. */
+
+/** The names of the guards' table and variables are longer than that of the fence, and can have 64 characters. */
+const LONGEST_FENCE_TABLE = 55;
+const NO_SUCH_TABLE = 1146;
+
+export function checkGuardedFence(fenceTable: string): void {
+  checkFenceTable(fenceTable);
+  if (fenceTable.length <= LONGEST_FENCE_TABLE) return;
+  throw new FenceUsageError(
+    fenceTable,
+    `With guards, the name of a fence's table can have at most ${LONGEST_FENCE_TABLE} characters.`,
+  );
+}
+
+export function checkClient(table: string, client: unknown): void {
+  if (has(client, 'query', 'escapeId') && !has(client, 'promise')) return;
+  throw new FenceUsageError(
+    table,
+    'Guards in MySQL need a pool or a connection of mysql2/promise. Or run: pawl fence install',
+  );
+}
+
+export async function findTable(client: MysqlClient, table: unknown) {
+  checkTable(table);
+  // Some servers ignore the case of names, and all compare them without it here.
+  const same = `(CAST(t.TABLE_NAME AS BINARY) = X'${hex(table)}' OR (@@lower_case_table_names > 0 AND CAST(LOWER(t.TABLE_NAME) AS BINARY) = X'${hex(table.toLowerCase())}'))`;
+  const [[name, engine] = []] = await select(
+    client,
+    ['t.TABLE_NAME', 't.ENGINE'],
+    `FROM information_schema.TABLES t WHERE t.TABLE_SCHEMA = DATABASE() AND t.TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND ${same}`,
+  );
+  if (name === undefined) throw noSuchTable(table);
+  return { name, engine, columns: await columnsOfTable(client, name) };
+}
+
+export async function columnsOfTable(client: MysqlClient, name: string): Promise<string[]> {
+  const columns = await select(
+    client,
+    ['COLUMN_NAME'],
+    `FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND CAST(TABLE_NAME AS BINARY) = X'${hex(name)}' ORDER BY ORDINAL_POSITION`,
+  );
+  return columns.flat();
+}
+
+/** Pawl's triggers. It finds them by their text, because a table keeps its triggers when it is renamed. */
+export async function triggersOf(client: MysqlClient): Promise<(Mark & { name: string; on: string })[]> {
+  const rows = await select(
+    client,
+    ['TRIGGER_NAME', 'EVENT_OBJECT_TABLE', 'ACTION_STATEMENT'],
+    'FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() ORDER BY EVENT_OBJECT_TABLE',
+  );
+  return rows.flatMap(([name = '', on = '', body = '']) => {
+    const mark = readMark(body);
+    return mark === undefined ? [] : [{ ...mark, name, on }];
+  });
+}
+
+/** Reads values as texts, whatever the client's settings for types and character sets. NULL is an empty text. */
+export async function select(
+  client: MysqlClient,
+  values: readonly string[],
+  rest: string,
+): Promise<string[][]> {
+  const columns = values.map((value) => `COALESCE(HEX(CAST(${value} AS BINARY)), '')`);
+  const [rows] = await client.query(`SELECT CONCAT(${columns.join(", ' ', ")}) AS found ${rest}`);
+  return (rows as Record<string, unknown>[]).map((row) =>
+    (textsOf('guard', [row])[0] ?? '').split(' ').map((digits) => Buffer.from(digits, 'hex').toString()),
+  );
+}
+
+export function unlessMissing(error: unknown): undefined {
+  if (databaseError(error).errno !== NO_SUCH_TABLE) throw error;
+}

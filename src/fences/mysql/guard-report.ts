@@ -1,0 +1,83 @@
+import type { MysqlClient } from '../../adapters/mysql2.ts';
+import {
+  fromStored,
+  type GuardReport,
+  type GuardSettings,
+  type GuardState,
+  guardState,
+  type RecordedWrites,
+  unfencedWrites,
+} from '../guard.ts';
+import { type Inspection, missingColumns, outdated, reportAndWarn } from '../guard-problems.ts';
+import { DEFAULT_TABLE } from '../sql.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
+import { mysqlHandle } from './client.ts';
+import {
+  checkClient,
+  checkGuardedFence,
+  columnsOfTable,
+  findTable,
+  select,
+  triggersOf,
+  unlessMissing,
+} from './guard-catalog.ts';
+import { unfencedTable } from './guard-triggers.ts';
+import { vanishedGuards } from './vanished-guards.ts';
+
+/**
+ * Lists the guards, and the writes without a current token that they allowed. Warns with `PAWL_GUARD_LIMITED` of each guard that
+ * a migration has removed or outdated. The account needs the right `TRIGGER` to see guards.
+ */
+export async function guardReport(
+  client: MysqlClient,
+  options: { readonly fenceTable?: string } = {},
+): Promise<GuardReport> {
+  checkFenceOptions('guard', options, { fenceTable: 1 });
+  return reportAndWarn(await inspectGuards(client, options.fenceTable));
+}
+
+export async function inspectGuards(client: MysqlClient, fenceTable = DEFAULT_TABLE): Promise<Inspection> {
+  const { guards, isCarried } = await guardsOf(client, fenceTable);
+  const problems = await vanishedGuards(mysqlHandle(fenceTable, client), fenceTable);
+  for (const [table, settings] of guards) {
+    problems.push(...missingColumns(table, settings, await columnsOfTable(client, table)));
+    if (!isCarried)
+      problems.push(outdated(table, `finds no token, because ${fenceTable} has lost its trigger`));
+  }
+  const records = await select(
+    client,
+    ['relation', 'operation', 'reason', 'role', 'SUM(count)', 'MIN(first_ms)', 'MAX(last_ms)'],
+    `FROM ${unfencedTable(fenceTable)} GROUP BY relation, operation, reason, role ORDER BY SUM(count) DESC, relation, operation`,
+  ).catch(unlessMissing);
+  const unfenced = (records ?? []).map(([relation, operation, reason, role, count, first, last]) => {
+    const recorded = { relation, operation, reason, count, first_ms: Number(first), last_ms: Number(last) };
+    return unfencedWrites(recorded as RecordedWrites, {
+      application: undefined,
+      role,
+      query: undefined,
+      row: undefined,
+    });
+  });
+  return { report: { guards: [...guards].map((each) => guardState(...each)), unfenced }, problems };
+}
+
+/** The guard that a table has now. @throws FenceUsageError if there is no such table */
+export async function guardOf(
+  client: MysqlClient,
+  table: string,
+  fenceTable: string,
+): Promise<GuardState | undefined> {
+  const { name } = await findTable(client, table);
+  const settings = (await guardsOf(client, fenceTable)).guards.get(name);
+  return settings && guardState(name, settings);
+}
+
+async function guardsOf(client: MysqlClient, fenceTable: string) {
+  checkGuardedFence(fenceTable);
+  checkClient('guard', client);
+  const triggers = (await triggersOf(client)).filter((each) => each.fenceTable === fenceTable);
+  const guards = new Map<string, GuardSettings>();
+  for (const { on, mode, ...mark } of triggers)
+    if (mode !== undefined) guards.set(on, fromStored({ ...mark, mode }));
+  return { guards, isCarried: triggers.some(({ on }) => on === fenceTable) };
+}

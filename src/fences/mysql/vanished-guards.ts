@@ -1,0 +1,85 @@
+import { databaseError } from '../../adapters/errors.ts';
+import type { SqlStatements } from '../../adapters/sql.ts';
+import { vanished } from '../guard-problems.ts';
+import { hex, textsOf } from '../sql.ts';
+import { identifier } from './client.ts';
+
+/*
+ * A table lists the guards that were installed. An account without the right TRIGGER sees no triggers at all. So a guard counts
+ * as gone only if the account sees the trigger on the fence's table.
+ */
+
+const NO_SUCH_TRIGGER = 1360;
+/** Error numbers: a table is missing or newer than the snapshot, the account lacks a right, or the client cannot prepare `SHOW`. */
+const CANNOT_TELL = [1146, 1412, 1044, 1142, 1143, 1227, 1295];
+
+export function notedTable(fenceTable: string): string {
+  return `${fenceTable}$guards`;
+}
+
+/** The statements that add a guard to the list. @param own one of its triggers @param carry the trigger on the fence's table */
+export function noteGuard(fenceTable: string, table: string, own: string, carry: string): string[] {
+  const noted = notedTable(fenceTable);
+  return [
+    `CREATE TABLE IF NOT EXISTS ${noted} (relation VARBINARY(256) PRIMARY KEY, own_trigger VARBINARY(64) NOT NULL, fence_trigger VARBINARY(64) NOT NULL) ENGINE = InnoDB`,
+    `REPLACE INTO ${noted} VALUES (X'${hex(table)}', X'${hex(own)}', X'${hex(carry)}')`,
+  ];
+}
+
+/** Finds the tables that have had a guard, and still exist without one. In a transaction, this fixes the snapshot. */
+export async function vanishedGuards(client: SqlStatements, fenceTable: string): Promise<string[]> {
+  // Some libraries log each failed statement, so a database without guards must not cause one.
+  const isNoted = `SELECT 'yes' AS found FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '${notedTable(fenceTable)}'`;
+  if ((await client.rows(isNoted)).length === 0) return [];
+  const hasTrigger = (
+    table: string,
+  ) => `EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()
+    AND CAST(EVENT_OBJECT_TABLE AS BINARY) = ${table} AND LEFT(TRIGGER_NAME, 11) = 'pawl_guard_')`;
+  const fence = `CAST(IF(@@lower_case_table_names = 1, LOWER('${fenceTable}'), '${fenceTable}') AS BINARY)`;
+  const rows = await client
+    .rows(`SELECT HEX(g.relation) AS name FROM ${notedTable(fenceTable)} g WHERE ${hasTrigger(fence)} AND NOT ${hasTrigger('g.relation')}
+      AND g.relation IN (SELECT CAST(TABLE_NAME AS BINARY) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE <> 'VIEW')`)
+    .catch(unlessUnknown);
+  return (rows ?? []).map((row) => vanished(fromHex(textsOf(fenceTable, [row])[0])));
+}
+
+/**
+ * Like {@link vanishedGuards}, but with a round trip for each guard. It leaves the snapshot open, because the transaction may check
+ * a further token before its first read.
+ */
+export async function vanishedGuardsBeforeReads(
+  client: SqlStatements,
+  fenceTable: string,
+): Promise<string[]> {
+  const rows = await client
+    .rows(
+      `SELECT CONCAT_WS(' ', HEX(relation), HEX(own_trigger), HEX(fence_trigger)) AS names FROM ${notedTable(fenceTable)} LOCK IN SHARE MODE`,
+    )
+    .catch(unlessUnknown);
+  const definitionOf = (trigger: string) =>
+    client.rows(`SHOW CREATE TRIGGER ${identifier(trigger)}`).then(
+      ([row]) => Object.values(row ?? {}).join(' '),
+      (error) => (databaseError(error).errno === NO_SUCH_TRIGGER ? '' : unlessUnknown(error)),
+    );
+  const problems: string[] = [];
+  for (const row of rows ?? []) {
+    const [table = '', own = '', carry = ''] = (textsOf(fenceTable, [row])[0] ?? '').split(' ').map(fromHex);
+    const definition = await definitionOf(own);
+    // A renamed table takes its triggers along. A definition that is not understood gives no warning.
+    const on = /\sON [`"]?(.+?)[`"]?\s+FOR EACH ROW/s.exec(definition ?? '')?.[1];
+    if (definition !== '' && (on === undefined || on.replaceAll('``', '`') === table)) continue;
+    // Libraries replace these characters, even in quotes.
+    if (/[?:$]/.test(table) || !(await definitionOf(carry))) continue;
+    if (await client.rows(`SHOW CREATE TABLE ${identifier(table)}`).catch(unlessUnknown))
+      problems.push(vanished(table));
+  }
+  return problems;
+}
+
+function fromHex(digits = ''): string {
+  return Buffer.from(digits, 'hex').toString();
+}
+
+function unlessUnknown(error: unknown): undefined {
+  if (!CANNOT_TELL.includes(databaseError(error).errno)) throw error;
+}

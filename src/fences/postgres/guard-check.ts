@@ -1,0 +1,215 @@
+import { INSERT_ADVICE } from '../guard.ts';
+import { MISSING, STALE } from './procedures.ts';
+
+/** Earlier releases drop the triggers of a guard by their names, which begin with this. */
+export const TRIGGER = 'zzz_pawl_guard';
+/** The one trigger of a guard that Postgres does not copy to partitions. So it tells on which table the guard was installed. */
+export const OWN_TRIGGER = `${TRIGGER}_truncate`;
+/** The setting that lets a migration pass. */
+const BYPASS = 'pawl.bypass_guards';
+
+/**
+ * A statement of PL/pgSQL that creates the functions of guards, if the account may. They get the owner of the fence, because they
+ * run with their owner's rights, and use its tables.
+ */
+export function createGuardCheck(schema: string): string {
+  const functions = `ARRAY['${schema}.check_write()', '${schema}.note_guard(regclass)']::regprocedure[]`;
+  return `DECLARE handover text; BEGIN
+${checkWrite(schema)}
+${noteGuard(schema)}
+FOR handover IN SELECT format('ALTER FUNCTION %s OWNER TO %s', p.oid::regprocedure, c.relowner::regrole) FROM pg_proc p, pg_class c
+  WHERE p.oid = ANY (${functions}) AND c.oid = '${schema}.token'::regclass AND p.proowner <> c.relowner
+LOOP EXECUTE handover; END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END;`;
+}
+
+/**
+ * The function of a guard's triggers. Its arguments are the mode, whether inserts pass, the table's columns at the installation,
+ * and the patterns.
+ *
+ * It runs after each row, so it sees only rows that a statement has really written. The triggers have no `WHEN`, which would need
+ * the writer's right to execute a function, and would keep a migration from changing the columns. The settings for the planner
+ * keep a plan for few tokens from reading them all when there are many.
+ */
+function checkWrite(schema: string): string {
+  return `CREATE OR REPLACE FUNCTION ${schema}.check_write() RETURNS trigger LANGUAGE plpgsql
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET row_security = off AS $$
+DECLARE
+  carried text := coalesce(current_setting('${schema}.tokens', true), '');
+  own text := concat(chr(30), txid_current(), ' ');
+  is_allowed boolean; is_old boolean; is_empty boolean;
+  shown text[]; names text[]; wanted text[]; parts text[];
+  pattern text; column_name text; column_type oid; value text; digits text; as_text text; as_digits text; needed text;
+  relation text; guarded_schema text; guarded_table text; reason text;
+  statement text; recorded text; seen text; outlined text; way text;
+BEGIN
+  IF lower(current_setting('${BYPASS}', true)) IN ('on', 'true', '1') THEN RETURN NULL; END IF;
+  IF TG_ARGV[0] = 'audit' THEN
+    statement := concat(txid_current(), ' ', statement_timestamp());
+    recorded := current_setting('${schema}.recorded', true);
+    IF recorded IS NULL OR NOT starts_with(recorded, statement) THEN recorded := statement; END IF;
+    seen := concat(chr(30), TG_RELID, ' ', TG_OP, chr(30));
+    IF strpos(recorded, seen) > 0 THEN RETURN NULL; END IF;
+  END IF;
+  IF TG_NARGS = 3 THEN ${carriedResources('names')} END IF;
+  FOREACH is_old IN ARRAY CASE WHEN TG_OP = 'UPDATE' AND TG_NARGS > 3 THEN ARRAY[true, false] ELSE ARRAY[TG_OP = 'DELETE'] END LOOP
+    is_allowed := false;
+    wanted := '{}';
+    FOREACH pattern IN ARRAY CASE WHEN TG_NARGS = 3 THEN ARRAY[''] ELSE TG_ARGV[3:] END LOOP
+      IF pattern <> '' THEN ${namesOfRow()}
+      END IF;
+      FOREACH needed IN ARRAY names LOOP
+        PERFORM FROM ${schema}.token t WHERE t.resource = needed
+          AND strpos(carried, concat(own, t.token, ' ', t.resource, chr(30))) > 0 FOR SHARE OF t;
+        is_allowed := FOUND;
+        EXIT WHEN is_allowed;
+      END LOOP;
+      EXIT WHEN is_allowed;
+      wanted := wanted || names;
+    END LOOP;
+    EXIT WHEN NOT is_allowed;
+  END LOOP;
+  IF is_allowed THEN RETURN NULL; END IF;
+${passIfEmpty()}
+${findGuardedTable()}
+  ${carriedResources('shown')}
+  reason := CASE WHEN cardinality(shown) = 0 THEN 'no token' WHEN shown && wanted THEN 'stale token' ELSE 'token of another resource' END;
+  IF TG_ARGV[0] = 'enforce' THEN ${refuse(schema)}
+  END IF;
+${record(schema)}
+  RETURN NULL;
+END $$;`;
+}
+
+function carriedResources(variable: string): string {
+  return `${variable} := ARRAY(SELECT regexp_replace(entry, '^[0-9]+ [0-9]+ ', '')
+    FROM unnest(string_to_array(carried, chr(30))) AS entry WHERE starts_with(chr(30) || entry, own));`;
+}
+
+/**
+ * Sets `names` to the resources that `pattern` gives for the row: none, one, or for bytes also their UUID or hexadecimal digits.
+ * A renamed column is found by its number, unless a restore has given that number to another column.
+ */
+function namesOfRow(): string {
+  return `
+        parts := string_to_array(translate(pattern, '}', '{'), '{');
+        as_text := CASE WHEN TG_LEVEL = 'ROW' OR cardinality(parts) = 1 THEN parts[1] END;
+        as_digits := as_text;
+        FOR i IN 2..cardinality(parts) BY 2 LOOP
+          EXIT WHEN TG_LEVEL <> 'ROW';
+          SELECT a.attname, a.atttypid INTO column_name, column_type FROM pg_attribute a WHERE a.attrelid = TG_RELID AND a.attname = parts[i]::name;
+          IF NOT FOUND THEN
+            SELECT a.attname, a.atttypid INTO column_name, column_type FROM pg_attribute a
+              WHERE a.attrelid = coalesce(pg_partition_root(TG_RELID)::oid, TG_RELID) AND NOT a.attisdropped
+                AND a.attnum = array_position(TG_ARGV[2]::text[], parts[i]) AND a.attname::text <> ALL (TG_ARGV[2]::text[]);
+          END IF;
+          IF NOT FOUND THEN value := NULL;
+          ELSIF is_old THEN EXECUTE format('SELECT ($1).%I::text', column_name) INTO value USING OLD;
+          ELSE EXECUTE format('SELECT ($1).%I::text', column_name) INTO value USING NEW;
+          END IF;
+          digits := value;
+          IF column_type = 'bytea'::regtype THEN
+            digits := encode(value::bytea, 'hex');
+            IF length(digits) = 32 THEN digits := digits::uuid; END IF;
+          END IF;
+          IF i + 1 < cardinality(parts) THEN
+            IF strpos(value || parts[i + 1], parts[i + 1]) <= length(value) THEN value := NULL; END IF;
+            IF strpos(digits || parts[i + 1], parts[i + 1]) <= length(digits) THEN digits := NULL; END IF;
+          END IF;
+          as_text := as_text || value || parts[i + 1];
+          as_digits := as_digits || digits || parts[i + 1];
+        END LOOP;
+        names := array_remove(ARRAY[nullif(as_digits, as_text), as_text], NULL);`;
+}
+
+/** `TRUNCATE` of an empty table changes nothing. An old snapshot could miss rows, and the function may lack the right to read. */
+function passIfEmpty(): string {
+  return `  IF TG_OP = 'TRUNCATE' AND current_setting('transaction_isolation') = 'read committed' THEN
+    BEGIN
+      EXECUTE format('SELECT NOT EXISTS (SELECT FROM %s)', TG_RELID::regclass) INTO is_empty;
+    EXCEPTION WHEN OTHERS THEN is_empty := pg_relation_size(TG_RELID) = 0;
+    END;
+    IF is_empty THEN RETURN NULL; END IF;
+  END IF;`;
+}
+
+/** The trigger of a former partition stays behind, as it does if an earlier release removes the guard. It then does nothing. */
+function findGuardedTable(): string {
+  return `  WITH RECURSIVE above (id, depth) AS (
+    SELECT TG_RELID, 0 UNION ALL SELECT i.inhparent, a.depth + 1 FROM above a JOIN pg_inherits i ON i.inhrelid = a.id
+  ) SELECT n.nspname, c.relname INTO guarded_schema, guarded_table
+    FROM above a JOIN pg_class c ON c.oid = a.id JOIN pg_namespace n ON n.oid = c.relnamespace
+    WHERE EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = a.id AND g.tgname = '${OWN_TRIGGER}' AND g.tgnargs > 2) ORDER BY a.depth LIMIT 1;
+  IF NOT FOUND THEN
+    IF strpos(TG_NAME, '_below') > 0 THEN RETURN NULL; END IF;
+    guarded_schema := TG_TABLE_SCHEMA; guarded_table := TG_TABLE_NAME;
+  END IF;
+  relation := format('%I.%I', guarded_schema, guarded_table);`;
+}
+
+function refuse(schema: string): string {
+  return `
+    needed := array_to_string(CASE WHEN cardinality(wanted) = 0 THEN TG_ARGV[3:] ELSE wanted END, '" or "');
+    RAISE EXCEPTION USING ERRCODE = CASE reason WHEN 'stale token' THEN '${STALE}' ELSE '${MISSING}' END,
+      SCHEMA = guarded_schema, TABLE = guarded_table,
+      MESSAGE = format('%s is fenced and refused this %s: its transaction carries %s%s.', relation, TG_OP,
+          CASE reason WHEN 'no token' THEN 'no token' WHEN 'stale token' THEN 'a stale token' ELSE 'only the token of another resource' END,
+          CASE WHEN TG_NARGS > 3 THEN format(' where it needs that of "%s"', needed) END)
+        || CASE WHEN reason = 'stale token' THEN ' Stop, and acquire the lock again.'
+             WHEN TG_NARGS = 3 OR cardinality(wanted) > 0
+               THEN ' To fix it, acquire the lock and write through the tx of lease.transaction, or call lease.fence(tx) first'
+                 || format(' (from other languages: CALL ${schema}.honour(%L, TOKEN)).', coalesce(wanted[1], 'RESOURCE'))
+             WHEN TG_OP = 'TRUNCATE' THEN ' No token is that of all rows: delete them one by one, or first run SET LOCAL ${BYPASS} = on.'
+             WHEN column_name IS NULL THEN ' A column of that name is gone. Run pawl fence report.'
+             ELSE ' No token is for this row: a column of that name is NULL, or one of its values contains the text between two columns.'
+               || ' Install the guard with another or a further --resource.' END
+        || CASE WHEN TG_OP = 'INSERT' AND reason <> 'stale token' THEN ' ${INSERT_ADVICE}' ELSE '' END,
+      HINT = format('To let such writes pass and only record them: pawl fence install --table %s --audit', relation);`;
+}
+
+/**
+ * Counts a statement once, and blocks no writer: it counts in a row that no other transaction has locked, or adds one. Above READ
+ * COMMITTED, an UPDATE could fail the writer's transaction, so it only adds rows.
+ */
+function record(schema: string): string {
+  return `  way := concat(chr(30), relation, ' ', TG_OP, chr(30));
+  PERFORM set_config('${schema}.recorded', concat(recorded, seen, way), true);
+  IF strpos(recorded, way) > 0 THEN RETURN NULL; END IF;
+  BEGIN
+    outlined := ${schema}.outline(current_query());
+    way := md5(concat_ws(chr(1), relation, TG_OP, reason, current_setting('application_name'), session_user, outlined));
+    IF current_setting('transaction_isolation') = 'read committed' THEN
+      UPDATE ${schema}.unfenced u SET count = u.count + 1, last_at = clock_timestamp()
+        WHERE u.id = (SELECT o.id FROM ${schema}.unfenced o WHERE o.path = way LIMIT 1 FOR UPDATE SKIP LOCKED);
+      IF FOUND THEN RETURN NULL; END IF;
+    END IF;
+    INSERT INTO ${schema}.unfenced (path, relation, operation, reason, application, role, query, count, first_at, last_at) VALUES
+      (way, relation, TG_OP, reason, current_setting('application_name'), session_user, outlined, 1, clock_timestamp(), clock_timestamp());
+  EXCEPTION WHEN OTHERS THEN
+    RAISE WARNING 'pawl could not record an unfenced write to %: %', relation, SQLERRM;
+  END;`;
+}
+
+/**
+ * Notes whether a table has a guard, in the comment of `check_write`: one line for each, with the schema, a tab and the name. Unlike
+ * a table, a comment needs no grant, is in no publication, and survives `TRUNCATE`.
+ */
+function noteGuard(schema: string): string {
+  return `CREATE OR REPLACE FUNCTION ${schema}.note_guard(relation regclass) RETURNS void LANGUAGE plpgsql
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  line text := (SELECT concat(n.nspname, chr(9), c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = relation);
+  lines text[];
+BEGIN
+  PERFORM pg_advisory_xact_lock(hashtext('pawl guards ' || '${schema}'));
+  lines := array_remove(coalesce(${notedGuards(schema)}, '{}'), line);
+  IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgname = '${OWN_TRIGGER}') THEN lines := lines || line; END IF;
+  EXECUTE format('COMMENT ON FUNCTION ${schema}.check_write() IS %L', array_to_string(lines, chr(10)));
+END $$;`;
+}
+
+/** An SQL expression for the lines of {@link noteGuard}. */
+export function notedGuards(schema: string): string {
+  return `string_to_array(obj_description(to_regprocedure('${schema}.check_write()'), 'pg_proc'), chr(10))`;
+}

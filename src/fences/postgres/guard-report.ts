@@ -1,0 +1,114 @@
+import { rowsOf } from '../../adapters/legacy/plain-sql.ts';
+import {
+  type GuardReport,
+  type GuardState,
+  guardState,
+  type RecordedWrites,
+  unfencedWrites,
+} from '../guard.ts';
+import { type Inspection, missingColumns, outdated, reportAndWarn } from '../guard-problems.ts';
+import { checkFenceOptions } from '../unknown-option.ts';
+import { checkSchema, type PostgresClient, postgresHandle, textValue } from './client.ts';
+import { OWN_TRIGGER } from './guard-check.ts';
+import { partsWithout, readSettings } from './guard-triggers.ts';
+import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
+import { vanishedGuards } from './vanished-guards.ts';
+
+/**
+ * Lists the guards, and the writes without a current token that they allowed. Warns with `PAWL_GUARD_LIMITED` of each guard that
+ * a migration has removed or outdated.
+ */
+export async function guardReport(
+  client: PostgresClient,
+  options: { readonly schema?: string } = {},
+): Promise<GuardReport> {
+  checkFenceOptions('guard', options, { schema: 1 });
+  return reportAndWarn(await inspectGuards(client, options.schema));
+}
+
+export async function inspectGuards(client: PostgresClient, schema = DEFAULT_SCHEMA): Promise<Inspection> {
+  checkSchema(schema);
+  const handle = postgresHandle(schema, client);
+  // Without the schema, there are no guards. Do not create the schema only for a report.
+  if (!(await isPrepared(handle, schema))) return { report: { guards: [], unfenced: [] }, problems: [] };
+  if (await mayTidy(client, schema)) {
+    await prepareSchema(handle, schema);
+    await foldRecords(client, schema);
+  }
+  const guards = await guardsOf(client, schema);
+  const records = rowsOf<Recorded>(
+    await client.query(
+      `SELECT relation, operation, reason, application, role, query, sum(count)::text AS count,
+         (extract(epoch FROM min(first_at)) * 1000)::float8 AS first_ms, (extract(epoch FROM max(last_at)) * 1000)::float8 AS last_ms
+       FROM ${schema}.unfenced GROUP BY 1, 2, 3, 4, 5, 6 ORDER BY sum(count) DESC, 1, 2, 6`,
+    ),
+  );
+  const unfenced = records.map((each) => {
+    const application = each.application === '' ? undefined : each.application;
+    return unfencedWrites(each, { application, role: each.role, query: each.query, row: undefined });
+  });
+  return {
+    report: { guards: guards.map(({ name, settings }) => guardState(name, settings)), unfenced },
+    problems: [
+      ...(await vanishedGuards(handle, schema)),
+      ...guards.flatMap(({ name, settings, columns, parts }) => [
+        ...missingColumns(name, settings, columns),
+        ...(parts.length === 0 ? [] : [outdated(name, `does not see all writes to ${parts.join(', ')}`)]),
+      ]),
+    ],
+  };
+}
+
+/** The guard that a table has now. This only reads the database. */
+export async function guardOf(
+  client: PostgresClient,
+  table: string,
+  schema = DEFAULT_SCHEMA,
+): Promise<GuardState | undefined> {
+  checkSchema(schema);
+  const [found] = await guardsOf(client, schema, `c.oid = to_regclass(${textValue(table)})`);
+  return found && guardState(found.name, found.settings);
+}
+
+/** It reads the triggers for statements, which the guards of all releases have, and which Postgres does not copy to partitions. */
+async function guardsOf(client: PostgresClient, schema: string, condition = 'true') {
+  const isNew = `t.tgfoid = to_regprocedure('${schema}.check_write()') AND t.tgname = '${OWN_TRIGGER}'`;
+  const rows = rowsOf<{ name: string; arguments: string; columns: string[]; parts: string[] }>(
+    await client.query(
+      `SELECT DISTINCT ON (1) format('%I.%I', n.nspname, c.relname) AS name, encode(t.tgargs, 'hex') AS arguments,
+         ARRAY(SELECT a.attname::text FROM pg_attribute a WHERE a.attrelid = c.oid) AS columns,
+         CASE WHEN ${isNew} THEN ${partsWithout('t')} ELSE '{}' END AS parts
+       FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+       WHERE (${isNew} OR t.tgfoid = to_regprocedure('${schema}.guard()') AND t.tgtype & 1 = 0) AND ${condition}
+       ORDER BY 1, t.tgnargs DESC`,
+    ),
+  );
+  return rows.map((row) => ({ ...row, settings: readSettings(row.arguments) }));
+}
+
+/** A report must also work for an account that may only read, and on a standby. */
+async function mayTidy(client: PostgresClient, schema: string): Promise<boolean> {
+  const may = (right: string) =>
+    `coalesce(has_table_privilege(to_regclass('${schema}.unfenced'), '${right}'), true)`;
+  const text = `SELECT 1 AS may WHERE current_setting('transaction_read_only') = 'off'
+    AND ${['INSERT', 'UPDATE', 'DELETE'].map(may).join(' AND ')}`;
+  return rowsOf(await client.query(text)).length > 0;
+}
+
+interface Recorded extends RecordedWrites {
+  readonly application: string;
+  readonly role: string;
+  readonly query: string;
+}
+
+/** Merges records of the same kind of write. Transactions above READ COMMITTED add a new record for each write. */
+async function foldRecords(client: PostgresClient, schema: string): Promise<void> {
+  await client.query(
+    `WITH alike AS (SELECT path FROM ${schema}.unfenced GROUP BY path HAVING count(*) > 100),
+       gone AS (DELETE FROM ${schema}.unfenced u USING alike WHERE u.path = alike.path AND u.id IN
+         (SELECT id FROM ${schema}.unfenced WHERE path IN (SELECT path FROM alike) FOR UPDATE SKIP LOCKED) RETURNING u.*)
+     INSERT INTO ${schema}.unfenced (path, relation, operation, reason, application, role, query, count, first_at, last_at)
+       SELECT path, relation, operation, reason, application, role, query, sum(count), min(first_at), max(last_at)
+       FROM gone GROUP BY 1, 2, 3, 4, 5, 6, 7`,
+  );
+}

@@ -1,0 +1,90 @@
+import { columnsOf, type GuardSettings } from '../guard.ts';
+import { literal } from './client.ts';
+import { OWN_TRIGGER, TRIGGER } from './guard-check.ts';
+
+export interface GuardedTable {
+  /** The quoted name, with the schema of the table. */
+  readonly name: string;
+  readonly partitioned: boolean;
+  readonly columns: readonly string[];
+  /** The columns by their numbers. A dropped one is an empty text. */
+  readonly numbered: readonly string[];
+}
+
+/** The triggers on partitions and on tables that inherit. Postgres itself copies only row triggers, and only to partitions. */
+const BELOW = `${TRIGGER}_below`;
+const BELOW_TRUNCATE = `${BELOW}_truncate`;
+const NAMES = [
+  TRIGGER,
+  `${TRIGGER}_insert`,
+  `${TRIGGER}_update`,
+  `${TRIGGER}_delete`,
+  OWN_TRIGGER,
+  BELOW,
+  BELOW_TRUNCATE,
+];
+
+/** The statements of PL/pgSQL that create the triggers of a guard. */
+export function createTriggers(schema: string, table: GuardedTable, settings: GuardSettings): string[] {
+  const { mode, resources, allowInsert } = settings;
+  const columns = columnsOf(resources).length === 0 ? [] : table.numbered;
+  const array = `{${columns.map((name) => `"${name.replace(/["\\]/g, '\\$&')}"`).join(',')}}`;
+  const values = [mode, allowInsert ? 'allow-insert' : '', array, ...resources];
+  const action = `EXECUTE FUNCTION ${schema}.check_write(${values.map(literal).join(', ')})`;
+  const afterWrites = `AFTER ${allowInsert ? '' : 'INSERT OR '}UPDATE OR DELETE`;
+  const onPart = (head: string, level: string) =>
+    `EXECUTE 'CREATE TRIGGER ${head} ON ' || part.name || ${literal(` FOR EACH ${level} ${action}`)};`;
+  return [
+    `CREATE TRIGGER ${TRIGGER} ${afterWrites} ON ${table.name} FOR EACH ROW ${action}`,
+    `CREATE TRIGGER ${OWN_TRIGGER} BEFORE TRUNCATE ON ${table.name} FOR EACH STATEMENT ${action}`,
+    // This never runs. The report of earlier releases finds a guard by this function.
+    `CREATE TRIGGER ${TRIGGER}_delete BEFORE DELETE ON ${table.name} FOR EACH STATEMENT WHEN (false)
+  EXECUTE FUNCTION ${schema}.guard(${literal(mode)}, ${literal(resources.join(' or '))})`,
+    forEachPart(
+      table.name,
+      `${onPart(`${BELOW_TRUNCATE} BEFORE TRUNCATE`, 'STATEMENT')}
+  CONTINUE WHEN part.is_partition;
+  ${onPart(`${BELOW} ${afterWrites}`, 'ROW')}`,
+    ),
+  ];
+}
+
+/** The statements of PL/pgSQL that drop the guard of any release. */
+export function dropTriggers(table: string): string[] {
+  const ofParts = [BELOW, BELOW_TRUNCATE].map(
+    (name) => `EXECUTE 'DROP TRIGGER IF EXISTS ${name} ON ' || part.name;`,
+  );
+  return [
+    ...NAMES.map((name) => `DROP TRIGGER IF EXISTS ${name} ON ${table}`),
+    forEachPart(table, ofParts.join('\n  ')),
+  ];
+}
+
+/** Reads the arguments of a trigger, in hexadecimal digits. Postgres ends each with a NUL. Earlier releases have two. */
+export function readSettings(digits: string): GuardSettings {
+  const [mode, ...rest] = Buffer.from(digits, 'hex').toString('utf8').split('\0').slice(0, -1);
+  const [inserts, , ...resources] = rest.length > 1 ? rest : ['', '', ...rest.filter(Boolean)];
+  return { mode: mode as GuardSettings['mode'], resources, allowInsert: inserts !== '' };
+}
+
+/** An SQL expression for the parts of a table that lack the triggers of its guard. @param trigger its row of `pg_trigger` */
+export function partsWithout(trigger: string): string {
+  return `ARRAY(SELECT name FROM (${partsOf(`${trigger}.tgrelid`)}) AS part WHERE NOT EXISTS (SELECT FROM pg_trigger b
+    WHERE b.tgrelid = part.id AND b.tgname = '${BELOW_TRUNCATE}' AND b.tgargs = ${trigger}.tgargs) ORDER BY 1)`;
+}
+
+/** The parts are found when the statement runs, because a migration also runs on other copies of the database. */
+function forEachPart(table: string, body: string): string {
+  return `DECLARE part record; BEGIN FOR part IN ${partsOf(`${literal(table)}::regclass::oid`)} LOOP
+  CONTINUE WHEN NOT part.is_owned;
+  ${body}
+END LOOP; END`;
+}
+
+/** A query for the partitions of a table, and the tables that inherit from it. It leaves out those with a guard of their own. */
+function partsOf(table: string): string {
+  return `WITH RECURSIVE below (id) AS (SELECT ${table} UNION SELECT i.inhrelid FROM below b JOIN pg_inherits i ON i.inhparent = b.id
+    WHERE NOT EXISTS (SELECT FROM pg_trigger o WHERE o.tgrelid = i.inhrelid AND o.tgname IN ('${TRIGGER}', '${OWN_TRIGGER}') AND o.tgtype & 1 = 0))
+  SELECT b.id, b.id::regclass::text AS name, p.relispartition AS is_partition, pg_has_role(p.relowner, 'USAGE') AS is_owned
+    FROM below b JOIN pg_class p ON p.oid = b.id WHERE b.id <> ${table} AND p.relkind IN ('r', 'p')`;
+}

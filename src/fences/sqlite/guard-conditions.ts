@@ -1,0 +1,60 @@
+import { type PatternPart, parseResourcePattern } from '../guard.ts';
+import { identifier } from '../sql.ts';
+import { literal } from './client.ts';
+import { guardTables } from './guard-tables.ts';
+
+/** The name under which a trigger reads a row of its own table, beside `OLD` and `NEW`. */
+export const OTHER = 'pawl_other';
+
+/** An SQL expression that says why the transaction may not write a row. It is NULL if it may. */
+export function reasonFor(fenceTable: string, resources: readonly string[], row: string): string {
+  const { carried } = guardTables(fenceTable);
+  const names = resources.flatMap((resource) =>
+    [asText, asDigits].map((spell) => resourceValue(parseResourcePattern(resource), row, spell)),
+  );
+  const isOwn = names.length === 0 ? '1' : `c.resource IN (${[...new Set(names)].join(', ')})`;
+  // With CROSS JOIN, the planner never begins with the fence's table, which can be long.
+  return `nullif(coalesce((SELECT CASE max(c.token >= f.token) WHEN 1 THEN '' WHEN 0 THEN 'stale token' END
+    FROM ${carried} AS c CROSS JOIN ${fenceTable} AS f ON f.resource = c.resource WHERE ${isOwn}),
+    CASE WHEN EXISTS (SELECT 1 FROM ${carried}) THEN 'token of another resource' ELSE 'no token' END), '')`;
+}
+
+/**
+ * SQLite refuses to drop a column that a trigger names. So this puts rows of NULLs around an expression, in which SQLite finds the
+ * columns that the table no longer has.
+ */
+export function despiteDrop(expression: string, columns: readonly string[]): string {
+  if (columns.length === 0) return expression;
+  const nulls = [...new Set(columns)].map((column) => `NULL AS ${identifier(column)}`).join(', ');
+  const rows = ['OLD', 'NEW', OTHER].filter((row) => expression.includes(`${row}.`));
+  return `(SELECT (SELECT ${expression}) FROM ${rows.map((row) => `(SELECT ${nulls}) AS ${row}`).join(', ')})`;
+}
+
+/** An SQL expression for the resource whose token a write needs. Its value is NULL if no token allows the write. */
+function resourceValue(
+  pattern: readonly PatternPart[],
+  row: string,
+  spell: (column: string) => string,
+): string {
+  return pattern
+    .map((part) => {
+      if ('text' in part) return literal(part.text);
+      const value = spell(`${row}.${identifier(part.column)}`);
+      if (part.end === undefined) return value;
+      const end = literal(part.end);
+      return `CASE WHEN instr(${value} || ${end}, ${end}) > length(${value}) THEN ${value} END`;
+    })
+    .join(' || ');
+}
+
+/** Without the cast, SQLite would compare numbers, and "01" would equal 1. */
+function asText(column: string): string {
+  return `CAST(${column} AS TEXT)`;
+}
+
+/** Like {@link asText}, but 16 bytes give their UUID, and other bytes their hexadecimal digits. */
+function asDigits(column: string): string {
+  const groups = ['1, 4', '5, 2', '7, 2', '9, 2', '11'].map((range) => `hex(substr(${column}, ${range}))`);
+  return `CASE WHEN typeof(${column}) <> 'blob' THEN ${asText(column)}
+      WHEN length(${column}) = 16 THEN lower(${groups.join(" || '-' || ")}) ELSE lower(hex(${column})) END`;
+}

@@ -1,0 +1,158 @@
+import { execFileSync } from 'node:child_process';
+import { Pool } from 'pg';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { emptyPostgres } from './guarded-databases.ts';
+import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from './real-tables.ts';
+
+/** A pool of a new role. @param rights what to grant it */
+async function newRole({ sql, address }, name: string, ...rights: string[]) {
+  const role = `${name}_${new URL(address).pathname.slice(1)}`;
+  await sql(`CREATE ROLE ${role} LOGIN`, ...rights.map((right) => `${right} TO ${role}`));
+  const pool = new Pool({ connectionString: address.replace('postgres@', `${role}@`) });
+  onTestFinished(() => pool.end());
+  return pool;
+}
+
+const OF_WRITERS = [
+  'GRANT USAGE ON SCHEMA pawl_fence',
+  'GRANT SELECT ON pawl_fence.meta',
+  'GRANT SELECT, INSERT, UPDATE ON pawl_fence.token',
+];
+
+describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
+  guardsFitRealTables(emptyPostgres);
+
+  it('S7: judges the rows of MERGE, of a cascade and of TRUNCATE', async () => {
+    const { guard, as, sql, totals } = await withInvoices(emptyPostgres);
+    await guard({ resource: ['invoice:{id}', 'nightly'] });
+    const merge = (id) => `MERGE INTO invoice USING (SELECT ${id} AS id) s ON invoice.id = s.id
+      WHEN MATCHED THEN UPDATE SET total = 4 WHEN NOT MATCHED THEN INSERT (id) VALUES (s.id)`;
+    await as('invoice:1', merge(1));
+    for (const text of [merge(2), merge(3), 'DELETE FROM customer', 'TRUNCATE customer CASCADE'])
+      await expect(as('invoice:1', text), text).rejects.toThrow(REFUSED);
+    expect(await totals()).toEqual([4, 0]);
+    await as('nightly', 'TRUNCATE invoice');
+    await sql('TRUNCATE customer CASCADE');
+  });
+
+  it('S7: guards partitions, also later ones, and lets go of one that is detached', async () => {
+    const { guard, as, sql, guards, db } = await withInvoices(emptyPostgres);
+    const warnings = guardWarnings();
+    await sql(
+      'CREATE TABLE part (id int, year int) PARTITION BY LIST (year)',
+      'CREATE TABLE part_1 PARTITION OF part FOR VALUES IN (1) PARTITION BY HASH (id)',
+      'CREATE TABLE part_1a PARTITION OF part_1 FOR VALUES WITH (MODULUS 1, REMAINDER 0)',
+      'CREATE TABLE part_2 (year int, id int)',
+      'INSERT INTO part VALUES (1, 1), (2, 1); INSERT INTO part_2 VALUES (2, 3)',
+    );
+    const install = () => guard({ table: 'part', resource: 'part:{id}', allowInsert: true });
+    await install();
+    await sql('ALTER TABLE part ATTACH PARTITION part_2 FOR VALUES IN (2)');
+    await as('part:1', 'UPDATE part SET year = 2 WHERE id = 1');
+    await as('part:3', 'UPDATE part_2 SET year = 2 WHERE id = 3');
+    for (const text of [
+      'UPDATE part SET year = 2 WHERE id = 2',
+      'DELETE FROM part_2',
+      'TRUNCATE part_1a',
+      'TRUNCATE part',
+    ])
+      await expect(as('part:1', text), text).rejects.toThrow('public.part is fenced');
+    expect((await guards.guardReport(db)).guards).toHaveLength(1);
+    expect(warnings).toEqual([expect.stringContaining('does not see all writes to part_2')]);
+    await install();
+    await expect(sql('TRUNCATE part_2')).rejects.toThrow(REFUSED);
+    await sql('ALTER TABLE part DETACH PARTITION part_2', 'TRUNCATE part_2');
+    await (await PREVIOUS.load('pawl/fences/postgres')).removeGuard(db, { table: 'part' });
+    await sql('TRUNCATE part');
+  });
+
+  it('S7: guards the tables that inherit, unless they have a guard of their own', async () => {
+    const { guard, as, sql, guards, db } = await withInvoices(emptyPostgres);
+    for (const [id, heir] of ['plain', 'own'].entries())
+      await sql(`CREATE TABLE ${heir} () INHERITS (invoice)`, `INSERT INTO ${heir} (id) VALUES (${id + 8})`);
+    await guard({ table: 'own', resource: 'own' });
+    await guard({ resource: 'ledger' });
+    for (const id of [8, 9])
+      await expect(sql(`DELETE FROM invoice WHERE id = ${id}`)).rejects.toThrow(REFUSED);
+    await as('own', 'DELETE FROM invoice WHERE id = 9');
+    await guards.removeGuard(db, { table: 'invoice' });
+    expect(await sql("SELECT FROM pg_trigger WHERE tgrelid = 'plain'::regclass")).toEqual([]);
+  });
+
+  it('a writer needs no right to execute the functions of a guard', async () => {
+    const invoices = await withInvoices(emptyPostgres);
+    await invoices.sql('ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC');
+    await invoices.guard({ mode: 'audit', resource: 'invoice:{id}' });
+    const writer = await newRole(invoices, 'writer', 'GRANT ALL ON invoice');
+    await writer.query('UPDATE invoice SET total = 1');
+    expect((await invoices.guards.guardReport(invoices.db)).unfenced).toMatchObject([{ count: 1 }]);
+  });
+
+  it('U1: the owner of a table guards it in the fence of another account, also in one of the previous release', async () => {
+    const invoices = await withInvoices(emptyPostgres);
+    const { db, sql, as, guards } = invoices;
+    const warnings = guardWarnings();
+    await (await PREVIOUS.load('pawl/fences/postgres')).postgresFence().migrate(db);
+    const owner = await newRole(invoices, 'owner', ...OF_WRITERS, 'ALTER TABLE invoice OWNER');
+    const install = (resource) => guards.installGuard(owner, { table: 'invoice', mode: 'enforce', resource });
+    await expect(install(['a', 'b'])).rejects.toThrow('Run pawl migrate');
+    await install('invoice:{id}');
+    expect(warnings).toEqual([expect.stringContaining('gets a guard of Pawl 0.2')]);
+    await expect(sql('DELETE FROM invoice')).rejects.toThrow(REFUSED);
+    await postgresFence().migrate(db);
+    await install(['a', 'b']);
+    await as('b', 'DELETE FROM invoice');
+  });
+
+  it("the functions of guards get the fence's owner, not that of the administrator who creates them", async () => {
+    const invoices = await withInvoices(emptyPostgres);
+    const app = await newRole(
+      invoices,
+      'app',
+      `GRANT CREATE ON DATABASE ${new URL(invoices.address).pathname.slice(1)}`,
+    );
+    await (await PREVIOUS.load('pawl/fences/postgres')).postgresFence().migrate(app);
+    await invoices.guard();
+    const owners =
+      "SELECT DISTINCT proowner FROM pg_proc WHERE pronamespace = 'pawl_fence'::regnamespace AND prosecdef";
+    expect(await invoices.sql(owners)).toHaveLength(1);
+  });
+
+  it('S7: survives a dump and its restore, and is still missed when it is disabled', async () => {
+    const { guard, sql, address } = await withInvoices(emptyPostgres);
+    await guard({ resource: ['invoice:{id}', 'nightly'] });
+    await sql('ALTER TABLE invoice RENAME id TO renamed');
+    const copy = await emptyPostgres();
+    const input = execFileSync('pg_dump', [address]);
+    execFileSync('psql', ['-v', 'ON_ERROR_STOP=1', copy.address], { input });
+    const write = (id) =>
+      postgresFence().transaction(copy.db, 'invoice:1', 7n, (tx) =>
+        tx.query(`DELETE FROM invoice WHERE renamed = ${id}`),
+      );
+    await expect(write(2)).rejects.toThrow(REFUSED);
+    await write(1);
+    const warnings = guardWarnings();
+    await copy.db.query('ALTER TABLE invoice DISABLE TRIGGER USER; ALTER TABLE invoice RENAME TO dumped');
+    await copy.guards.installGuard(copy.db, { table: 'dumped', mode: 'enforce' });
+    await copy.db.query('ALTER TABLE dumped DISABLE TRIGGER USER');
+    await postgresFence().raise(copy.db, 'a', 1n);
+    expect(warnings).toEqual([expect.stringContaining('public.dumped is gone')]);
+  });
+
+  it.each([undefined, 'ledger'])(
+    'a guard for %s reads only the tokens of its transaction',
+    async (resource) => {
+      const { guard, sql } = await withInvoices(emptyPostgres);
+      await guard({ resource });
+      await sql("INSERT INTO pawl_fence.token SELECT 'r' || n, 1 FROM generate_series(1, 100) n", 'ANALYZE');
+      await sql('BEGIN', "CALL pawl_fence.honour('ledger', 1)");
+      const read = () => sql("SELECT seq_tup_read FROM pg_stat_xact_user_tables WHERE relname = 'token'");
+      const before = await read();
+      await sql('UPDATE invoice SET total = 1');
+      expect(await read()).toEqual(before);
+    },
+  );
+});

@@ -1,0 +1,317 @@
+import { readFileSync } from 'node:fs';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { fencedTransaction } from '../../src/fences/transaction.ts';
+import { Bench } from '../cli/cli.ts';
+import { PREVIOUS } from '../releases/release.ts';
+
+export const REFUSED = /is fenced and refused/;
+const UUID = '9f1c2a3b-4c5d-4e6f-8a9b-0c1d2e3f4a5b';
+const DIGITS = UUID.replaceAll('-', '');
+
+const SQL = {
+  postgres: {
+    id: 'serial PRIMARY KEY',
+    upsert: 'ON CONFLICT (number) DO UPDATE SET total = 5',
+    ignoring: (rest) => `INSERT ${rest} ON CONFLICT DO NOTHING`,
+    bytes: ['bytea', `decode('${DIGITS}', 'hex')`],
+    widen: 'ALTER TABLE invoice ALTER id TYPE bigint',
+    row: 'Postgres',
+  },
+  mysql: {
+    id: 'INT AUTO_INCREMENT PRIMARY KEY',
+    upsert: 'ON DUPLICATE KEY UPDATE total = 5',
+    ignoring: (rest) => `INSERT IGNORE ${rest}`,
+    bytes: ['BINARY(16)', `X'${DIGITS}'`],
+    widen: 'ALTER TABLE invoice MODIFY id BIGINT AUTO_INCREMENT',
+    row: 'MySQL, MariaDB',
+  },
+  sqlite: {
+    id: 'INTEGER PRIMARY KEY',
+    upsert: 'ON CONFLICT (number) DO UPDATE SET total = 5',
+    ignoring: (rest) => `INSERT OR IGNORE ${rest}`,
+    bytes: ['BLOB', `X'${DIGITS}'`],
+    widen: 'SELECT 1',
+    row: 'SQLite',
+  },
+};
+
+/** A database with the invoices 1 and 2 of customer 1, and customer 2 without one. */
+export async function withInvoices(empty) {
+  const { db, run, guards, dialect, address } = await empty();
+  const sql = async (...texts: string[]) => {
+    let rows;
+    for (const text of texts) rows = await run(db, text);
+    return rows;
+  };
+  const columns = `id ${SQL[dialect].id}, number VARCHAR(9) UNIQUE, total INT DEFAULT 0, customer INT, note VARCHAR(9)`;
+  await sql(
+    'CREATE TABLE customer (id INT PRIMARY KEY)',
+    'INSERT INTO customer VALUES (1), (2)',
+    `CREATE TABLE invoice (${columns}, FOREIGN KEY (customer) REFERENCES customer (id) ON DELETE CASCADE)`,
+    "INSERT INTO invoice (number, customer) VALUES ('A', 1), ('B', 1)",
+  );
+  const checksOf = (resources) => [resources].flat().map((resource) => ({ resource, bearer: 7n }));
+  return {
+    ...{ db, run, guards, dialect, address, sql, columns },
+    ...{ forms: SQL[dialect] },
+    guard: async (options = {}) => guards.installGuard(db, { table: 'invoice', mode: 'enforce', ...options }),
+    as: (resources, text: string) => fencedTransaction(db, checksOf(resources), (tx) => run(tx, text)),
+    totals: async () => (await sql('SELECT total FROM invoice ORDER BY number')).map(({ total }) => total),
+  };
+}
+
+/** Collects the messages of `PAWL_GUARD_LIMITED` during a test. A process gets each message only once. */
+export function guardWarnings(): string[] {
+  const messages: string[] = [];
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
+    if (options?.code === 'PAWL_GUARD_LIMITED') messages.push(message);
+  });
+  onTestFinished(() => spy.mockRestore());
+  return messages;
+}
+
+/** The statements that the manual gives for a backfill: the one before it, and perhaps one after it. */
+function documentedBypass(row: string): string[] {
+  const page = readFileSync(new URL('../../docs/reference/guards.md', import.meta.url), 'utf8');
+  const line = page.split('\n').find((each) => each.startsWith(`| ${row} |`) && each.includes('bypass'));
+  return [...line.matchAll(/`([^`]+)`/g)].map(([, text]) => text);
+}
+
+let rebuilt = 0;
+
+/** What a guard promises in every database. @param empty makes an empty database */
+export function guardsFitRealTables(empty, bench = new Bench()): void {
+  const rowOrJob = { resource: ['invoice:{id}', 'nightly'] };
+  const command = (address, ...args) => bench.run('fence', ...args, '--db', address);
+
+  it('S7: any of several resources is enough, and no other', async () => {
+    const { guard, as, sql, totals, guards, db } = await withInvoices(empty);
+    await guard(rowOrJob);
+    await as('nightly', 'UPDATE invoice SET total = 1');
+    await as('invoice:1', 'UPDATE invoice SET total = 2 WHERE id = 1');
+    await expect(as('invoice:1', 'UPDATE invoice SET total = 3')).rejects.toThrow('another resource');
+    await expect(as('other', 'DELETE FROM invoice')).rejects.toThrow('another resource');
+    await expect(sql('DELETE FROM invoice')).rejects.toThrow('no token');
+    expect(await totals()).toEqual([2, 1]);
+    expect((await guards.guardReport(db)).guards).toMatchObject([rowOrJob]);
+    await guard({ resource: ['nightly'] });
+    expect((await guards.guardReport(db)).guards).toMatchObject([{ resource: 'nightly' }]);
+    for (const wrong of [
+      { resource: [] },
+      { resource: ['a', 7] },
+      { resource: ['a', '{nothing}'] },
+      { allowInsert: 'no' },
+    ])
+      await expect(guard(wrong)).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+  });
+
+  it('S7: a changed key needs both tokens, and a NULL has no resource of its own', async () => {
+    const { guard, as } = await withInvoices(empty);
+    await guard({ resource: ['invoice:{id}', 'note:{note}'], allowInsert: true });
+    const move = 'UPDATE invoice SET id = 9 WHERE id = 1';
+    for (const resource of ['invoice:1', 'invoice:9', 'note:'])
+      await expect(as(resource, move)).rejects.toThrow(REFUSED);
+    await as(['invoice:1', 'invoice:9'], move);
+  });
+
+  it('S7: allowInsert lets new rows pass, but no insert that changes or replaces a row', async () => {
+    const { guard, sql, as, forms, totals, dialect } = await withInvoices(empty);
+    const insert = (number) => `INSERT INTO invoice (number) VALUES ('${number}')`;
+    const replaces = [
+      "REPLACE INTO invoice (number) VALUES ('A')",
+      "REPLACE INTO invoice (id, number) VALUES (1, 'Z')",
+    ];
+    await guard(rowOrJob);
+    await expect(sql(insert('C'))).rejects.toThrow('--allow-insert');
+    await expect(as('invoice:new', insert('C'))).rejects.toThrow('--allow-insert');
+    for (const [number, options] of Object.entries({ C: rowOrJob, D: { resource: 'nightly' }, E: {} })) {
+      await guard({ ...options, allowInsert: true });
+      await sql(insert(number));
+      for (const text of [`${insert('A')} ${forms.upsert}`, ...(dialect === 'postgres' ? [] : replaces)]) {
+        await expect(sql(text), text).rejects.toThrow('no token');
+      }
+    }
+    expect(await totals()).toEqual([0, 0, 0, 0, 0]);
+  });
+
+  it("S7: the holder's upsert passes, and so does each statement that changes no row", async () => {
+    const { guard, sql, as, forms, totals } = await withInvoices(empty);
+    for (const options of [{}, { resource: 'invoice:{id}' }]) {
+      await guard(options);
+      await as('invoice:1', `INSERT INTO invoice (number) VALUES ('A') ${forms.upsert}`);
+      await sql(
+        'UPDATE invoice SET total = 9 WHERE id = 99',
+        'DELETE FROM customer WHERE id = 2',
+        forms.ignoring("INTO invoice (number) VALUES ('B')"),
+      );
+    }
+    await expect(
+      as('invoice:1', `INSERT INTO invoice (number) VALUES ('B') ${forms.upsert}`),
+    ).rejects.toThrow(REFUSED);
+    await as('invoice:50', "INSERT INTO invoice (id, number) VALUES (50, 'C')");
+    expect(await totals()).toEqual([5, 0, 0]);
+  });
+
+  it('S7: the documented statement lets a backfill pass, and nothing after it', async () => {
+    const { guard, sql, forms, totals, guards, db } = await withInvoices(empty);
+    const [bypass, ...after] = documentedBypass(forms.row);
+    for (const mode of ['audit', 'enforce']) {
+      await guard({ ...rowOrJob, mode });
+      await sql('BEGIN', bypass, 'UPDATE invoice SET total = total + 1', 'COMMIT', ...after);
+    }
+    await expect(sql('UPDATE invoice SET total = 9')).rejects.toThrow('no token');
+    expect(await totals()).toEqual([2, 2]);
+    expect((await guards.guardReport(db)).unfenced).toEqual([]);
+  });
+
+  it('S7: an id in bytes is named by its UUID, and a number never by its digits in hexadecimal', async () => {
+    const { guard, sql, as, forms } = await withInvoices(empty);
+    const [type, value] = forms.bytes;
+    await sql(`CREATE TABLE doc (id ${type} PRIMARY KEY, total INT)`, `INSERT INTO doc VALUES (${value}, 0)`);
+    await guard({ table: 'doc', resource: 'doc:{id}' });
+    await as(`doc:${UUID}`, 'UPDATE doc SET total = 1');
+    await expect(as('doc:1', 'UPDATE doc SET total = 2')).rejects.toThrow('another resource');
+    await guard({ resource: 'invoice:{id}' });
+    await expect(as('invoice:31', 'DELETE FROM invoice WHERE id = 1')).rejects.toThrow('another resource');
+  });
+
+  it.each(['audit', 'enforce'])(
+    'with %s, a migration can widen the id, and add and drop columns',
+    async (mode) => {
+      const { guard, sql, as, forms, totals } = await withInvoices(empty);
+      await guard({ ...rowOrJob, mode });
+      await sql(
+        forms.widen,
+        'ALTER TABLE invoice DROP COLUMN note',
+        'ALTER TABLE invoice ADD COLUMN later INT',
+      );
+      await as('invoice:1', 'UPDATE invoice SET total = 1 WHERE id = 1');
+      const late = as('invoice:1', 'UPDATE invoice SET total = 2 WHERE id = 2');
+      await (mode === 'audit' ? late : expect(late).rejects.toThrow(REFUSED));
+      expect(await totals()).toEqual([1, mode === 'audit' ? 2 : 0]);
+    },
+  );
+
+  it('an audit fails no write after its column was renamed or dropped, and the report says what to do', async () => {
+    const { guard, sql, as, totals, address } = await withInvoices(empty);
+    await guard({ mode: 'audit', resource: 'note:{note}' });
+    for (const change of ['RENAME COLUMN note TO memo', 'RENAME COLUMN memo TO note', 'DROP COLUMN note']) {
+      await sql(`ALTER TABLE invoice ${change}`, 'UPDATE invoice SET total = total + 1');
+      await as('note:a', 'UPDATE invoice SET total = total + 1');
+    }
+    expect(await totals()).toEqual([6, 6]);
+    expect((await command(address, 'report')).stdout).toMatch(/names the column note.*install again/s);
+  });
+
+  it('S7: after its column was renamed, a guard follows it, or refuses and says why', async () => {
+    const { guard, sql, as, dialect } = await withInvoices(empty);
+    await guard(rowOrJob);
+    await sql('ALTER TABLE invoice RENAME COLUMN id TO invoice_id');
+    const write = (id) => as('invoice:1', `UPDATE invoice SET total = 1 WHERE invoice_id = ${id}`);
+    await (dialect === 'mysql' ? expect(write(1)).rejects.toThrow('pawl fence report') : write(1));
+    await expect(write(2)).rejects.toThrow(REFUSED);
+    await as('nightly', 'UPDATE invoice SET total = 2');
+  });
+
+  it('a guard that a rebuild has dropped is named by the report, and at the first fenced write', async () => {
+    const { guard, sql, as, address, guards, db, columns } = await withInvoices(empty);
+    const table = `rebuilt_${process.pid}_${++rebuilt}`;
+    const warnings = guardWarnings();
+    for (const each of [table, 'gone']) {
+      await sql(`CREATE TABLE ${each} (${columns})`);
+      await guard({ table: each });
+    }
+    await sql(
+      `CREATE TABLE fresh (${columns})`,
+      `DROP TABLE ${table}`,
+      `ALTER TABLE fresh RENAME TO ${table}`,
+      'DROP TABLE gone',
+    );
+    await guard();
+    await guards.removeGuard(db, { table: 'invoice' });
+    await as('a', 'SELECT 1');
+    expect(warnings).toEqual([expect.stringContaining(`${table} is gone`)]);
+    expect((await command(address, 'report')).stdout).toContain(`${table} is gone`);
+    await guard({ table });
+    expect((await command(address, 'report')).stdout).not.toContain('is gone');
+    await sql(`ALTER TABLE ${table} RENAME TO former`, `CREATE TABLE ${table} (id INT)`);
+    expect((await command(address, 'report', '--json')).stderr).toContain(`${table} is gone`);
+    await guard({ table });
+    await expect(sql(`INSERT INTO ${table} VALUES (1)`)).rejects.toThrow(REFUSED);
+    await guards.removeGuard(db, { table });
+    expect((await command(address, 'report')).stdout).not.toContain('is gone');
+  });
+
+  it('the command takes several resources, says what it replaces, and lists single statements', async () => {
+    const { sql, as, address } = await withInvoices(empty);
+    const install = (...args) => command(address, 'install', '--table', 'invoice', ...args);
+    expect((await install('--audit', '--resource', 'first')).stdout).not.toContain('replaces');
+    const flags = ['--enforce', '--allow-insert', '--resource', 'why?:{id}', '--resource', "it's $guard$"];
+    const { statements, ...data } = JSON.parse((await install(...flags, '--sql', '--json')).stdout);
+    expect(data).toMatchObject({ resource: ['why?:{id}', "it's $guard$"], allowInsert: true });
+    await sql(...statements, ...statements, "INSERT INTO invoice (number) VALUES ('C')");
+    await as('why?:1', 'DELETE FROM invoice WHERE id = 1');
+    await expect(sql('DELETE FROM invoice')).rejects.toThrow('no token');
+    expect((await install('--audit')).stdout).toMatch(
+      /replaces the guard: \S*invoice {2}enforce {2}needs the token of why\?:\{id\} or it's \$guard\$, except for inserts/,
+    );
+  });
+
+  it('U3: the previous release writes through a new guard, and reports, replaces and removes it', async () => {
+    const { guard, sql, db, run, dialect, guards, totals } = await withInvoices(empty);
+    const old = await PREVIOUS.load(`pawl/fences/${dialect}`);
+    const text = 'UPDATE invoice SET total = total + 1 WHERE id = 1';
+    const write = async (resource) =>
+      dialect === 'sqlite'
+        ? old.sqliteFence(db).transaction(resource, 7n, () => run(db, text))
+        : old[`${dialect}Fence`]().transaction(db, resource, 7n, (tx) => run(tx, text));
+    await write('invoice:1');
+    await guard({ ...rowOrJob, allowInsert: true });
+    for (const resource of ['invoice:1', 'nightly', 'nightly']) await write(resource);
+    await expect(write('invoice:2')).rejects.toThrow(REFUSED);
+    expect((await old.guardReport(db)).guards).toMatchObject([
+      { mode: 'enforce', resource: 'invoice:{id} or nightly' },
+    ]);
+    await old.installGuard(db, { table: 'invoice', mode: 'enforce', resource: 'invoice:2' });
+    await expect(write('nightly')).rejects.toThrow(REFUSED);
+    await write('invoice:2');
+    expect((await guards.guardReport(db)).guards).toMatchObject([{ resource: 'invoice:2' }]);
+    await guard(rowOrJob);
+    await old.removeGuard(db, { table: 'invoice' });
+    await sql(text);
+    expect(await totals()).toEqual([6, 0]);
+    await guards.removeGuard(db, { table: 'invoice' });
+  });
+
+  it('U3: a guard of the previous release stays as it is when another table gets a new one', async () => {
+    const { guard, sql, as, db, dialect, forms } = await withInvoices(empty);
+    const old = await PREVIOUS.load(`pawl/fences/${dialect}`);
+    await old.installGuard(db, { table: 'invoice', mode: 'enforce', resource: 'invoice:{id}' });
+    const outcomes = async () => {
+      const writes = [
+        () => as('invoice:1', 'UPDATE invoice SET total = 1 WHERE id = 1'),
+        () => as('invoice:1', 'UPDATE invoice SET total = 1 WHERE id = 2'),
+        () => as('invoice:1', `INSERT INTO invoice (id, number) VALUES (9, 'A') ${forms.upsert}`),
+        () => sql('DELETE FROM invoice'),
+      ];
+      const found = [];
+      for (const write of writes)
+        found.push(
+          await write().then(
+            () => 'written',
+            ({ message }) => message,
+          ),
+        );
+      return found;
+    };
+    const before = await outcomes();
+    expect(before).toMatchObject([
+      'written',
+      expect.stringMatching(REFUSED),
+      expect.any(String),
+      expect.stringMatching(REFUSED),
+    ]);
+    await guard({ table: 'customer', resource: ['a', 'b'], allowInsert: true });
+    expect(await outcomes()).toEqual(before);
+  });
+}
