@@ -1,5 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -40,10 +40,7 @@ export class Application {
       this.folder = mkdtempSync(join(tmpdir(), `pawl-${basename(source)}-`));
       const filter = (path: string) => !BUILT.includes(basename(path));
       cpSync(join(root, source), this.folder, { recursive: true, filter });
-      const manifest = JSON.parse(this.read('package.json'));
-      manifest.dependencies.pawl = `file:${inject('tarball')}`;
-      writeFileSync(join(this.folder, 'package.json'), JSON.stringify(manifest));
-      await this.run('npm install --prefer-offline');
+      await this.run(`npm install --prefer-offline ${inject('tarball')}`);
       await this.run('npm run build --if-present');
     }, INSTALL_LIMIT_MS);
     afterAll(() => rmSync(this.folder, { recursive: true, force: true }));
@@ -167,7 +164,7 @@ export class Replica {
   }
 }
 
-function listens(port: number): Promise<boolean> {
+export function listens(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   return new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false));

@@ -3,6 +3,7 @@ import { describe, it, onTestFinished } from 'vitest';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { Application } from './application.ts';
 import { losesNoUpdate } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!haveRedis())('examples/bun', () => {
   const app = new Application('examples/bun');
@@ -20,4 +21,6 @@ describe.skipIf(!haveRedis())('examples/bun', () => {
       count: async () => JSON.parse(await redis.get('cart:1')).length,
     });
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/apple.*pear|pear.*apple/] }));
 });

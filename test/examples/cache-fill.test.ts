@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!haveRedis())('examples/cache-fill', () => {
   const app = new Application('examples/cache-fill');
@@ -29,4 +30,7 @@ describe.skipIf(!haveRedis())('examples/cache-fill', () => {
     paused.resume();
     expect([await unanswered, await late, await get(other, 'c')]).toEqual(['no answer', newer[1], newer[1]]);
   });
+
+  it('works as its README says', () =>
+    followReadme(app, { prints: [/^(.+)\1$/s], logs: 'loading report 1' }));
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { haveRedis, RedisServer } from '../engines/redis-server.ts';
 import { Application } from './application.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!haveRedis())('examples/chat', () => {
   const app = new Application('examples/chat');
@@ -52,4 +53,6 @@ describe.skipIf(!haveRedis())('examples/chat', () => {
     expect(await Promise.all(hurt.map(({ text }) => text))).toEqual(['cut', 'cut']);
     for (const id of ['killed', 'paused']) expect(await history(id)).toEqual([user('first'), ...last]);
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/"first".*"second"/s] }));
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/leader', () => {
   const app = new Application('examples/leader');
@@ -29,4 +30,7 @@ describe.skipIf(!havePostgres())('examples/leader', () => {
     await paused.kill('SIGTERM');
     expect(await revenue()).toEqual([{ cents: 1000, last_sale: 4 }]);
   });
+
+  it('works as its README says', () =>
+    followReadme(app, { readyAt: 'booking sale 3', prints: [/\b1000\b/] }));
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/migration', () => {
   const app = new Application('examples/migration');
@@ -28,4 +29,6 @@ describe.skipIf(!havePostgres())('examples/migration', () => {
     expect(applied).toEqual(['applied add-currency', 'applied add-stock', 'applied prices-in-cents']);
     expect(await rows('SELECT name FROM migration')).toHaveLength(3);
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/450/] }));
 });

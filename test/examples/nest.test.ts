@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW, WORKING } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/nest', () => {
   const app = new Application('examples/nest');
@@ -32,4 +33,6 @@ describe.skipIf(!havePostgres())('examples/nest', () => {
     await Promise.all([one.kill('SIGTERM'), other.kill('SIGTERM')]);
     expect(await invoices()).toEqual([100, 20]);
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/"cents":100\b/] }));
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { losesNoUpdate } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 const path = '/api/events/1/seats';
 
@@ -23,4 +24,6 @@ describe.skipIf(!havePostgres())('examples/next', () => {
     const answers = await Promise.all([1, 2, 3].map(() => replica.post(path)));
     expect(answers.map(({ body }) => body.seat ?? body).sort()).toEqual([1, 2, 3]);
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/\{"seat":1\}/, /\{"seat":2\}/] }));
 });

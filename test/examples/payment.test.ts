@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/payment', () => {
   const app = new Application('examples/payment');
@@ -39,4 +40,7 @@ describe.skipIf(!havePostgres())('examples/payment', () => {
       .poll(() => provider.output.match(/(charged|replayed) \d+/g))
       .toEqual(['charged 1000', 'charged 2000', 'replayed 1000', 'replayed 2000', 'charged 3000']);
   });
+
+  it('works as its README says', () =>
+    followReadme(app, { prints: [/\{"charge":"ch_1"\}/], logs: 'charged 1000 cents' }));
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/shards', () => {
   const app = new Application('examples/shards');
@@ -37,4 +38,7 @@ describe.skipIf(!havePostgres())('examples/shards', () => {
       <> ARRAY(SELECT position FROM message WHERE message.account = name ORDER BY 1)`;
     expect(await rows(wrong)).toEqual([]);
   });
+
+  it('works as its README says', () =>
+    followReadme(app, { readyAt: 'connected', prints: [/accounts\/shard\/ada/], logs: 'connected ada' }));
 });

@@ -3,6 +3,7 @@ import { havePostgres } from '../engines/postgres-server.ts';
 import { freePort } from '../engines/server-tools.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 describe.skipIf(!havePostgres())('examples/token-refresh', () => {
   const app = new Application('examples/token-refresh');
@@ -41,4 +42,6 @@ describe.skipIf(!havePostgres())('examples/token-refresh', () => {
       .poll(() => provider.output.match(/re(fresh|vok)ed \w+/g))
       .toEqual(['refreshed ada', 'refreshed bob', 'refreshed ada']);
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/^(.+)\1$/s] }));
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { losesNoUpdate } from './faults.ts';
+import { followReadme } from './readme.ts';
 
 const path = '/invoices';
 
@@ -40,4 +41,6 @@ describe.skipIf(!havePostgres())('examples/worker', () => {
     expect(await replica.post(path)).toMatchObject({ status: 500 });
     await replica.says('status 401');
   });
+
+  it('works as its README says', () => followReadme(app, { prints: [/\{"number":1\}/, /\{"number":2\}/] }));
 });
