@@ -1,0 +1,117 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { request } from 'node:http';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/index.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { haveRedis, RedisServer } from '../engines/redis-server.ts';
+import { documentedPrograms } from '../engines/server-tools.ts';
+import { ROOT } from '../releases/release.ts';
+import { Application } from './application.ts';
+
+const PROGRAMS = ['hook.ts', 'tus.ts', 'hocuspocus.ts', 'cachified.ts'];
+
+describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-libraries.md', () => {
+  const app = new Application('test/examples/libraries');
+  const redis = new RedisServer();
+  let env: { REDIS_URL: string };
+
+  beforeAll(async () => {
+    await redis.start();
+    env = { REDIS_URL: `redis://127.0.0.1:${redis.port}` };
+    const programs = documentedPrograms('inside-libraries');
+    expect(programs).toHaveLength(PROGRAMS.length);
+    for (const [index, name] of PROGRAMS.entries()) writeFileSync(join(app.folder, name), programs[index]);
+    const [, schema] = /^```sql\n(.*?)^```/ms.exec(
+      readFileSync(join(ROOT, 'docs/inside-libraries.md'), 'utf8'),
+    );
+    writeFileSync(join(app.folder, 'schema.sql'), schema);
+  });
+  afterAll(() => redis.stop());
+
+  async function client(address: string) {
+    const pawl = await connect(address);
+    onTestFinished(() => pawl.close());
+    const waitersOf = async (name: string) => (await pawl.inspect(name)).waiting;
+    return { pawl, waitersOf };
+  }
+
+  it('have the types of the libraries', async () => {
+    const options = '--module nodenext --strict --skipLibCheck --noEmit --types node';
+    expect((await app.run(`${ROOT}/node_modules/.bin/tsc ${options} ${PROGRAMS.join(' ')}`)).stdout).toBe('');
+  });
+
+  it('S2: a lock hook lets one process at a time read a session, and the next after a kill', async () => {
+    const { waitersOf } = await client(env.REDIS_URL);
+    const first = app.spawn(env, 'node restore.js');
+    await first.says('reading the session');
+    const second = app.spawn(env, 'node restore.js');
+    await expect.poll(() => waitersOf('@atproto-oauth-client-did:plc:aaaaaaaaaaaaaaaaaaaaaaaa')).toBe(1);
+    expect(second.output).not.toContain('reading the session');
+    await first.kill();
+    await second.says('reading the session');
+  });
+
+  it('F1: tus ends a request that hangs on one replica, and the upload goes on at another', async () => {
+    const [one, other] = await Promise.all([1, 2].map(() => app.start(env, 'node tus.ts')));
+    const tus = { 'tus-resumable': '1.0.0' };
+    const patch = (offset: number) => ({
+      method: 'PATCH',
+      headers: { ...tus, 'content-type': 'application/offset+octet-stream', 'upload-offset': `${offset}` },
+    });
+    const created = await fetch(`${one.url}/files`, {
+      method: 'POST',
+      headers: { ...tus, 'upload-length': '11' },
+    });
+    const id = created.headers.get('location').split('/').at(-1);
+
+    const hanging = request(`${one.url}/files/${id}`, patch(0));
+    const ended = new Promise((resolve) => hanging.on('response', resolve).on('error', resolve));
+    onTestFinished(() => void hanging.destroy());
+    hanging.write('hello ');
+    await expect.poll(() => app.read(`uploads/${id}`)).toBe('hello ');
+
+    const state = await fetch(`${other.url}/files/${id}`, { method: 'HEAD', headers: tus });
+    expect(state.headers.get('upload-offset')).toBe('6');
+    await ended;
+    expect((await fetch(`${other.url}/files/${id}`, { ...patch(6), body: 'world' })).status).toBe(204);
+    expect(app.read(`uploads/${id}`)).toBe('hello world');
+  });
+
+  it('S2: Hocuspocus keeps the edits of two replicas that store a document at once', async () => {
+    const { url } = await app.database();
+    const { pawl, waitersOf } = await client(url);
+    const start = () => app.start({ DATABASE_URL: url }, 'node hocuspocus.ts');
+    const edit = (replica, key = '') =>
+      app.spawn({}, `node edit.js ${replica.url.replace('http', 'ws')} ${key}`);
+    const [one, other, later] = await Promise.all([start(), start(), start()]);
+
+    await pawl.withLock('document:notes', async () => {
+      edit(one, 'a');
+      edit(other, 'b');
+      await expect.poll(() => waitersOf('document:notes')).toBe(2);
+    });
+    // The queue is FIFO, so both replicas have stored when this gets the lock.
+    await pawl.withLock('document:notes', () => {});
+    await edit(later).says('keys: [a,b]');
+  });
+
+  it('cachified loads once for two replicas, and again when the entry has expired', async () => {
+    const { waitersOf } = await client(env.REDIS_URL);
+    const store = new Redis(env.REDIS_URL);
+    onTestFinished(() => store.disconnect());
+    const replicas = await Promise.all([1, 2].map(() => app.start(env, 'node report.js')));
+    const askBoth = async () => {
+      const answers = Promise.all(replicas.map(async ({ url }) => (await fetch(url)).text()));
+      await expect.poll(() => waitersOf('cache:report')).toBe(1);
+      await store.rpush('go', 1);
+      return answers;
+    };
+    expect(await askBoth()).toEqual(['1', '1']);
+
+    const { value, metadata } = JSON.parse(await store.get('report'));
+    await store.set('report', JSON.stringify({ value, metadata: { ...metadata, createdTime: 0 } }));
+    expect(await askBoth()).toEqual(['2', '2']);
+  });
+});
