@@ -1,4 +1,5 @@
-export { type ConnectOptions, connect, type Where } from './client/connect.ts';
+export { type ConnectOptions, connect, createPawl, type Where } from './client/connect.ts';
+export { isPawlError } from './client/error-codes.ts';
 export * from './client/legacy/exports.ts';
 export type { PawlMeter } from './client/metering.ts';
 export { Pawl } from './client/pawl.ts';
@@ -18,15 +19,16 @@ export type { FencedDatabase, OpenTransaction, SqlDatabase, TransactionOf } from
 export type { BreakSettings } from './leases/break-lock.ts';
 export type { PawlEventName, PawlEvents } from './leases/events.ts';
 export { Lease, LeaseSet } from './leases/lease.ts';
-export type { LockAsk, LockList } from './leases/options.ts';
+export type { ClientLogEntry } from './leases/log.ts';
+export type { LockAsk, LockList, LockSettings } from './leases/options.ts';
 export { type AcquireSettings, DEFAULT_TTL_MS } from './leases/options.ts';
 export type { LeaseState } from './leases/request.ts';
 export type { FinishSettings } from './leases/request-finish.ts';
-export type { LockSettings, TryResult } from './leases/with-lock.ts';
+export type { TryResult } from './leases/with-lock.ts';
 export { UnlistedError } from './protocol/errors.ts';
 export type { HolderState, LockState, SignGrant } from './protocol/service.ts';
 export type { ElectSettings, Leader } from './recipes/election/election.ts';
-export type { ComputeSettings, FlightSettings, SingleUseSettings } from './recipes/flights/single-flight.ts';
+export type { ComputeSettings, FlightSettings, SingleUseSettings } from './recipes/flights/settings.ts';
 export type { SingleUse } from './recipes/flights/single-use.ts';
 export type { JobInterval } from './recipes/jobs/job-schedule.ts';
 export type { JobSettings, TickResult } from './recipes/jobs/once-per.ts';

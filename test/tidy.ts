@@ -83,6 +83,24 @@ export function wrongImports({ path, text }: SourceFile): string[] {
   return wrong;
 }
 
+/** The files of `leases` that a recipe may import. So recipes know one interface, and cannot meet inside a request. */
+const FOR_RECIPES = ['locks', 'lease', 'options', 'retries', 'finish-signal', 'log'].map(
+  (name) => `${SRC}leases/${name}.ts`,
+);
+
+/** Finds recipes that reach into the floor below, or into each other. */
+export function wrongRecipe({ path, text }: SourceFile): string[] {
+  if (layerOf(path) !== 'recipes' || !path.startsWith(SRC)) return [];
+  const folder = path.slice(0, path.lastIndexOf('/') + 1);
+  const wrong = importsOf(text)
+    .map((specifier) => fileAt(specifier, path))
+    .filter((file) => ['leases', 'recipes'].includes(layerOf(file)))
+    .filter((file) => !FOR_RECIPES.includes(file) && !file.startsWith(folder));
+  return [...wrong, ...(text.match(/\b(?:LockRequest|requestOf)\b/g) ?? [])].map(
+    (each) => `${path}: may not use ${each}`,
+  );
+}
+
 /** In these layers, even imports of types may not form a circle. */
 const STRICT_LAYERS = ['core', 'protocol', 'node', 'leases', 'recipes', 'client', 'cli'];
 

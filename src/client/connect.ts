@@ -6,9 +6,14 @@ import type { RedisEngineClient } from '../engines/redis/connection.ts';
 import { warnOfMongodbDatabase, warnOfPostgresSettings } from '../engines/shared-store.ts';
 import { ADDRESS_FORMS, type OpenedStore, openStore } from '../engines/store-address.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
+import { checkOptions } from '../errors/unknown-option.ts';
 import { isServer, readAddress } from '../input/address.ts';
-import { type OpenOptions, open } from './open.ts';
-import type { Pawl } from './pawl.ts';
+import { ClientLog } from '../leases/log.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { PAWL_OPTIONS, type PawlOptions } from './client-locks.ts';
+import { type Connection, closeConnection, LazyService } from './lazy-service.ts';
+import { nodeOn, type OpenOptions, open } from './open.ts';
+import { Pawl } from './pawl.ts';
 import type { ServerOptions } from './remote/connect-to-server.ts';
 
 /** Where the locks are stored: an address, a database client, or an engine. */
@@ -50,19 +55,52 @@ export interface ConnectOptions extends OpenOptions, ServerOptions {}
  *   cannot be reached; UnauthenticatedError or ForbiddenError from a server; StoreVersionError, StoreCorruptError
  */
 export async function connect(where?: Where, options: ConnectOptions = {}): Promise<Pawl> {
+  // An engine warns of its settings while it opens, before the client and its log exist.
+  const log = new ClientLog(options?.clock ?? systemClock, options?.log);
+  const connection = await connectionTo(where, options).finally(() => log.close());
+  try {
+    const { service, closeStore, runInPostgres, runInMysql } = connection;
+    return new Pawl(service, options, closeStore, runInPostgres, runInMysql);
+  } catch (error) {
+    await closeConnection(connection);
+    throw error;
+  }
+}
+
+/**
+ * Like {@link connect}, but gives the client at once: for the top level of a module, and for dependency injection. The client
+ * connects for its first call, and for the next one if that fails. So a build needs no database, and a service can start during an
+ * outage. Those calls get the errors of `connect`, and `PAWL_SERVER` and `PAWL_DB` are read only then.
+ *
+ * @throws InvalidArgumentError, UnknownOptionError
+ */
+export function createPawl(where?: Where, options: ConnectOptions = {}): Pawl {
+  if (isEngine(where)) return open(where, options, () => where.close());
+  checkOptions(options, { ...PAWL_OPTIONS, sign: 1, maxWaiters: 1, token: 1, tls: 1 });
+  return new Pawl(new LazyService(() => connectionTo(where, options), options.clock ?? systemClock), options);
+}
+
+async function connectionTo(where: Where | undefined, options: ConnectOptions): Promise<Connection> {
   const { place, access } = where === undefined ? fromEnvironment() : { place: where, access: {} };
   if (Array.isArray(place) || (typeof place === 'string' && isServer(readAddress('where', place)))) {
+    const given: PawlOptions & ServerOptions = { ...access, ...options };
+    checkOptions(given, { token: 1, tls: 1, ...PAWL_OPTIONS });
     // Programs that do not use a Pawl server need not load the WebSocket code.
-    const { connectToServer } = await import('./remote/connect-to-server.ts');
-    return connectToServer([place].flat() as string[], { ...access, ...options });
+    const { serviceAt } = await import('./remote/connect-to-server.ts');
+    return { service: await serviceAt([place].flat() as string[], given) };
   }
   const store = await storeOf(place as Exclude<Where, readonly string[]>);
   try {
-    return open(store.engine, options, store.close);
+    return { ...nodeOn(store.engine, options), closeStore: store.close };
   } catch (error) {
     await store.close();
     throw error;
   }
+}
+
+function isEngine(where: unknown): where is Engine {
+  const hasMembers = (typeof where === 'object' && where !== null) || typeof where === 'function';
+  return hasMembers && 'commit' in where && 'guarantees' in where;
 }
 
 async function storeOf(place: Exclude<Where, readonly string[]>): Promise<OpenedStore> {
@@ -75,7 +113,7 @@ async function storeOf(place: Exclude<Where, readonly string[]>): Promise<Opened
 }
 
 async function engineOf(client: Exclude<Where, string | readonly string[]>): Promise<Engine | undefined> {
-  if ('commit' in client && 'guarantees' in client) return client;
+  if (isEngine(client)) return client;
   const handle = handleOf(client);
   if (handle === undefined) return undefined;
   if (handle.dialect === 'redis')

@@ -1,5 +1,6 @@
 import type { JobState } from '../core/jobs.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
+import { NO_LIMITS } from '../leases/options.ts';
 import { answerOf } from '../leases/retries.ts';
 import type { LeaseWork } from '../leases/with-lock.ts';
 import { loggable } from '../objects/as-json.ts';
@@ -51,12 +52,12 @@ export async function* listJobs(
  */
 export function oldestToken(
   pawl: {
-    withLock(name: string, work: LeaseWork<Promise<Token>>): Promise<Token>;
+    withLock(name: string, settings: typeof NO_LIMITS, work: LeaseWork<Promise<Token>>): Promise<Token>;
     list(): AsyncIterable<LockState>;
   },
   clock: Clock,
 ): Promise<Token> {
-  return pawl.withLock(OWN_LOCK, async (lease) => {
+  return pawl.withLock(OWN_LOCK, NO_LIMITS, async (lease) => {
     await sleep(clock, UNSEEN_MS);
     let oldest = lease.token;
     for await (const { holders } of pawl.list())

@@ -5,14 +5,13 @@ import { checkOptions } from '../errors/unknown-option.ts';
 import { LockNode } from '../node/lock-node.ts';
 import { checkEngine, checkWhole } from '../protocol/arguments.ts';
 import type { SignGrant } from '../protocol/service.ts';
-import type { Clock } from '../runtime/clock.ts';
+import { PAWL_OPTIONS, type PawlOptions } from './client-locks.ts';
+import type { Connection } from './lazy-service.ts';
 import type { PawlMeter } from './metering.ts';
 import { Pawl } from './pawl.ts';
 import type { PawlTracer } from './tracing.ts';
 
-export interface OpenOptions {
-  /** Default: the clock of the system. For tests, pass a simulated clock, and give the engine the same one. */
-  readonly clock?: Clock;
+export interface OpenOptions extends PawlOptions {
   /** Records each acquire as a trace span. Example: `trace.getTracer('pawl')` of `@opentelemetry/api`. */
   readonly tracer?: PawlTracer;
   /** Reports metrics of this client. Example: `metrics.getMeter('pawl')` of `@opentelemetry/api`. */
@@ -33,11 +32,17 @@ export interface OpenOptions {
  * @throws InvalidArgumentError
  */
 export function open(engine: Engine, options: OpenOptions = {}, closeStore?: () => Promise<void>): Pawl {
+  const { service, runInPostgres, runInMysql } = nodeOn(engine, options);
+  return new Pawl(service, options, closeStore, runInPostgres, runInMysql);
+}
+
+/** @throws InvalidArgumentError, UnknownOptionError */
+export function nodeOn(engine: Engine, options: OpenOptions): Connection {
   checkEngine(engine);
-  checkOptions(options, { clock: 1, tracer: 1, meter: 1, sign: 1, maxWaiters: 1 });
+  checkOptions(options, { ...PAWL_OPTIONS, sign: 1, maxWaiters: 1 });
   const { maxWaiters } = options;
   if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
-  const node = new LockNode(forEitherNames(engine), { ...options, isPrivate: true });
+  const service = new LockNode(forEitherNames(engine), { ...options, isPrivate: true });
   const { runInMysql } = engine as { readonly runInMysql?: RunOutside };
-  return new Pawl(node, options, closeStore, engine.runInPostgres?.bind(engine), runInMysql?.bind(engine));
+  return { service, runInPostgres: engine.runInPostgres?.bind(engine), runInMysql: runInMysql?.bind(engine) };
 }

@@ -1,10 +1,7 @@
-import { randomInt } from 'node:crypto';
 import type { RunOutside } from '../adapters/sql.ts';
-import type { AskedLock } from '../core/commands.ts';
 import type { JobState } from '../core/jobs.ts';
-import type { Tick } from '../core/records.ts';
 import type { EngineGuarantees } from '../engines/engine.ts';
-import { InvalidArgumentError, ReentrantAcquireError } from '../errors/index.ts';
+import { InvalidArgumentError } from '../errors/index.ts';
 import type {
   FencedDatabase,
   TokenPlace,
@@ -14,97 +11,59 @@ import type {
 } from '../fences/transaction.ts';
 import { nullIfHeld } from '../leases/acquisition.ts';
 import { type BreakSettings, breakLock } from '../leases/break-lock.ts';
-import { Announcer, type PawlEventName, type PawlEvents } from '../leases/events.ts';
+import type { PawlEventName, PawlEvents } from '../leases/events.ts';
 import { Lease, LeaseSet } from '../leases/lease.ts';
-import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import {
   type AcquireSettings,
   askedLock,
-  type CheckedSettings,
   checkAsks,
-  checkSettings,
-  type LockList,
-} from '../leases/options.ts';
-import { RefusedWrites } from '../leases/refused-writes.ts';
-import type { LockRequest } from '../leases/request.ts';
-import { type FinishSettings, requestFinish } from '../leases/request-finish.ts';
-import { answerOf } from '../leases/retries.ts';
-import { runToEnd, runUnder } from '../leases/run-work.ts';
-import { Scopes } from '../leases/scope.ts';
-import type { LeaseWork, LockCall, LockSettings, TryResult } from '../leases/with-lock.ts';
-import {
-  checkWork,
   isFenced,
   LOCK_OPTIONS,
+  type LockList,
+  type LockSettings,
+} from '../leases/options.ts';
+import { type FinishSettings, requestFinish } from '../leases/request-finish.ts';
+import type { LeaseWork, LockCall, TryResult } from '../leases/with-lock.ts';
+import {
+  checkWork,
   optionsAndWork,
   transactionArguments,
   unlessHeld,
   withOne,
   withSeveral,
 } from '../leases/with-lock.ts';
-import { loggable } from '../objects/as-json.ts';
 import { checkName } from '../protocol/arguments.ts';
 import type { LockService, LockState } from '../protocol/service.ts';
-import { checkTracer } from '../protocol/tracer.ts';
-import { type Campaign, type ElectSettings, elect, observe } from '../recipes/election/election.ts';
-import {
-  type AnyFlightSettings,
-  type ComputeSettings,
-  Flights,
-  type SingleUseSettings,
-} from '../recipes/flights/single-flight.ts';
+import { type ElectSettings, elect, observe } from '../recipes/election/election.ts';
+import type { AnyFlightSettings, ComputeSettings, SingleUseSettings } from '../recipes/flights/settings.ts';
+import { Flights } from '../recipes/flights/single-flight.ts';
 import { type JobInterval, TickWarnings } from '../recipes/jobs/job-schedule.ts';
-import { type JobContext, type JobSettings, oncePer, type TickResult } from '../recipes/jobs/once-per.ts';
-import {
-  GroupReplica,
-  type ShardWork,
-  type SpreadContext,
-  type SpreadSettings,
-} from '../recipes/shards/spread.ts';
-import { type Clock, pause, systemClock } from '../runtime/clock.ts';
+import { type JobSettings, oncePer, type TickResult } from '../recipes/jobs/once-per.ts';
+import { GroupReplica, type ShardWork, type SpreadSettings } from '../recipes/shards/spread.ts';
 import type { Token } from '../tokens/token.ts';
+import { ClientLocks, NO_SHARING, type PawlOptions } from './client-locks.ts';
 import type { InWrappers } from './legacy/wrappers.ts';
-import { listJobs, listLocks, oldestToken } from './listing.ts';
-import { Metering, type PawlMeter } from './metering.ts';
+import { listJobs, oldestToken } from './listing.ts';
 import { type ResetSettings, resetJob } from './reset-job.ts';
 import { type Semaphore, semaphoreOf } from './semaphore.ts';
-import { type PawlTracer, Tracing } from './tracing.ts';
+import { Shutdown } from './shutdown.ts';
 import { type WatchSettings, watch } from './watching.ts';
 
 /** A work for one lock or for a list of locks. */
 type AnyWork<T> = (lease: never) => T;
 
-/** The shortest pause between two attempts to become leader, in ms. The longest pause is twice as long. */
-const CAMPAIGN_PAUSE_MS = 500;
-
-/** What helps a nested call that has no option `reentrant`. */
-const NO_SHARING = 'use the lease that the surrounding work got, or a reentrant withLock';
-
-export interface PawlOptions {
-  readonly clock?: Clock;
-  /** Records each acquire as a trace span. Example: `trace.getTracer('pawl')` of `@opentelemetry/api`. */
-  readonly tracer?: PawlTracer | undefined;
-  /** Reports metrics of this client. Example: `metrics.getMeter('pawl')` of `@opentelemetry/api`. */
-  readonly meter?: PawlMeter | undefined;
-}
-
-/** A client that acquires locks and renews their leases. Its events say when a lease is lost. Call `connect` to make a client. */
+/** A client that acquires locks and renews their leases. Its events say when a lease is lost. Call `connect` or `createPawl` to make one. */
 export class Pawl implements AsyncDisposable {
-  /** The guarantees of the store. For example, they say which failures the locks survive. */
-  readonly guarantees: EngineGuarantees;
-  readonly #service: LockService;
-  readonly #clock: Clock;
-  readonly #announcer = new Announcer();
-  readonly #scopes: Scopes;
-  readonly #tickWarnings = new TickWarnings();
-  readonly #keeper: LeaseKeeper;
+  /**
+   * The guarantees of the store. For example, they say which failures the locks survive. A client of `createPawl` knows them once it
+   * has connected, and throws EngineUnavailableError before.
+   */
+  declare readonly guarantees: EngineGuarantees;
+  readonly #locks: ClientLocks;
+  readonly #tickWarnings: TickWarnings;
   readonly #flights: Flights;
-  readonly #tracing: Tracing | undefined;
-  readonly #metering: Metering | undefined;
-  readonly #refusedWrites: RefusedWrites;
-  readonly #closeStore: (() => Promise<void>) | undefined;
+  readonly #shutdown: Shutdown;
   readonly #closed = new AbortController();
-  #closing: Promise<void> | undefined;
 
   /** @param closeStore closes the store. Called at the end of `close()`. */
   constructor(
@@ -114,38 +73,23 @@ export class Pawl implements AsyncDisposable {
     runInPostgres?: RunOutside,
     runInMysql?: RunOutside,
   ) {
-    const { clock = systemClock, tracer, meter } = options;
-    checkTracer(tracer);
-    this.#tracing = tracer === undefined ? undefined : new Tracing(tracer, service);
-    this.guarantees = service.guarantees;
-    this.#service = service;
-    this.#clock = clock;
-    this.#scopes = new Scopes(clock);
-    this.#closeStore = closeStore;
-    const announcer = this.#announcer;
-    this.#refusedWrites = new RefusedWrites({ service, clock, announcer });
-    this.#keeper = new LeaseKeeper({
-      service,
-      clock,
-      announcer,
-      refusedWrites: this.#refusedWrites,
-      runInPostgres,
-      runInMysql,
-    });
-    this.#flights = new Flights({
-      clock,
-      check: (name, settings) => {
-        const checked = checkSettings(settings, this.guarantees);
-        this.#refuseNested([askedLock(name, null, checked)], 'give each flight and lock a name of its own');
-        return checked;
-      },
-      withLock: async (name, settings, work) => {
-        const request = await this.#request([askedLock(name, null, settings)], settings);
-        await runUnder(this.#scopes, request, { permits: null, demand: 'fenced' }, work);
-      },
-    });
-    this.#metering =
-      meter === undefined ? undefined : new Metering(meter, clock, announcer, () => this.#keeper.heldLocks);
+    const locks = new ClientLocks({ service, runInPostgres, runInMysql }, options);
+    const { guarantees } = locks;
+    // Code that inspects or copies a client must not meet a getter that throws.
+    if (guarantees === undefined)
+      Object.defineProperty(this, 'guarantees', { get: () => service.guarantees });
+    else this.guarantees = guarantees;
+    this.#locks = locks;
+    this.#tickWarnings = new TickWarnings(locks.log);
+    this.#flights = new Flights(locks);
+    const close = async () => {
+      const closing = locks.close();
+      this.#closed.abort();
+      this.#flights.close();
+      await closing;
+      await closeStore?.();
+    };
+    this.#shutdown = new Shutdown(locks, () => this.#flights.isIdle, close);
   }
 
   /**
@@ -213,7 +157,8 @@ export class Pawl implements AsyncDisposable {
   async tryWithLock<T>(name: string | LockList, first: LockSettings | AnyWork<T>, second?: AnyWork<T>) {
     const [settings, work] = optionsAndWork<LockSettings, T, never>(first, second);
     checkWork(work);
-    const { waitMs = 0 } = checkSettings(settings, this.guarantees, LOCK_OPTIONS);
+    this.#locks.check(settings, LOCK_OPTIONS);
+    const { waitMs = 0 } = settings;
     return unlessHeld(work, (noted) => this.#runUnder(name, null, { ...settings, waitMs }, noted));
   }
 
@@ -221,8 +166,10 @@ export class Pawl implements AsyncDisposable {
    * Gives a value that one replica computes for all, such as an entry of a cache. The value lives in your own store. If `read`
    * finds none, one caller takes the lock, reads again, and calls `compute`. The others wait, and then read.
    *
-   * Callers in one process share one attempt, with the functions of the first, and get its value or its error. A computed value is
-   * returned even if the lease was lost. With `singleUse`, the input of `compute` is spent at most once, whatever fails.
+   * Callers in one process share their reads, and one attempt, whose value or error they get. Pawl uses the functions of any of
+   * them. Waiting callers read again each second. A computed value is returned even if the lease was lost.
+   *
+   * With `singleUse`, the input of `compute` is spent at most once, whatever fails.
    *
    * @param name the name of the lock. Put no secret into it.
    * @throws what `read` and `compute` throw; the errors of {@link acquire}; LeaseLostError after `maxHoldMs`. With `singleUse`, if a
@@ -258,17 +205,14 @@ export class Pawl implements AsyncDisposable {
     work: (lease: Lease) => T,
     settings: JobSettings = {},
   ): Promise<TickResult<Awaited<T>>> {
-    const acquire: JobContext['acquire'] = (options, run) =>
-      this.#requestOne(name, null, checkSettings(options, this.guarantees), run);
-    const look = async () => (await this.#service.ask({ method: 'inspect', name })).job;
-    const context = { clock: this.#clock, scopes: this.#scopes, warnings: this.#tickWarnings, acquire, look };
-    const running = oncePer(context, { name, tick, settings, work });
-    return this.#metering?.job(running) ?? running;
+    const running = oncePer(this.#locks, this.#tickWarnings, { name, tick, settings, work });
+    return this.#locks.metering?.job(running) ?? running;
   }
 
   /** Yields each scheduled job whose name starts with `prefix`, with its last run. A server requires the right `read`. */
-  jobs(prefix = ''): AsyncGenerator<JobState, void, void> {
-    return listJobs(this.#clock, this.#service, prefix);
+  async *jobs(prefix = ''): AsyncGenerator<JobState, void, void> {
+    this.#locks.admit();
+    yield* listJobs(this.#locks.clock, this.#locks.service, prefix);
   }
 
   /**
@@ -279,11 +223,12 @@ export class Pawl implements AsyncDisposable {
    * @returns the last done tick before the reset
    * @throws InvalidArgumentError; EngineUnavailableError, after which {@link inspect} shows whether the job was reset
    */
-  resetJob(
+  async resetJob(
     name: string,
     settings: ResetSettings = {},
   ): Promise<{ readonly previousTickMs: number | undefined }> {
-    return resetJob({ service: this.#service, clock: this.#clock }, name, settings);
+    this.#locks.admit();
+    return resetJob(this.#locks, name, settings);
   }
 
   /**
@@ -308,7 +253,7 @@ export class Pawl implements AsyncDisposable {
   ): Promise<TransactionResult<D, T>>;
   async transaction(name: string | LockList, ...rest: unknown[]): Promise<unknown> {
     const { settings, db, work, place } = transactionArguments(rest);
-    checkSettings(settings, this.guarantees, LOCK_OPTIONS);
+    this.#locks.check(settings, LOCK_OPTIONS);
     isFenced(settings);
     return this.#runUnder(name, null, { ...settings, fenced: true }, (lease: Lease) =>
       lease.transaction(db as FencedDatabase, work as () => never, place as undefined),
@@ -335,10 +280,8 @@ export class Pawl implements AsyncDisposable {
    * @throws as {@link acquire}
    */
   async acquireAll(asks: LockList, settings: AcquireSettings = {}): Promise<LeaseSet> {
-    const checked = checkSettings(settings, this.guarantees);
-    const locks = checkAsks(asks, checked.mode);
-    this.#refuseNested(locks, NO_SHARING);
-    return new LeaseSet(await this.#request(locks, checked));
+    const checked = this.#locks.check(settings);
+    return new LeaseSet(await this.#locks.request(checkAsks(asks, checked.mode), checked, NO_SHARING));
   }
 
   /**
@@ -347,7 +290,7 @@ export class Pawl implements AsyncDisposable {
    * If the leader's lease is lost or not renewed in time, its signal aborts, and `lead` must stop. The client then tries to
    * become leader again. The event `campaignFailed` reports temporary failures. They do not end the election.
    *
-   * To give up the lead, abort `settings.signal`. This also aborts the signal of the lease, and `lead` must stop.
+   * To give up the lead, abort `settings.signal`, or drain the client. This also aborts the signal of the lease, and `lead` must stop.
    *
    * @returns what `lead` returns. After that, another client can become leader.
    * @throws what `lead` throws; AcquireAbortedError if `settings.signal` aborts while the client is not the leader;
@@ -358,22 +301,7 @@ export class Pawl implements AsyncDisposable {
   async elect<T>(name: string, first: ElectSettings | LeaseWork<T>, second?: LeaseWork<T>) {
     const [settings, lead] = optionsAndWork(first, second);
     if (typeof lead !== 'function') throw new InvalidArgumentError('lead', 'a function', lead);
-    checkSettings(settings, this.guarantees);
-    const campaign: Campaign<T> = {
-      clock: this.#clock,
-      acquire: async (options) => {
-        const request = await this.#requestOne(name, null, checkSettings(options, this.guarantees));
-        return {
-          lease: new Lease(request),
-          stop: (reason) => request.abortSignal(reason),
-          lead: () => runToEnd(this.#scopes, request, { permits: null, demand: 'term' }, lead),
-        };
-      },
-      failed: (error) => this.#announcer.emit('campaignFailed', { name, error }),
-      // A random pause, so that not all clients try again at the same time after an outage.
-      pause: (signal) => pause(this.#clock, randomInt(CAMPAIGN_PAUSE_MS, 2 * CAMPAIGN_PAUSE_MS), signal),
-    };
-    return elect(campaign, settings);
+    return elect(this.#locks, name, settings, lead);
   }
 
   /**
@@ -384,20 +312,11 @@ export class Pawl implements AsyncDisposable {
    * aborts, and then save and return. Only then does the next owner start. A work that ends by itself starts again after a pause,
    * which grows from a second to a minute. A server requires the right `read` too.
    *
-   * @returns resolves when `settings.signal` has aborted or the client was closed, and all works have ended or were cut off
+   * @returns resolves when `settings.signal` has aborted or the client was drained or closed, and all works have ended or were cut off
    * @throws InvalidArgumentError, also for more than 10,000 shards; an error that keeps this replica from joining for good
    */
   async spread(group: string, settings: SpreadSettings, work: ShardWork): Promise<void> {
-    const context: SpreadContext = {
-      clock: this.#clock,
-      isClosed: () => this.#closing !== undefined,
-      check: (options) => checkSettings(options, this.guarantees),
-      acquire: (name, checked) => this.#request([askedLock(name, null, checked)], checked),
-      run: (request, each) => runToEnd(this.#scopes, request, { permits: null, demand: 'alone' }, each),
-      inspect: (name) => this.#inspect(name),
-      list: (prefix) => this.list(prefix),
-    };
-    await new GroupReplica(context, group, settings, work).run();
+    await new GroupReplica(this.#locks, group, settings, work).run();
   }
 
   /**
@@ -412,12 +331,14 @@ export class Pawl implements AsyncDisposable {
   /** The state of a lock: who holds it, who waits for it, and who last broke it. */
   async inspect(name: string): Promise<LockState> {
     checkName(name);
-    return this.#inspect(name);
+    this.#locks.admit();
+    return this.#locks.inspect(name);
   }
 
   /** Yields the state of each lock in use, and of each scheduled job, if the name starts with `prefix`. */
-  list(prefix = ''): AsyncGenerator<LockState, void, void> {
-    return listLocks(this.#clock, this.#service, prefix);
+  async *list(prefix = ''): AsyncGenerator<LockState, void, void> {
+    this.#locks.admit();
+    yield* this.#locks.list(prefix);
   }
 
   /**
@@ -427,7 +348,7 @@ export class Pawl implements AsyncDisposable {
    * @throws as {@link acquire}; ForbiddenError if the client may not see all locks
    */
   oldestToken(): Promise<Token> {
-    return oldestToken(this, this.#clock);
+    return oldestToken(this, this.#locks.clock);
   }
 
   /**
@@ -437,7 +358,7 @@ export class Pawl implements AsyncDisposable {
    */
   watch(name: string, settings: WatchSettings = {}): AsyncGenerator<LockState, void, void> {
     checkName(name);
-    return watch(() => this.#inspect(name), this.#clock, settings, this.#closed.signal);
+    return watch(() => this.inspect(name), this.#locks.clock, settings, this.#closed.signal);
   }
 
   /**
@@ -446,8 +367,9 @@ export class Pawl implements AsyncDisposable {
    *
    * @throws NotHeldError if nobody holds the lock with the token in `settings`
    */
-  breakLock(name: string, settings: BreakSettings): Promise<void> {
-    return breakLock({ service: this.#service, clock: this.#clock }, name, settings);
+  async breakLock(name: string, settings: BreakSettings): Promise<void> {
+    this.#locks.admit();
+    return breakLock(this.#locks, name, settings);
   }
 
   /**
@@ -457,15 +379,16 @@ export class Pawl implements AsyncDisposable {
    * @returns how many holders were asked. 0 if the lock is free.
    * @throws EngineUnavailableError, after which {@link inspect} shows whether a holder was asked; InvalidArgumentError
    */
-  requestFinish(name: string, settings: FinishSettings = {}): Promise<number> {
-    return requestFinish({ service: this.#service, clock: this.#clock }, name, settings);
+  async requestFinish(name: string, settings: FinishSettings = {}): Promise<number> {
+    this.#locks.admit();
+    return requestFinish(this.#locks, name, settings);
   }
 
   /** How many other requests are before this client's request in the queue of a lock. `null` if the request does not wait. */
   async position(name: string, requestId: string): Promise<number | null> {
     checkName(name);
     checkName(requestId, 'requestId');
-    return this.#keeper.position(name, requestId);
+    return this.#locks.keeper.position(name, requestId);
   }
 
   /**
@@ -475,57 +398,39 @@ export class Pawl implements AsyncDisposable {
    *   InvalidArgumentError
    */
   async resume(exported: string): Promise<Lease> {
-    return new Lease(await this.#keeper.resume(exported));
+    return new Lease(await this.#locks.resume(exported));
   }
 
   /** Calls `listener` each time this event happens. Returns a function that removes the listener. */
   on<E extends PawlEventName>(event: E, listener: (event: PawlEvents[E]) => void): () => void {
-    return this.#announcer.on(event, listener);
+    return this.#locks.announcer.on(event, listener);
   }
 
   /**
-   * Releases all leases, rejects waiting calls, and closes what `connect` opened or the engine that you passed. It does not wait
-   * for running work. If the store does not answer for 5 s, the event `closeFailed` names the locks that may stay held.
+   * Shuts the client down. New calls get ClosedError, except from inside a running work. Waiters leave their queues,
+   * `lease.finishRequested` aborts, and `elect` and `spread` stop as on their `signal`. Pawl renews the leases until all works and
+   * flights have ended and all locks are released, or for `drainMs`. Then it closes as without this option.
+   *
+   * @throws InvalidArgumentError
    */
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+  close(settings: { readonly drainMs?: number | undefined }): Promise<void>;
+  /**
+   * Releases all leases, rejects waiting calls, and closes what `connect` opened or the engine that you passed. It does not wait
+   * for running work, and ends a drain. If the store does not answer for 5 s, the event `closeFailed` names the locks that may stay
+   * held.
+   */
+  close(): Promise<void>;
+  close(settings?: unknown): Promise<void> {
+    return this.#shutdown.begin(settings);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #close(): Promise<void> {
-    this.#closed.abort();
-    this.#scopes.close();
-    this.#metering?.close();
-    await this.#keeper.close();
-    await this.#refusedWrites.flush();
-    await this.#service.close();
-    await this.#closeStore?.();
-  }
-
-  async #inspect(name: string): Promise<LockState> {
-    return loggable(await answerOf(this.#clock, () => this.#service.ask({ method: 'inspect', name })));
-  }
-
   async #acquireOne(name: string, permits: number | null, settings: AcquireSettings): Promise<Lease> {
-    return new Lease(await this.#requestOne(name, permits, checkSettings(settings, this.guarantees)));
-  }
-
-  #requestOne(name: string, permits: number | null, checked: CheckedSettings, tick?: Tick) {
-    const locks = [askedLock(name, permits, checked, tick)];
-    this.#refuseNested(locks, NO_SHARING);
-    return this.#request(locks, checked);
-  }
-
-  #request(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
-    const acquiring =
-      this.#tracing?.acquire(locks, settings, (traced) => this.#keeper.acquire(locks, traced)) ??
-      this.#keeper.acquire(locks, settings);
-    this.#metering?.acquire(acquiring);
-    return acquiring;
+    const checked = this.#locks.check(settings);
+    return new Lease(await this.#locks.request([askedLock(name, permits, checked)], checked, NO_SHARING));
   }
 
   async #runUnder<T>(
@@ -536,27 +441,19 @@ export class Pawl implements AsyncDisposable {
   ): Promise<Awaited<T>> {
     const [given, work] = optionsAndWork<LockSettings, T, never>(first, second);
     checkWork(work);
-    const settings = checkSettings(given, this.guarantees, LOCK_OPTIONS);
+    const settings = this.#locks.check(given, LOCK_OPTIONS);
     const call: LockCall = {
-      scopes: this.#scopes,
-      clock: this.#clock,
+      scopes: this.#locks.scopes,
+      clock: this.#locks.clock,
       settings,
       permits,
       demand: isFenced(given) ? 'fenced' : 'alone',
       isReentrant: given.reentrant === true,
-      acquire: (locks) => {
-        this.#refuseNested(locks);
-        return this.#request(locks, settings);
-      },
+      nestedLimitMs: given.maxHoldMs === undefined ? undefined : settings.maxHoldMs,
+      acquire: (locks) => this.#locks.request(locks, settings),
     };
     if (!Array.isArray(name))
       return await withOne(call, askedLock(name, permits, settings), work as LeaseWork<T>);
     return withSeveral(call, checkAsks(name, settings.mode, 'names'), work as (leases: LeaseSet) => T);
-  }
-
-  /** @throws ReentrantAcquireError if a surrounding call holds one of the locks */
-  #refuseNested(locks: readonly AskedLock[], advice?: string): void {
-    for (const lock of locks)
-      if (this.#scopes.find([lock])?.lease.held === true) throw new ReentrantAcquireError(lock.name, advice);
   }
 }

@@ -1,7 +1,7 @@
 import { nullIfHeld } from '../leases/acquisition.ts';
 import type { Lease } from '../leases/lease.ts';
-import type { AcquireSettings } from '../leases/options.ts';
-import type { LeaseWork, LockSettings } from '../leases/with-lock.ts';
+import type { AcquireSettings, LockSettings } from '../leases/options.ts';
+import type { LeaseWork } from '../leases/with-lock.ts';
 import { checkName, checkPermits } from '../protocol/arguments.ts';
 
 /** A semaphore: a lock that can have up to `permits` leases at the same time. */

@@ -9,6 +9,14 @@ import { finishTick, tickRefusal } from './ticks.ts';
 /** The maximum number of clients that can hold a shared lock or a semaphore together. One record lists all of them. */
 export const MAX_HOLDERS = 1024;
 
+/** The request id under which a client parks a lease that was cut off, until its lock-delay is over. */
+export const CUT_OFF_REQUEST = 'cut off';
+
+/** Whether a holder only keeps the lock closed for a lock-delay. */
+export function isLockDelay({ lost, request, lockDelayMs = 0 }: Holder): boolean {
+  return lost || (request === CUT_OFF_REQUEST && lockDelayMs > 0);
+}
+
 /** Whether nobody holds the lock and nobody waits for it. */
 export function isIdle(lock: DraftLock): boolean {
   return lock.holders.length === 0 && lock.waiting === 0;

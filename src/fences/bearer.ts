@@ -231,7 +231,7 @@ export interface Check {
   readonly bearer: Bearer;
   /** Aborts when the lease's `maxHoldMs` is over. Then the transaction must roll back, and throw the reason. */
   readonly signal?: AbortSignal | undefined;
-  /** With `signal`: from where to end a running statement. */
+  /** From where to end a running statement. Set only if the hold has a limit, because preparing that can cost a round trip. */
   readonly spares?: Spares | undefined;
 }
 

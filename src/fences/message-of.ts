@@ -1,7 +1,16 @@
 import { isError } from '../runtime/builtins.ts';
 
 export function messageOf(error: unknown): string {
-  if (!isError(error)) return String(error);
+  if (!isError(error)) return textOf(error);
   // If a host has several addresses and none of them answers, Node's error has no message.
   return error.message || ('code' in error ? String(error.code) : error.name);
+}
+
+/** Users can throw any value, and not each can become a string. */
+function textOf(value: unknown): string {
+  try {
+    return String(value);
+  } catch {
+    return 'a value that has no text';
+  }
 }

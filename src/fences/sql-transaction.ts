@@ -48,7 +48,7 @@ export async function sqlTransaction<T>(
   checks: Checks,
   work: (tx: unknown) => T,
 ): Promise<Awaited<T>> {
-  const [{ resource, signal }] = checks;
+  const [{ resource, signal, spares }] = checks;
   const shared = sharedWithOuter(handle, checks);
   if (handle.inTransaction === true) throw alreadyOpen(resource);
   if (handle.noTransaction !== undefined) throw new FenceUsageError(resource, handle.noTransaction);
@@ -70,7 +70,7 @@ export async function sqlTransaction<T>(
     const inside = guard.unguarded(given);
     try {
       await refuseNested(handle, steps, inside, checks, shared);
-      if (signal !== undefined && (!handle.isSingle || handle.spare !== undefined))
+      if (spares !== undefined && (!handle.isSingle || handle.spare !== undefined))
         interruption = await steps.interruption?.(inside);
       signal?.throwIfAborted();
       await steps.check(inside);

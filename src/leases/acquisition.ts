@@ -2,6 +2,7 @@ import type { AskedLock } from '../core/commands.ts';
 import {
   AcquireAbortedError,
   AcquireTimeoutError,
+  ClosedError,
   EngineUnavailableError,
   HeldError,
   OutcomeUnknownError,
@@ -15,26 +16,30 @@ import type { CheckedSettings } from './options.ts';
 import { preempt } from './preemption.ts';
 import { LockRequest, type RequestSession } from './request.ts';
 import type { RequestEvent } from './request-state.ts';
-import { isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from './retries.ts';
-import { ANSWER_LIMIT_MS, type WaitLimit } from './wait-limit.ts';
+import { isOutage, isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from './retries.ts';
+import { FIRST_ANSWER_MS, type WaitLimit } from './wait-limit.ts';
 
 /** A request that gets its locks by the call `acquire`. */
 export class Acquisition extends LockRequest {
   readonly #locks: readonly AskedLock[];
   readonly #limit: WaitLimit;
+  #mustLeave: (() => boolean) | undefined;
   /** One for each lock, because Node warns of a signal with many listeners. */
   #preemptions: AbortController[] | undefined;
 
+  /** @param mustLeave whether the client is being drained, and no running work needs this lock */
   constructor(
     context: ClientContext,
     session: RequestSession,
     locks: readonly AskedLock[],
     settings: CheckedSettings,
     limit: WaitLimit,
+    mustLeave: () => boolean,
   ) {
     super(context, session, settings);
     this.#locks = locks;
     this.#limit = limit;
+    this.#mustLeave = mustLeave;
   }
 
   get names(): readonly string[] {
@@ -81,7 +86,8 @@ export class Acquisition extends LockRequest {
     const mayRetry = (error: PawlError, tries: number) => {
       isUnknown ||= error.outcome === 'indefinite';
       // A request in a queue always retries, to keep its place. Other requests retry only if an attempt may have succeeded (L5).
-      return this.phase === 'queued' || (this.isWaiting && isUnknown && isWorthARetry(tries));
+      if (this.phase === 'queued' || !this.isWaiting) return this.isWaiting;
+      return (isUnknown && isWorthARetry(tries)) || (this.#isPatient && isOutage(error));
     };
     return retry(clock, () => service.ask(call), mayRetry, {
       answered: (answer) => this.#answered(answer),
@@ -102,9 +108,20 @@ export class Acquisition extends LockRequest {
       this.dispatch(answer);
       // An earlier acquire with the same request id has left this place in the queue.
       if (!this.settings.wait) this.dispatch({ kind: 'giveUp', error: new HeldError(this.#name) });
+      this.leaveIfDrained();
       this.#preempt();
-    } else if (answer.kind === 'sessionEnded') this.session.end('the engine ended it');
+    } else if (answer.kind === 'sessionEnded') this.session.endedByEngine();
     else this.dispatch({ kind: 'refused', error: refusalOf(answer, this.id.request) });
+  }
+
+  /** A request that has no answer yet stays, because the other replicas may already count its job's tick as done. */
+  leaveIfDrained(): void {
+    if (this.phase === 'queued' && this.#mustLeave?.() === true)
+      this.dispatch({ kind: 'giveUp', error: new ClosedError('This Pawl client') });
+  }
+
+  get #isPatient(): boolean {
+    return this.settings.isPatient === true && this.#mustLeave?.() === false;
   }
 
   #preempt(): void {
@@ -121,8 +138,10 @@ export class Acquisition extends LockRequest {
 
   override dispatch(event: RequestEvent): void {
     super.dispatch(event);
-    if (this.#preemptions !== undefined && !this.isWaiting)
-      for (const stop of this.#preemptions) stop.abort();
+    if (this.isWaiting) return;
+    // A held lock would keep the context of its caller in memory.
+    this.#mustLeave = undefined;
+    for (const stop of this.#preemptions ?? []) stop.abort();
   }
 
   protected get overtimeMs(): number {
@@ -132,14 +151,15 @@ export class Acquisition extends LockRequest {
   protected limitWait(giveUp: () => void): Timer {
     // Only a request that was queued knows that another client holds the lock.
     if (this.wasQueued) return this.context.clock.setTimer(Math.min(this.#limit.leftMs, NEVER_MS), giveUp);
-    return this.#limit.forAnswer(giveUp, this.phase === 'asking' ? ANSWER_LIMIT_MS : NEVER_MS);
+    const isLimited = this.phase === 'asking' && !this.#isPatient;
+    return this.#limit.forAnswer(giveUp, isLimited ? FIRST_ANSWER_MS : NEVER_MS);
   }
 
   protected timeoutError(): PawlError {
     const { waitMs = 0 } = this.settings;
     if (this.wasQueued) return new AcquireTimeoutError(this.#name, waitMs);
     // Nothing says that another client holds the lock.
-    const waitedMs = Math.min(waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
+    const waitedMs = Math.min(waitMs || FIRST_ANSWER_MS, FIRST_ANSWER_MS);
     const said = `The engine has not answered the acquire of lock "${this.#name}" within ${waitedMs} ms.`;
     return new EngineUnavailableError(`${said} It is being cancelled.`, 'indefinite');
   }

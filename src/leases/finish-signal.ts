@@ -1,3 +1,4 @@
+import { isError } from '../runtime/builtins.ts';
 import type { Token } from '../tokens/token.ts';
 import type { Grants } from './request-state.ts';
 
@@ -31,4 +32,11 @@ export class FinishSignal {
       new DOMException(`The holder of lock "${name}" was asked to finish.`, 'AbortError'),
     );
   }
+}
+
+/** Whether code has only passed on that it was told to stop. */
+export function isAbort(error: unknown, lease: Record<'signal' | 'finishRequested', AbortSignal>): boolean {
+  return [lease.signal, lease.finishRequested].some(
+    ({ aborted, reason }) => aborted && (error === reason || (isError(error) && error.name === 'AbortError')),
+  );
 }

@@ -4,16 +4,25 @@ import { type Moment, now } from './deadline.ts';
 /** Timers stand still while the machine sleeps, so the clocks are read this often, in ms. */
 const LOOK_EVERY_MS = 1000;
 
+/** The key of the limit that belongs to the lease itself, and not to a nested call. */
+export const OF_THE_LEASE: object = {};
+
+export function overMaxHold(maxHoldMs: number): string {
+  return `it was held for its maxHoldMs of ${maxHoldMs} ms`;
+}
+
 /** One `maxHoldMs`, counted from now. It does not keep the process running. */
 class HoldLimit {
-  readonly maxHoldMs: number;
+  readonly reason: string;
+  readonly #maxHoldMs: number;
   readonly #clock: Clock;
   readonly #from: Moment;
   readonly #onOver: () => void;
   #timer: Timer;
 
-  constructor(clock: Clock, maxHoldMs: number, onOver: () => void) {
-    this.maxHoldMs = maxHoldMs;
+  constructor(clock: Clock, maxHoldMs: number, reason: string, onOver: () => void) {
+    this.reason = reason;
+    this.#maxHoldMs = maxHoldMs;
     this.#clock = clock;
     this.#from = now(clock);
     this.#onOver = onOver;
@@ -24,7 +33,7 @@ class HoldLimit {
     const [from, to] = [this.#from, now(this.#clock)];
     // Both of these clocks count sleep. One can be set, and the other is not exact, so neither may end the hold alone.
     const withSleepMs = Math.min(to.wallMs - from.wallMs, to.sinceBootMs - from.sinceBootMs);
-    return Math.max(0, this.maxHoldMs - Math.max(to.monotonicMs - from.monotonicMs, withSleepMs));
+    return Math.max(0, this.#maxHoldMs - Math.max(to.monotonicMs - from.monotonicMs, withSleepMs));
   }
 
   cancel(): void {
@@ -45,41 +54,47 @@ class HoldLimit {
 /** The limits on the hold of one lease. There can be several, because a nested call can add its own. */
 export class HoldLimits {
   readonly #clock: Clock;
-  readonly #onOver: (maxHoldMs: number) => void;
-  readonly #limits = new Set<HoldLimit>();
+  readonly #onOver: (reason: string) => void;
+  readonly #limits = new Map<object, HoldLimit>();
 
   /** @param onOver called once, when the first limit is over */
-  constructor(clock: Clock, onOver: (maxHoldMs: number) => void) {
+  constructor(clock: Clock, onOver: (reason: string) => void) {
     this.#clock = clock;
     this.#onOver = onOver;
   }
 
   /** `Infinity` if there is no limit. */
   get leftMs(): number {
-    return Math.min(...[...this.#limits].map(({ leftMs }) => leftMs));
+    return Math.min(...[...this.#limits.values()].map(({ leftMs }) => leftMs));
   }
 
-  add(maxHoldMs: number): Timer {
-    const limit = new HoldLimit(this.#clock, maxHoldMs, () => this.check());
-    this.#limits.add(limit);
-    return {
-      cancel: () => {
-        limit.cancel();
-        this.#limits.delete(limit);
-      },
-    };
+  /** Replaces the limit with this key. @param ms from now. `Infinity` lifts it. @param reason why the lease is lost then */
+  set(key: object, ms: number, reason: string): void {
+    this.delete(key);
+    if (Number.isFinite(ms))
+      this.#limits.set(key, new HoldLimit(this.#clock, ms, reason, () => this.check()));
+  }
+
+  /** Like {@link set}, but only for a limit that would end earlier. */
+  putOff(key: object, ms: number, reason: string): void {
+    if ((this.#limits.get(key)?.leftMs ?? ms) < ms) this.set(key, ms, reason);
+  }
+
+  delete(key: object): void {
+    this.#limits.get(key)?.cancel();
+    this.#limits.delete(key);
   }
 
   /** Does not wait for the timer, which is late if other code blocks the event loop. */
   check(): void {
-    const over = [...this.#limits].find(({ leftMs }) => leftMs === 0);
+    const over = [...this.#limits.values()].find(({ leftMs }) => leftMs === 0);
     if (over === undefined) return;
     this.clear();
-    this.#onOver(over.maxHoldMs);
+    this.#onOver(over.reason);
   }
 
   clear(): void {
-    for (const limit of this.#limits) limit.cancel();
+    for (const limit of this.#limits.values()) limit.cancel();
     this.#limits.clear();
   }
 }

@@ -1,6 +1,7 @@
 import type { Check, Checks } from '../fences/bearer.ts';
 import type { Token } from '../tokens/token.ts';
 import { checksOf, LeaseSet, requestOf } from './lease.ts';
+import { holdUntilEnd } from './prolonging.ts';
 import type { LeaseState } from './request.ts';
 
 /** The locks of a nested call that come from several leases: those of surrounding calls, and its own. */
@@ -46,17 +47,29 @@ export class JointLeaseSet extends LeaseSet {
   override holdUntilEnd(response: Response): Response;
   override holdUntilEnd<T>(stream: ReadableStream<T>): ReadableStream<T>;
   override holdUntilEnd(given: Response | ReadableStream): Response | ReadableStream {
-    return this.#parts.reduce((held, part) => requestOf(part).streams.hold(held), given);
+    return this.#parts.reduce((held, part) => holdUntilEnd(requestOf(part), held), given);
+  }
+
+  override waitUntil(promise: PromiseLike<unknown>): { readonly released: Promise<void> } {
+    const releases = this.#parts.map((part) => part.waitUntil(promise).released);
+    return { released: Promise.all(releases).then(() => {}) };
+  }
+
+  override extendHold(ms: number): void {
+    for (const part of this.#parts) part.extendHold(ms);
   }
 
   override async release(): Promise<void> {
     await Promise.all(this.#parts.map((part) => part.release()));
   }
 
+  protected override get isLimited(): boolean {
+    return this.#parts.some((part) => requestOf(part).isLimited);
+  }
+
   protected override checksForWrite(): Checks {
     const checks = this.#parts.flatMap(checksOf);
-    const signals = checks.flatMap(({ signal }) => signal ?? []);
-    const signal = signals.length === 0 ? undefined : AbortSignal.any(signals);
+    const signal = AbortSignal.any(checks.flatMap(({ signal }) => signal ?? []));
     const sorted = checks.map((check): Check => ({ ...check, signal }));
     return sorted.sort((a, b) => (a.resource < b.resource ? -1 : 1)) as [Check, ...Check[]];
   }

@@ -15,12 +15,12 @@ import type { ClientContext } from './context.ts';
 import { now } from './deadline.ts';
 import { readHandover } from './handover.ts';
 import { isSemaphore } from './legacy/exported-permit.ts';
-import { type CheckedSettings, checkSettings } from './options.ts';
+import { type CheckedSettings, checkSettings, type Defaults } from './options.ts';
 import { type LockRequest, requestIdInUse } from './request.ts';
 import { Resumption } from './resumption.ts';
 import { answerOf, NEVER_MS, withinOrAborted } from './retries.ts';
 import { ClientSession } from './session.ts';
-import { ANSWER_LIMIT_MS, WaitLimit } from './wait-limit.ts';
+import { FIRST_ANSWER_MS, WaitLimit } from './wait-limit.ts';
 
 /** How many times an acquire can start. The acquire starts again if the client's session had already ended. */
 const MOST_STARTS = 3;
@@ -33,6 +33,9 @@ export class LeaseKeeper {
   readonly #live = new Set<ClientSession>();
   /** How many acquires wait for a session. Later acquires also wait, so that they do not overtake. */
   #awaiting = 0;
+  /** How many acquires have no result yet. */
+  #acquiring = 0;
+  #isDraining = false;
   #closed = false;
 
   constructor(context: ClientContext) {
@@ -41,47 +44,92 @@ export class LeaseKeeper {
 
   /** How many locks this client holds. */
   get heldLocks(): number {
-    return [...this.#live].reduce((sum, session) => sum + session.heldLocks, 0);
+    return this.#requests.reduce((sum, each) => sum + (each.isHeld ? each.grants.length : 0), 0);
   }
 
-  async acquire(locks: readonly AskedLock[], settings: CheckedSettings): Promise<LockRequest> {
+  /** The names of the locks that this client holds, waits for or releases. */
+  get names(): string[] {
+    return this.#requests.flatMap(({ names }) => names);
+  }
+
+  get isIdle(): boolean {
+    return this.#acquiring === 0 && this.#requests.length === 0;
+  }
+
+  get #requests(): LockRequest[] {
+    return [...this.#live].flatMap(({ requests }) => requests);
+  }
+
+  /** @param isNeeded whether a running work waits for this acquire, so that it goes on while the client is drained */
+  async acquire(
+    locks: readonly AskedLock[],
+    settings: CheckedSettings,
+    isNeeded: () => boolean,
+  ): Promise<LockRequest> {
     const { announcer, clock } = this.#context;
     const { signal, ttlMs, waitMs, requestId } = settings;
     const name = locks[0]?.name ?? '';
     if (signal?.aborted === true) throw new AcquireAbortedError(name, signal.reason);
     const startedAtMs = clock.monotonicMs();
     const limit = new WaitLimit(clock, waitMs);
-    for (let starts = 0; ; ) {
-      const session = this.#present(ttlMs) ?? (await this.#session(settings, name, limit));
-      const known = requestId === undefined ? undefined : this.#find(requestId, ttlMs);
-      if (known !== undefined) {
-        if (!(await this.#isGone(known, locks, settings, limit))) return known;
-        // Another caller may have taken the id meanwhile. Nothing may be awaited between the search and the start.
-        continue;
+    const mustLeave = () => this.#isDraining && !isNeeded();
+    this.#acquiring += 1;
+    try {
+      for (let starts = 0; ; ) {
+        const session = this.#present(ttlMs) ?? (await this.#session(settings, name, limit));
+        const known = requestId === undefined ? undefined : this.#find(requestId, ttlMs);
+        if (known !== undefined) {
+          if (!(await this.#isGone(known, locks, settings, limit))) return known;
+          // Another caller may have taken the id meanwhile. Nothing may be awaited between the search and the start.
+          continue;
+        }
+        starts += 1;
+        const request = new Acquisition(this.#context, session, locks, settings, limit, mustLeave);
+        try {
+          await request.start();
+        } catch (error) {
+          const isStale = error instanceof SessionEndedError && !request.wasQueued && starts < MOST_STARTS;
+          // A patient caller starts again by itself, and must know that an attempt may have succeeded.
+          if (isStale && settings.isPatient !== true) continue;
+          throw error;
+        }
+        this.#begin(request, settings.maxHoldMs);
+        if (announcer.hears('acquired')) {
+          const waitedMs = clock.monotonicMs() - startedAtMs;
+          for (const grant of request.grants)
+            announcer.emit('acquired', { name: grant.name, token: grant.token, slot: grant.slot, waitedMs });
+        }
+        return request;
       }
-      starts += 1;
-      const request = new Acquisition(this.#context, session, locks, settings, limit);
-      try {
-        await request.start();
-      } catch (error) {
-        const isStale = error instanceof SessionEndedError && !request.wasQueued && starts < MOST_STARTS;
-        if (isStale) continue;
-        throw error;
-      }
-      if (settings.maxHoldMs !== undefined) request.limitHold(settings.maxHoldMs);
-      if (announcer.hears('acquired')) {
-        const waitedMs = clock.monotonicMs() - startedAtMs;
-        for (const grant of request.grants)
-          announcer.emit('acquired', { name: grant.name, token: grant.token, slot: grant.slot, waitedMs });
-      }
-      return request;
+    } finally {
+      this.#acquiring -= 1;
     }
   }
 
-  async resume(exported: unknown): Promise<LockRequest> {
+  #begin(request: LockRequest, maxHoldMs: number | undefined): void {
+    if (maxHoldMs !== undefined) request.limitHold(maxHoldMs);
+    if (this.#isDraining) request.askToFinish();
+  }
+
+  /** Asks all holders to finish, also later ones. Waiters leave their queues, unless a running work needs them. */
+  drain(): void {
+    this.#isDraining = true;
+    for (const request of this.#requests) {
+      if (request.isHeld) request.askToFinish();
+      else if (request instanceof Acquisition) request.leaveIfDrained();
+    }
+  }
+
+  /** Resolves if the store answers, or if this client has no session to ask with. */
+  async probe(): Promise<void> {
+    const [session] = this.#live;
+    if (session !== undefined) await this.#context.service.ask({ method: 'keepAlive', session: session.id });
+  }
+
+  async resume(exported: unknown, defaults: Defaults): Promise<LockRequest> {
     const handover = readHandover(exported);
     const { ttlMs, maxHoldMs, lockDelayMs } = handover;
-    const settings = checkSettings({ ttlMs, lockDelayMs }, this.#context.service.guarantees);
+    const settings = checkSettings({ ttlMs, lockDelayMs }, defaults);
     const permit = handover.permit ?? (await isSemaphore(this.#context, handover.name));
     const session = await this.#session(
       settings,
@@ -90,7 +138,7 @@ export class LeaseKeeper {
     );
     const request = new Resumption(this.#context, session, { ...handover, permit }, settings);
     await request.start();
-    if (maxHoldMs !== undefined) request.limitHold(maxHoldMs);
+    this.#begin(request, maxHoldMs);
     this.#context.service.ask({ method: 'closeSession', session: handover.session }).catch(leaveToExpiry);
     return request;
   }
@@ -166,7 +214,7 @@ export class LeaseKeeper {
     try {
       const opened = await this.#withinWait(this.#open(settings.ttlMs), settings, name, limit);
       if (opened !== undefined) return opened.value;
-      const limitMs = Math.min(settings.waitMs || ANSWER_LIMIT_MS, ANSWER_LIMIT_MS);
+      const limitMs = Math.min(settings.waitMs || FIRST_ANSWER_MS, FIRST_ANSWER_MS);
       throw new EngineUnavailableError(
         `The engine has not opened a session within ${limitMs} ms, so lock "${name}" was not requested.`,
         'definite',

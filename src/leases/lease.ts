@@ -20,6 +20,7 @@ import type { GrantedLock } from '../protocol/service.ts';
 import type { Token } from '../tokens/token.ts';
 import { untilCutOff } from './cut-off-work.ts';
 import { handOver } from './handover.ts';
+import { extendHold, holdUntilEnd, waitUntil } from './prolonging.ts';
 import type { LeaseState, LockRequest } from './request.ts';
 import { firstOf, type Grants } from './request-state.ts';
 import { withSpares } from './spare-connections.ts';
@@ -94,7 +95,7 @@ abstract class Held implements AsyncDisposable {
   }
 
   /**
-   * Aborts when somebody asks you to finish, with `requestFinish` or `preemptAfterMs`. The lease stays valid, so stop what you do,
+   * Aborts when somebody asks you to finish, with `requestFinish`, `preemptAfterMs` or a drain. The lease stays valid, so stop what you do,
    * save your work, and release the lock. It does not abort if the lease is lost: {@link signal} does.
    */
   get finishRequested(): AbortSignal {
@@ -154,7 +155,7 @@ abstract class Held implements AsyncDisposable {
     if (this.state !== 'lost') this.assertHeld();
     else if (!this.#fenced || this.request.cutOff !== undefined) {
       const { name, token } = this.first;
-      const reason = 'it ended before this write, which changed nothing';
+      const reason = `it ended before this write, which changed nothing. The cause: ${this.request.why?.reason}`;
       const error = new LeaseLostError(name, token, reason, { cause: this.request.loss, retryable: true });
       this.request.context.refusedWrites.report(this.first, error);
       throw error;
@@ -163,6 +164,19 @@ abstract class Held implements AsyncDisposable {
 
   /** The tokens that a fence must check. @throws as {@link checkMayWrite} */
   protected abstract checksForWrite(): Checks;
+
+  protected runTransaction(db: FencedDatabase, work: unknown, place: unknown): Promise<unknown> {
+    const { context } = this.request;
+    const checks = this.checksForWrite();
+    const all = this.isLimited ? withSpares(checks, db, context) : checks;
+    const done = fencedTransaction(db, all, untilCutOff(work, checks[0].signal), place as undefined);
+    return done.catch(context.refusedWrites.rethrow);
+  }
+
+  /** Whether the hold has a limit, or expects one. */
+  protected get isLimited(): boolean {
+    return this.request.isLimited;
+  }
 
   /**
    * Fences a transaction that your code or a framework has begun. Call this before the first read, and let its error roll the
@@ -181,11 +195,38 @@ abstract class Held implements AsyncDisposable {
   }
 
   /**
-   * Holds the lock until the body of a response has ended, failed or been cancelled, and then releases it. Return the result from
-   * the work of `withLock`: its caller gets the response at once. `await using` also leaves the release to the stream.
+   * Holds the lock until a promise has settled, although the work has ended. The caller of the work gets its value or its error at
+   * once. `maxHoldMs` and preemption still apply. After `acquire`, this leaves the release to Pawl, also in `await using`.
    *
-   * If the lease is lost, the body ends with the error, and its source is cancelled. A body that nobody reads or cancels keeps
-   * the lock, so set `maxHoldMs`.
+   * If the promise rejects, Pawl warns, and the run of a job has failed.
+   *
+   * @returns `released` resolves when the lock is released or lost, and never rejects. Pass it to the `waitUntil` or `after` of a
+   *   host that would freeze your process after the response.
+   * @throws NotHeldError after the release; InvalidArgumentError
+   */
+  waitUntil(promise: PromiseLike<unknown>): { readonly released: Promise<void> } {
+    return { released: waitUntil(this.request, promise) };
+  }
+
+  /**
+   * Moves the end of `maxHoldMs` to this time from now, or sets one. Call it after each step, so that the work is cut off only if it
+   * stops making progress. In a nested call, it lasts for that call, and the limits of the outer calls only move later.
+   *
+   * @param ms `Infinity` lifts the limit
+   * @throws LeaseLostError, NotHeldError, InvalidArgumentError
+   */
+  extendHold(ms: number): void {
+    extendHold(this.request, ms);
+  }
+
+  /**
+   * Holds the lock until the body of a response has ended, failed or been cancelled, and then releases it. Return the result from
+   * the work of `withLock`: its caller gets the response at once. `await using` also leaves the release to the stream. If your run
+   * goes on without a reader, or ends after its stream, use {@link waitUntil}.
+   *
+   * When the last reader leaves, {@link finishRequested} aborts. The source gets 2 s for a pending read and 3 s for its cancel, and
+   * then {@link signal} aborts. After a request to finish, a body that nobody has read for 2 s ends in the same way. Without one, it
+   * keeps the lock, so set `maxHoldMs`. If the lease is lost, the source is cancelled, and the next read gives the error.
    *
    * @returns a new response with the same status and headers, or a new stream. Use it in place of yours.
    * @throws InvalidArgumentError if somebody already reads the body
@@ -193,7 +234,7 @@ abstract class Held implements AsyncDisposable {
   holdUntilEnd(response: Response): Response;
   holdUntilEnd<T>(stream: ReadableStream<T>): ReadableStream<T>;
   holdUntilEnd(given: Response | ReadableStream): Response | ReadableStream {
-    return this.request.streams.hold(given);
+    return holdUntilEnd(this.request, given);
   }
 
   /**
@@ -211,7 +252,7 @@ abstract class Held implements AsyncDisposable {
    * is running, waits for its end.
    */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.request.isStreaming) await this.request.dispose();
+    if (this.request.hold?.isProlonged !== true) await this.request.dispose();
   }
 }
 
@@ -283,9 +324,7 @@ export class Lease extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const checks = withSpares(this.checksForWrite(), db, this.request.context);
-    const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
-    return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
+    return (await this.runTransaction(db, work, place)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {
@@ -368,9 +407,7 @@ export class LeaseSet extends Held {
     work: Work<D, T>,
     place?: TokenPlace<D>,
   ): Promise<TransactionResult<D, T>> {
-    const checks = withSpares(this.checksForWrite(), db, this.request.context);
-    const done = fencedTransaction(db, checks, untilCutOff(work, checks[0].signal), place);
-    return (await done.catch(this.request.context.refusedWrites.rethrow)) as TransactionResult<D, T>;
+    return (await this.runTransaction(db, work, place)) as TransactionResult<D, T>;
   }
 
   protected checksForWrite(): Checks {

@@ -35,12 +35,12 @@ export interface AcquireSettings {
    * the lease.
    */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for the lock, in ms. 0 means one attempt without waiting. Default: no limit. */
+  /** How long to wait for the lock, in ms. 0 means one attempt without waiting. Default: no limit, as with `Infinity`. */
   readonly waitMs?: number | undefined;
   /**
    * The longest time to hold the lock, in ms from the grant. Then the lease is lost, even if your work hangs: its signal aborts,
    * its open transaction rolls back, and the lock passes on after `lockDelayMs`. A call that runs a work throws LeaseLostError
-   * at that time, and does not wait for the work. Default: no limit.
+   * at that time, and does not wait for the work. `lease.extendHold` moves that time. Default: no limit, as with `Infinity`.
    */
   readonly maxHoldMs?: number | undefined;
   /**
@@ -85,6 +85,44 @@ export interface CheckedSettings {
   readonly requestId: string | undefined;
   /** Called when the request joins the queue of the lock. */
   readonly onQueued?: (() => void) | undefined;
+  /** If true, the request keeps asking through an outage, until its session ends. Only `waitMs` and `signal` limit that. */
+  readonly isPatient?: boolean | undefined;
+}
+
+/** What a client uses for the options that a call leaves out. `Infinity` in a call lifts a limit. */
+export interface Defaults {
+  readonly ttlMs?: number | undefined;
+  /** Not for `elect`, `spread`, `oncePer`, `tryAcquire` and `tryWithLock`. */
+  readonly waitMs?: number | undefined;
+  /** Not for `elect` and `spread`, nor for a nested call that shares a lease. */
+  readonly maxHoldMs?: number | undefined;
+  /** The labels of a call are added to these. */
+  readonly owner?: Owner | undefined;
+}
+
+/** The options of a call that none of the client's limits applies to. */
+export const NO_LIMITS = { waitMs: Number.POSITIVE_INFINITY, maxHoldMs: Number.POSITIVE_INFINITY } as const;
+
+/** @returns a copy, whose owner has the labels of this process @throws InvalidArgumentError, UnknownOptionError */
+export function checkDefaults(defaults: Defaults = {}): Defaults {
+  if (typeof defaults !== 'object' || defaults === null)
+    throw new InvalidArgumentError('defaults', 'an object, such as { maxHoldMs: 60_000 }', defaults);
+  checkOptions(defaults, { ttlMs: 1, waitMs: 1, maxHoldMs: 1, owner: 1 });
+  const { ttlMs, owner } = defaults;
+  if (ttlMs !== undefined) checkDuration('defaults.ttlMs', ttlMs, 1);
+  return {
+    ttlMs,
+    waitMs: limitOf('defaults.waitMs', defaults.waitMs, 0),
+    maxHoldMs: limitOf('defaults.maxHoldMs', defaults.maxHoldMs, 1),
+    owner: owner === undefined ? undefined : checkOwner(owner, thisProcess()),
+  };
+}
+
+/** @returns `undefined` for no limit @throws InvalidArgumentError */
+export function limitOf(parameter: string, ms: number | undefined, leastMs: number): number | undefined {
+  if (ms === undefined || ms === Number.POSITIVE_INFINITY) return undefined;
+  checkDuration(parameter, ms, leastMs);
+  return ms;
 }
 
 export const ACQUIRE_OPTIONS: Readonly<Record<keyof AcquireSettings, 1>> = {
@@ -100,24 +138,55 @@ export const ACQUIRE_OPTIONS: Readonly<Record<keyof AcquireSettings, 1>> = {
   barging: 1,
 };
 
+/** Options of `withLock` and `transaction`. */
+export interface LockSettings extends AcquireSettings {
+  /**
+   * Only matters if this call is inside the work of another `withLock` call for the same lock. If true, the inner call uses the
+   * lease of the outer call. If false, the inner call throws an error. Default: false.
+   */
+  readonly reentrant?: boolean | undefined;
+  /**
+   * Set this to true if the resource checks the token of all your writes, and the work reads its data in `lease.transaction`.
+   * Then the resource refuses late writes. So the work may go on after the lease was lost, and the loss is not an error.
+   */
+  readonly fenced?: boolean | undefined;
+}
+
+export const LOCK_OPTIONS: Readonly<Record<keyof LockSettings, 1>> = {
+  ...ACQUIRE_OPTIONS,
+  reentrant: 1,
+  fenced: 1,
+};
+
+/**
+ * Reads the option `fenced`.
+ *
+ * @throws InvalidArgumentError
+ */
+export function isFenced(settings: Pick<LockSettings, 'fenced'> | undefined): boolean {
+  const fenced = settings?.fenced ?? false;
+  checkFlag('fenced', fenced);
+  return fenced;
+}
+
 /**
  * Checks the options of an acquire and fills in the defaults.
  *
  * @param names the valid names of options, if there are more than in {@link AcquireSettings}
- * @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError
+ * @throws InvalidArgumentError, UnknownOptionError
  */
 export function checkSettings(
   settings: AcquireSettings,
-  engine: EngineGuarantees,
+  defaults: Defaults = {},
   names = ACQUIRE_OPTIONS,
 ): CheckedSettings {
   checkOptions(withoutReentrant(settings), names);
-  const { ttlMs = DEFAULT_TTL_MS, waitMs, mode = 'exclusive', signal, requestId, lockDelayMs = 0 } = settings;
+  const { ttlMs = defaults.ttlMs ?? DEFAULT_TTL_MS, mode = 'exclusive', lockDelayMs = 0 } = settings;
+  const { signal, requestId, preemptAfterMs } = settings;
   checkDuration('ttlMs', ttlMs, 1);
-  checkTtl('ttlMs', ttlMs, engine);
-  if (waitMs !== undefined) checkDuration('waitMs', waitMs, 0);
-  const { maxHoldMs, preemptAfterMs } = settings;
-  if (maxHoldMs !== undefined) checkDuration('maxHoldMs', maxHoldMs, 1);
+  const waitMs = settings.waitMs === undefined ? defaults.waitMs : limitOf('waitMs', settings.waitMs, 0);
+  const maxHoldMs =
+    settings.maxHoldMs === undefined ? defaults.maxHoldMs : limitOf('maxHoldMs', settings.maxHoldMs, 1);
   if (preemptAfterMs !== undefined) {
     checkDuration('preemptAfterMs', preemptAfterMs, 0);
     if (waitMs === 0)
@@ -128,7 +197,6 @@ export function checkSettings(
       );
   }
   checkDuration('lockDelayMs', lockDelayMs, 0);
-  if (lockDelayMs > 0) checkTtl('lockDelayMs', lockDelayMs, engine);
   checkMode(mode);
   checkSignal(signal);
   if (requestId !== undefined) checkName(requestId, 'requestId');
@@ -143,10 +211,16 @@ export function checkSettings(
     mode,
     signal,
     requestId,
-    owner: checkOwner(settings.owner, thisProcess()),
+    owner: checkOwner(settings.owner, defaults.owner ?? thisProcess()),
     lockDelayMs,
     barging,
   };
+}
+
+/** Checks the options that depend on the store. @throws TtlTooShortError */
+export function checkForStore({ ttlMs, lockDelayMs }: CheckedSettings, store: EngineGuarantees): void {
+  checkTtl('ttlMs', ttlMs, store);
+  if (lockDelayMs > 0) checkTtl('lockDelayMs', lockDelayMs, store);
 }
 
 /** Checks the lock of a call that takes one. @throws InvalidArgumentError */

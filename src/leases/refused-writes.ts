@@ -1,4 +1,5 @@
 import type { LeaseLostError } from '../errors/index.ts';
+import { restate } from '../errors/restate.ts';
 import { StaleTokenError } from '../fences/errors.ts';
 import type { AnswerOf } from '../protocol/calls.ts';
 import type { GrantedLock, LockService } from '../protocol/service.ts';
@@ -105,9 +106,4 @@ function messageOf({ resource, token, highest }: StaleTokenError, cause: NonNull
   return cause === 'behind'
     ? `${refused} The lock store is behind the fence, as after a restore, a move or a copy of the data. This write changed nothing. To cure all resources, ${cure}`
     : `${refused} Another lock writes this resource too, or the lock store was behind the fence. This write changed nothing. To write, acquire the lock again. If the store stays behind, ${cure}`;
-}
-
-function restate(error: Error, message: string): void {
-  if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
-  error.message = message;
 }

@@ -11,7 +11,9 @@ import {
   OutcomeUnknownError,
   type PawlError,
 } from '../errors/index.ts';
+import { restate } from '../errors/restate.ts';
 import type { GrantedLock } from '../protocol/service.ts';
+import { takenAway, type Why } from './loss-cause.ts';
 
 export type Grants = readonly GrantedLock[];
 
@@ -31,7 +33,9 @@ type Waiting =
   | { readonly phase: 'granted'; readonly call: Call; readonly grants: Grants; readonly wasQueued: boolean };
 
 /** `atRisk`: no renewal succeeded for half the TTL. */
-type Holding = { readonly phase: 'held' | 'atRisk'; readonly grants: Grants };
+type Holding =
+  | { readonly phase: 'held'; readonly grants: Grants }
+  | { readonly phase: 'atRisk'; readonly grants: Grants; readonly why: Why };
 
 type Leaving = { readonly phase: 'releasing' | 'exporting'; readonly grants: Grants };
 
@@ -40,7 +44,7 @@ type Ended =
   | { readonly phase: 'failed'; readonly wasQueued: boolean }
   | { readonly phase: 'released' | 'closed'; readonly grants: Grants }
   | { readonly phase: 'exported'; readonly grants: Grants; readonly successors: Grants }
-  | { readonly phase: 'lost'; readonly grants: Grants; readonly error: LeaseLostError };
+  | { readonly phase: 'lost'; readonly grants: Grants; readonly error: LeaseLostError; readonly why: Why };
 
 export type RequestState = { readonly phase: 'new' } | Waiting | Holding | Leaving | Ended;
 
@@ -53,7 +57,7 @@ export type RequestEvent =
   | { readonly kind: 'release' }
   | { readonly kind: 'export'; readonly toSession: string }
   /** The lease's `maxHoldMs` is over. */
-  | { readonly kind: 'cutOff'; readonly error: LeaseLostError }
+  | { readonly kind: 'cutOff'; readonly error: LeaseLostError; readonly why: Why }
   // The result of an acquire call.
   | { readonly kind: 'granted'; readonly grants: Grants; readonly isFresh: boolean }
   | { readonly kind: 'queued'; readonly ahead: number }
@@ -74,16 +78,17 @@ export type RequestEvent =
       readonly kind: 'renewalOverdue';
       readonly sinceMs: number;
       readonly ttlMs: number;
+      readonly why: Why;
       readonly cause: unknown;
     }
   /** A renewal showed that the store does not have the grant. */
-  | { readonly kind: 'grantMissing'; readonly reason: string }
-  // `error` is for a request that waits, and `reason` for one that has a lease.
-  | { readonly kind: 'broken'; readonly error: PawlError; readonly reason: string }
+  | { readonly kind: 'grantMissing'; readonly why: Why }
+  // `error` is for a request that waits, and `why` for one that has a lease.
+  | { readonly kind: 'broken'; readonly error: PawlError; readonly why: Why }
   | {
       readonly kind: 'sessionEnded';
       readonly error: PawlError;
-      readonly reason: string;
+      readonly why: Why;
       readonly cause: unknown;
     }
   | { readonly kind: 'sessionClosed'; readonly error: PawlError };
@@ -109,7 +114,7 @@ export type Effect =
   | { readonly kind: 'abortSignal'; readonly error: PawlError }
   | { readonly kind: 'emitQueued'; readonly ahead: number }
   | { readonly kind: 'emitReleased' }
-  | { readonly kind: 'emitAtRisk' | 'emitLost'; readonly error: PawlError };
+  | { readonly kind: 'emitAtRisk' | 'emitLost'; readonly error: PawlError; readonly why: Why };
 
 export type Step = readonly [RequestState, ...Effect[]];
 
@@ -253,21 +258,23 @@ function whileHolding(state: Holding, event: RequestEvent): Step {
     case 'renewalOverdue': {
       if (state.phase === 'atRisk') return [state];
       const { name, token } = firstOf(grants);
-      const error = new LeaseAtRiskError(name, token, event.sinceMs, event.ttlMs, { cause: event.cause });
+      const { sinceMs, ttlMs, why, cause } = event;
+      const error = new LeaseAtRiskError(name, token, sinceMs, ttlMs, { cause });
+      restate(error, `${error.message} The cause: ${why.reason}.`);
       return [
-        { phase: 'atRisk', grants },
+        { phase: 'atRisk', grants, why },
         { kind: 'abortSignal', error },
-        { kind: 'emitAtRisk', error },
+        { kind: 'emitAtRisk', error, why },
       ];
     }
     case 'cutOff':
-      return lost(grants, { kind: 'surrender' }, event.error);
+      return lost(grants, { kind: 'surrender' }, event.error, event.why);
     case 'grantMissing':
     case 'broken':
       // The request may have other locks, which the store still has.
-      return lose(state, CANCEL, event.reason);
+      return lose(state, CANCEL, event.why);
     case 'sessionEnded':
-      return lose(state, UNLIST, event.reason, event.cause);
+      return lose(state, UNLIST, event.why, event.cause);
     case 'sessionClosed':
       return [
         { phase: 'closed', grants },
@@ -280,7 +287,8 @@ function whileHolding(state: Holding, event: RequestEvent): Step {
   }
 }
 
-const NOT_HELD = 'the engine says that it is not held';
+const NOT_HELD = takenAway('the engine says that it is not held');
+const EXPORT_UNKNOWN: Why = { cause: 'storeSilent', reason: 'its export has an unknown outcome' };
 
 /** `broken` and `grantMissing` change nothing here: the answer to the release shows whether the lease was lost. */
 function whileReleasing(state: Leaving, event: RequestEvent): Step {
@@ -296,7 +304,7 @@ function whileReleasing(state: Leaving, event: RequestEvent): Step {
       // Unlisted, the request no longer keeps its session alive. Either a renewal cancels it, or the session ends.
       return [state, STOP_WAITING, UNLIST, { kind: 'reject', error: unknownRelease(grants, event.cause) }];
     case 'sessionEnded':
-      return lose(state, UNLIST, event.reason, event.cause);
+      return lose(state, UNLIST, event.why, event.cause);
     case 'sessionClosed':
       return [
         { phase: 'released', grants },
@@ -318,9 +326,9 @@ function whileExporting(state: Leaving, event: RequestEvent): Step {
     case 'notHeld':
       return lose(state, UNLIST, NOT_HELD);
     case 'leaveFailed':
-      return lose(state, CANCEL, 'its export has an unknown outcome', event.cause);
+      return lose(state, CANCEL, EXPORT_UNKNOWN, event.cause);
     case 'sessionEnded':
-      return lose(state, UNLIST, event.reason, event.cause);
+      return lose(state, UNLIST, event.why, event.cause);
     default:
       return afterLease(state, event);
   }
@@ -331,19 +339,19 @@ function afterLease(state: RequestState, event: RequestEvent): Step {
   return event.kind === 'granted' || event.kind === 'queued' ? [state, { kind: 'cancelStray' }] : [state];
 }
 
-function lose({ grants }: Holding | Leaving, removal: Effect, reason: string, cause?: unknown): Step {
+function lose({ grants }: Holding | Leaving, removal: Effect, why: Why, cause?: unknown): Step {
   const { name, token } = firstOf(grants);
-  return lost(grants, removal, new LeaseLostError(name, token, reason, { cause }));
+  return lost(grants, removal, new LeaseLostError(name, token, why.reason, { cause }), why);
 }
 
-function lost(grants: Grants, removal: Effect, error: LeaseLostError): Step {
+function lost(grants: Grants, removal: Effect, error: LeaseLostError, why: Why): Step {
   return [
-    { phase: 'lost', grants, error },
+    { phase: 'lost', grants, error, why },
     STOP_WAITING,
     removal,
     { kind: 'reject', error },
     { kind: 'abortSignal', error },
-    { kind: 'emitLost', error },
+    { kind: 'emitLost', error, why },
   ];
 }
 

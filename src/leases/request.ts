@@ -15,9 +15,10 @@ import { type Timer, within } from '../runtime/clock.ts';
 import type { Token } from '../tokens/token.ts';
 import type { ClientContext } from './context.ts';
 import { FinishSignal } from './finish-signal.ts';
-import { HeldStreams } from './held-streams.ts';
-import { HoldLimits } from './hold-limit.ts';
+import { Hold } from './hold.ts';
+import { HoldLimits, OF_THE_LEASE, overMaxHold } from './hold-limit.ts';
 import { leaseController } from './lease-signal.ts';
+import type { Why } from './loss-cause.ts';
 import type { CheckedSettings } from './options.ts';
 import { sendRelease, sendTransfer } from './release.ts';
 import {
@@ -77,7 +78,7 @@ export interface RequestSession {
   mayStillHave(requestId: string): boolean;
   renewNow(): void;
   checkDeadline(): void;
-  end(reason: string): void;
+  endedByEngine(): void;
 }
 
 /**
@@ -91,6 +92,8 @@ export abstract class LockRequest {
   readonly settings: CheckedSettings;
   /** For a scheduled job: how its run ended. Sent to the store with the release. */
   report: RunReport | undefined;
+  /** What runs under the lease. A lease of `acquire` has none, until something prolongs it. */
+  hold: Hold | undefined;
   #state: RequestState = NEW;
   /** The promise of the latest acquire, release or export. */
   #result = withResolvers<void>();
@@ -103,14 +106,10 @@ export abstract class LockRequest {
   #controller: AbortController | undefined;
   #abortReason: PawlError | undefined;
   #ended: ReturnType<typeof withResolvers<void>> | undefined;
-  #hasWork = false;
   #finish: FinishSignal | undefined;
-  #streams: HeldStreams | undefined;
   #limits: HoldLimits | undefined;
   #cutter: AbortController | undefined;
   #cutOff: LeaseLostError | undefined;
-  /** Called when a `maxHoldMs` is over, also if the lease was lost before. */
-  onCutOff: (() => void) | undefined;
 
   constructor(context: ClientContext, session: RequestSession, settings: CheckedSettings) {
     this.context = context;
@@ -216,17 +215,31 @@ export abstract class LockRequest {
     return this.#cutOff;
   }
 
-  /** Aborts with {@link cutOff}. `undefined` if the hold has no limit. */
-  get cutOffSignal(): AbortSignal | undefined {
-    if (this.#limits === undefined) return undefined;
+  /** Aborts with {@link cutOff}. A lease without a limit has one too, because a nested call or `extendHold` may add one (H3). */
+  get cutOffSignal(): AbortSignal {
     this.#cutter ??= leaseController(() => this.cutOff, this.#cutOff);
     return this.#cutter.signal;
   }
 
-  /** Cuts the lease off after `maxHoldMs` from now, unless it is released first, or the returned timer is cancelled. */
-  limitHold(maxHoldMs: number): Timer {
-    this.#limits ??= new HoldLimits(this.context.clock, (ms) => this.#cut(ms));
-    return this.#limits.add(maxHoldMs);
+  /** The times at which the lease is cut off, unless it is released first. */
+  get limits(): HoldLimits {
+    this.#limits ??= new HoldLimits(this.context.clock, (reason) => this.#cut(reason));
+    return this.#limits;
+  }
+
+  /** Whether the hold has had a limit, or expects one. */
+  get isLimited(): boolean {
+    return this.#limits !== undefined;
+  }
+
+  limitHold(maxHoldMs: number): void {
+    this.limits.set(OF_THE_LEASE, maxHoldMs, overMaxHold(maxHoldMs));
+  }
+
+  /** Removes a limit, unless it is over and only its timer is late. */
+  dropLimit(key: object): void {
+    this.#limits?.check();
+    this.#limits?.delete(key);
   }
 
   /** Call this when nothing runs under the lease any more. */
@@ -234,14 +247,13 @@ export abstract class LockRequest {
     this.#limits?.clear();
   }
 
-  #cut(maxHoldMs: number): void {
+  #cut(reason: string): void {
     const { name, token } = this.first;
-    const reason = `it was held for its maxHoldMs of ${maxHoldMs} ms`;
     const error = new LeaseLostError(name, token, reason, { outcome: 'indefinite' });
     this.#cutOff ??= error;
-    this.dispatch({ kind: 'cutOff', error });
+    this.dispatch({ kind: 'cutOff', error, why: { cause: 'maxHoldMs', reason } });
     this.#cutter?.abort(error);
-    this.onCutOff?.();
+    this.hold?.cutOff();
   }
 
   /** Resolves when the client no longer holds the lease, for any reason. */
@@ -256,9 +268,10 @@ export abstract class LockRequest {
    *
    * @throws InvalidArgumentError
    */
-  takeForWork(): void {
-    if (this.#hasWork) throw requestIdInUse(this.id.request);
-    this.#hasWork = true;
+  takeForWork(): Hold {
+    if (this.hold !== undefined) throw requestIdInUse(this.id.request);
+    this.hold = new Hold(this);
+    return this.hold;
   }
 
   /** Whether the acquire has neither succeeded nor failed yet. */
@@ -298,6 +311,11 @@ export abstract class LockRequest {
     return this.#state.phase === 'lost' ? this.#state.error : undefined;
   }
 
+  /** Why the lease was lost, or is at risk. */
+  get why(): Why | undefined {
+    return 'why' in this.#state ? this.#state.why : undefined;
+  }
+
   get signal(): AbortSignal {
     this.#controller ??= leaseController(() => this.leaseState, this.#abortReason);
     return this.#controller.signal;
@@ -319,22 +337,6 @@ export abstract class LockRequest {
     this.#finish ??= new FinishSignal();
     this.#finish.hear(name, token);
     if (this.isHeld) this.#finish.match(this.grants);
-  }
-
-  /** The streams of `holdUntilEnd`. If the lease has a work, `run-work.ts` says what follows them. */
-  get streams(): HeldStreams {
-    if (this.#streams !== undefined) return this.#streams;
-    this.#streams = new HeldStreams(this);
-    if (!this.#hasWork) {
-      this.#streams.afterLast = async () => {
-        if (await this.releaseFindsLoss()) throw this.loss;
-      };
-    }
-    return this.#streams;
-  }
-
-  get isStreaming(): boolean {
-    return this.#streams?.isOpen === true;
   }
 
   /** Releases the lease if it is held. If a release is running, waits for its end. @throws as {@link leave} */
@@ -454,6 +456,11 @@ export abstract class LockRequest {
         break;
       case 'emitAtRisk':
       case 'emitLost':
+        context.log.trouble(
+          effect.kind === 'emitLost' ? 'leaseLost' : 'leaseAtRisk',
+          this.grants,
+          effect.why,
+        );
         for (const { name, token } of this.grants)
           context.announcer.emit(effect.kind === 'emitLost' ? 'lost' : 'atRisk', {
             name,

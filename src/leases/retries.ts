@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { AcquireAbortedError, PawlError } from '../errors/index.ts';
+import { AcquireAbortedError, isPawlError, PawlError } from '../errors/index.ts';
 import type { Reply } from '../protocol/service.ts';
 import { type Clock, type Timer, within } from '../runtime/clock.ts';
 
@@ -12,7 +12,7 @@ const LONGEST_PAUSE_MS = 1000;
 /** How often a call is retried if the client does not know whether the call succeeded. */
 const RETRIES = 3;
 /** For how long a call without an answer is retried, in ms. */
-const ANSWER_LIMIT_MS = 5000;
+const RETRY_FOR_MS = 5000;
 
 /**
  * How long a failed acquire may go on after its wait has ended, in ms. It cancels its request in this time. With the caller's own
@@ -67,6 +67,11 @@ export function settle<T>(clock: Clock, attempt: () => Promise<T>, mayRetry: Ret
   return new Promise((answered, failed) => retry(clock, attempt, mayRetry, { answered, failed }));
 }
 
+/** Whether an error says that the store did not answer. */
+export function isOutage(error: unknown): boolean {
+  return isPawlError(error) && ['PAWL_ENGINE_UNAVAILABLE', 'PAWL_OUTCOME_UNKNOWN'].includes(error.code);
+}
+
 /** Whether to retry a call if the client does not know whether the call succeeded. */
 export function isWorthARetry(tries: number): boolean {
   return tries <= RETRIES;
@@ -74,7 +79,7 @@ export function isWorthARetry(tries: number): boolean {
 
 /** Retries for up to 5 s from now, if the client does not know whether the call succeeded. */
 export function whileUnknown(clock: Clock): RetryPolicy {
-  const untilMs = clock.monotonicMs() + ANSWER_LIMIT_MS;
+  const untilMs = clock.monotonicMs() + RETRY_FOR_MS;
   let isUnknown = false;
   return (error, tries) => {
     isUnknown ||= error.outcome === 'indefinite';

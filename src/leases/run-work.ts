@@ -1,6 +1,9 @@
+import type { RunReport } from '../core/commands.ts';
 import { LeaseLostError } from '../errors/index.ts';
 import { withGuardRefusal } from '../fences/guard-refusal.ts';
+import { withResolvers } from '../runtime/builtins.ts';
 import { within } from '../runtime/clock.ts';
+import type { Failure } from './held-stream.ts';
 import { Lease } from './lease.ts';
 import type { LockRequest } from './request.ts';
 import { OVERTIME_MS } from './retries.ts';
@@ -11,15 +14,19 @@ export interface RunSettings {
   /** The number of permits of a semaphore, or `null` for a lock. */
   readonly permits: number | null;
   readonly demand: Demand;
-  /** Called between the work and the release. @param failure why the work does not count as done; `undefined` if it does */
-  readonly beforeRelease?: (failure: { readonly error: unknown } | undefined) => void;
+  /** What the release tells the store about a job's run. @param failure why the work does not count as done */
+  readonly report?: (failure: Failure) => RunReport;
 }
 
 /** What the verdict gives the caller. Only a term ends with `again`, and has an `error` if it failed. */
-export type Ending<T> =
+export type Ending<T> = {
+  /** Set if the hold outlasts the call. Resolves when it is over, and its lease is released. */
+  readonly concluded?: Promise<unknown>;
+} & (
   | { readonly gives: 'value'; readonly value: Awaited<T> }
   | { readonly gives: 'error' | 'loss'; readonly error: unknown }
-  | { readonly gives: 'again'; readonly error?: unknown };
+  | { readonly gives: 'again'; readonly error?: unknown }
+);
 
 /** Runs `work` with the lease of this request, releases the lease, and returns or throws what the verdict says. */
 export async function runUnder<T>(
@@ -44,33 +51,39 @@ export async function runToEnd<T>(
   settings: RunSettings,
   work: (lease: Lease) => T,
 ): Promise<Ending<T>> {
-  request.takeForWork();
+  const hold = request.takeForWork();
   const { permits, demand } = settings;
-  const ran = await scopes.run(new Lease(request, demand === 'fenced'), permits, work);
+  void hold.enter();
+  const ran = await scopes.run({ hold, lease: new Lease(request, demand === 'fenced'), permits }, work);
   // After `lease.fence`, this is the first place where Pawl sees the errors of the user's statements.
   const result =
     'error' in ran
       ? { error: withGuardRefusal(ran.error, [{ resource: request.first.name, bearer: null }]) }
       : ran;
-  if (
-    !request.isStreaming ||
-    'error' in result ||
-    verdict('returned', request.standing, demand).gives !== 'value'
-  )
+  const { standing } = request;
+  if (!hold.isProlonged) {
+    hold.leave();
     return await conclude(request, settings, result);
-  // The caller gets the response now. The work ends with its streams, and their reader hears of a loss.
-  request.streams.afterLast = async (failure) => {
-    const ending = await conclude(request, settings, failure ?? { value: undefined });
+  }
+  const concluded = withResolvers<Ending<T>>();
+  hold.afterLast = async (failure) => {
+    const ending = await conclude(request, settings, 'error' in result ? result : (failure ?? result));
+    concluded.resolve(ending);
+    // The reader of the last stream hears of a loss.
     if (ending.gives === 'loss') throw ending.error;
     if (request.loss !== undefined && !request.session.hasTimedOut) throw request.loss;
   };
-  return { gives: 'value', value: result.value };
+  const early = endingOf(request, standing, demand, result);
+  // Streams without a reader end within seconds, so a retry can find the lock free. A promise may take any time.
+  const returnsNow = early.gives === 'value' || (early.gives !== 'again' && hold.hasPromises);
+  hold.leave(early.gives === 'value' ? undefined : { error: early.error ?? request.signal.reason });
+  return returnsNow ? { ...early, concluded: concluded.promise } : concluded.promise;
 }
 
 /** Releases the lease of a work that has ended, and applies the verdict. */
 async function conclude<T>(
   request: LockRequest,
-  { demand, beforeRelease }: RunSettings,
+  { demand, report }: RunSettings,
   result: WorkResult<T>,
 ): Promise<Ending<T>> {
   const workEnd = 'error' in result ? 'threw' : 'returned';
@@ -80,14 +93,23 @@ async function conclude<T>(
     // So the lock is usually free when the caller sees the error, and a `close()` that follows keeps the lock-delay.
     await within(request.context.clock, OVERTIME_MS, request.removal());
   }
-  if (beforeRelease !== undefined) {
+  if (report !== undefined) {
     const failure = 'error' in result ? result : { error: request.signal.reason };
-    beforeRelease(verdict(workEnd, standing, demand).isDone ? undefined : failure);
+    request.report = report(verdict(workEnd, standing, demand).isDone ? undefined : failure);
   }
   const explained = 'error' in result ? request.context.refusedWrites.explained(result.error) : undefined;
   if (explained !== undefined) await explained;
   if (await request.releaseFindsLoss()) standing = 'lost';
-  const { gives } = verdict(workEnd, standing, demand);
+  return endingOf(request, standing, demand, result);
+}
+
+function endingOf<T>(
+  request: LockRequest,
+  standing: Standing,
+  demand: Demand,
+  result: WorkResult<T>,
+): Ending<T> {
+  const { gives } = verdict('error' in result ? 'threw' : 'returned', standing, demand);
   if ('error' in result && gives === 'loss') return { gives, error: request.cutOff };
   if ('error' in result) return { gives: gives === 'again' ? gives : 'error', error: result.error };
   if (gives === 'value') return { gives, value: result.value };
@@ -103,6 +125,7 @@ const REASONS: Partial<Record<Standing, string>> = {
 
 function lossOf(request: LockRequest, standing: Standing, { value }: { value: unknown }): LeaseLostError {
   const { name, token } = request.first;
-  const reason = REASONS[standing] ?? 'it ended during the work';
+  const what = REASONS[standing] ?? 'it ended during the work';
+  const reason = request.why === undefined ? what : `${what}. The cause: ${request.why.reason}`;
   return new LeaseLostError(name, token, reason, { cause: request.signal.reason, finished: true, value });
 }

@@ -1,68 +1,47 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { disableStorage, withResolvers } from '../runtime/builtins.ts';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { disableStorage } from '../runtime/builtins.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
+import type { HeldRequest, Hold, Holds } from './hold.ts';
 import { type Lease, requestOf } from './lease.ts';
 import { NEVER_MS } from './retries.ts';
 
-/** The work of one `withLock` call. Nested calls for the same lock can use the same lease, one after another. */
-export class Scope {
+/** A call that holds a lock around the present code. */
+export interface Surrounding {
+  readonly hold: Hold;
+  readonly lease: Lease;
   /** The number of permits of a semaphore, or `null` for a lock. */
   readonly permits: number | null;
-  readonly outer: Scope | undefined;
-  #lease: Lease | undefined;
-  /** Resolves when all nested calls have ended. `undefined` if there are none. */
-  #busy: Promise<void> | undefined;
-
-  constructor(lease: Lease, permits: number | null, outer: Scope | undefined) {
-    this.#lease = lease;
-    this.permits = permits;
-    // Skips ended scopes, or work that schedules its own next run would build an endless chain.
-    let running = outer;
-    while (running !== undefined && running.lease === undefined) running = running.outer;
-    this.outer = running;
-  }
-
-  /** `undefined` after the work has ended. Timers and sockets that the work made still refer to the scope, but not to the lease. */
-  get lease(): Lease | undefined {
-    return this.#lease;
-  }
-
-  /**
-   * Queues a nested call.
-   *
-   * @returns `before` resolves when all earlier nested calls have ended; `undefined` if there are none. Call `leave` when the
-   *   nested call has ended.
-   */
-  enter(): { readonly before: Promise<void> | undefined; readonly leave: () => void } {
-    const before = this.#busy;
-    const { promise: left, resolve: leave } = withResolvers<void>();
-    const busy = Promise.all([before, left]).then(() => {
-      if (this.#busy === busy) this.#busy = undefined;
-    });
-    this.#busy = busy;
-    return { before, leave };
-  }
-
-  /** Called when the work has ended. @returns resolves when the nested calls have ended; `undefined` if there are none */
-  end(): Promise<void> | undefined {
-    this.#lease = undefined;
-    return this.#busy;
-  }
 }
 
-/** A `withLock` call whose work is running. */
-export interface Surrounding {
-  readonly scope: Scope;
-  readonly lease: Lease;
+/**
+ * One link of the chain of calls that the present code is part of. Timers and sockets that the code made keep their frame, so it
+ * drops what has ended.
+ */
+interface Frame {
+  outer: Frame | undefined;
+  work: Surrounding | undefined;
+  mark: string | undefined;
+  /** Set for a frame that only leads to the frames of a caller, until that caller leaves. */
+  isLent?: boolean;
 }
 
 export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: unknown };
 
-/** Finds the `withLock` calls that the current code is part of. */
-export class Scopes {
+/** The async context of a caller, for code that runs on its behalf and may outlast it. */
+export interface CallerContext {
+  run<T>(code: () => T): T;
+  /** Whether the caller is part of a work that still runs. */
+  isInsideWork(): boolean;
+  /** From now on, that code is no longer inside the caller's locks (H1). */
+  leave(): void;
+}
+
+/** Finds the calls that the present code is part of. */
+export class Scopes implements Holds {
   readonly #clock: Clock;
-  readonly #current = new AsyncLocalStorage<Scope>();
-  #running = 0;
+  readonly #current = new AsyncLocalStorage<Frame>();
+  #works = 0;
+  #marks = 0;
   /** Work may only wait for the signal of its lease. That does not keep the process running, so this timer does. */
   #keepProcess: Timer | undefined;
   #isClosed = false;
@@ -71,56 +50,109 @@ export class Scopes {
     this.#clock = clock;
   }
 
+  /** Whether no work runs. One that was cut off does not count. */
+  get isIdle(): boolean {
+    return this.#works === 0;
+  }
+
   /**
-   * Runs `work` with this lease. Then waits for nested calls that `work` did not await. Once the lease is cut off, waits for
-   * neither, and gives the error of the cut.
+   * Runs the work of a hold. Then waits for nested calls that `work` did not await. Once the lease is cut off, waits for neither,
+   * and gives the error of the cut.
    */
-  run<T>(lease: Lease, permits: number | null, work: (lease: Lease) => T): Promise<WorkResult<T>> {
-    const request = requestOf(lease);
-    const { onCutOff: outer } = request;
-    this.#running += 1;
-    if (!this.#isClosed) this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, () => {});
+  run<T>(surrounding: Surrounding, work: (lease: Lease) => T): Promise<WorkResult<T>> {
+    const request = requestOf(surrounding.lease);
     return new Promise((resolve) => {
-      let isOver = false;
-      const end = (result: WorkResult<T>) => {
-        if (isOver) return;
-        isOver = true;
-        request.onCutOff = outer;
-        this.#running -= 1;
-        this.#tidyUp();
-        resolve(result);
-      };
-      const onCutOff = () => {
-        end({ error: request.cutOff });
-        outer?.();
-      };
+      const onCutOff = () => resolve({ error: request.cutOff });
       // V8 would allocate a function that is assigned in place as a long-lived object, and keep the whole call with it.
-      request.onCutOff = onCutOff;
-      if (request.cutOff !== undefined) end({ error: request.cutOff });
-      else void this.#runToEnd(new Scope(lease, permits, this.#current.getStore()), lease, work).then(end);
+      surrounding.hold.onCutOff = onCutOff;
+      if (request.cutOff !== undefined) onCutOff();
+      else void this.#runToEnd(surrounding, work).then(resolve);
     });
   }
 
-  async #runToEnd<T>(scope: Scope, lease: Lease, work: (lease: Lease) => T): Promise<WorkResult<T>> {
+  async #runToEnd<T>(surrounding: Surrounding, work: (lease: Lease) => T): Promise<WorkResult<T>> {
+    const { hold, lease } = surrounding;
+    const frame: Frame = { outer: this.#live(), work: surrounding, mark: undefined };
+    const inside = <R>(code: () => R) => this.#current.run(frame, code);
+    hold.inside = inside;
+    hold.beginWork();
     try {
-      return { value: await this.#current.run(scope, work, lease) };
+      return { value: await this.#current.run(frame, work, lease) };
     } catch (error) {
       return { error };
     } finally {
-      const nested = scope.end();
+      const nested = hold.endWork();
       if (nested !== undefined) await nested;
+      const forget = () => {
+        frame.work = undefined;
+      };
+      if (hold.isProlonged) hold.onOver = forget;
+      else forget();
     }
   }
 
-  /** Finds the innermost `withLock` call for any of these locks around the current code. Ignores calls that have ended. */
+  /** Finds the innermost call for any of these locks whose lease the present code may share. */
   find(locks: readonly { readonly name: string }[]): Surrounding | undefined {
-    for (let scope = this.#current.getStore(); scope !== undefined; scope = scope.outer) {
-      const { lease } = scope;
-      if (lease === undefined) continue;
-      const hasOne = requestOf(lease).grants.some(({ name }) => locks.some((lock) => lock.name === name));
-      if (hasOne && (lease.held || lease.state === 'lost')) return { scope, lease };
+    return this.#search(
+      (work) => holdsOneOf(work, locks) && (work.lease.held || work.lease.state === 'lost'),
+    );
+  }
+
+  /** Whether a call around the present code holds this lock until that code has ended. */
+  isHolding(lock: { readonly name: string }): boolean {
+    const found = this.#search((work) => work.hold.isRunning && holdsOneOf(work, [lock]) && work.lease.held);
+    return found !== undefined;
+  }
+
+  /** The innermost hold of this lease around the present code. */
+  current(request: HeldRequest): Hold | undefined {
+    return this.#search(({ lease }) => requestOf(lease) === request)?.hold;
+  }
+
+  /** @returns tells at any later time whether the present code is part of a work that still runs */
+  watchWork(): () => boolean {
+    const frame = this.#current.getStore();
+    return frame === undefined ? never : () => isInsideWork(frame);
+  }
+
+  /** Lends the context of the present code. */
+  lend(): CallerContext {
+    const frame: Frame = { outer: this.#live(), work: undefined, mark: undefined, isLent: true };
+    const resource = new AsyncResource('pawl');
+    return {
+      run: (code) => resource.runInAsyncScope(() => this.#current.run(frame, code)),
+      isInsideWork: () => isInsideWork(frame),
+      leave: () => {
+        frame.outer = undefined;
+        frame.isLent = false;
+      },
+    };
+  }
+
+  /** Runs code of the user that has no lease. Until it has ended, it counts as a work, and {@link isMarked} sees the mark. */
+  async mark<T>(mark: string, code: () => T): Promise<Awaited<T>> {
+    const frame: Frame = { outer: this.#live(), work: undefined, mark };
+    this.#marks += 1;
+    try {
+      return await this.#current.run(frame, code);
+    } finally {
+      frame.mark = undefined;
+      this.#marks -= 1;
+      this.#tidyUp();
     }
-    return undefined;
+  }
+
+  isMarked(mark: string): boolean {
+    let frame = this.#current.getStore();
+    while (frame !== undefined && frame.mark !== mark) frame = frame.outer;
+    return frame !== undefined;
+  }
+
+  /** A lease has begun or ceased to have a work or a promise that runs. */
+  countWorks(change: 1 | -1): void {
+    this.#works += change;
+    if (this.#works > 0 && !this.#isClosed) this.#keepProcess ??= this.#clock.setTimer(NEVER_MS, never);
+    else this.#tidyUp();
   }
 
   close(): void {
@@ -128,10 +160,40 @@ export class Scopes {
     this.#tidyUp();
   }
 
+  #search(fits: (work: Surrounding) => boolean): Surrounding | undefined {
+    for (let frame = this.#current.getStore(); frame !== undefined; frame = frame.outer)
+      if (frame.work?.hold.isShared === true && fits(frame.work)) return frame.work;
+    return undefined;
+  }
+
+  /** Skips frames that have ended, or work that schedules its own next run would build an endless chain. */
+  #live(): Frame | undefined {
+    let frame = this.#current.getStore();
+    while (frame !== undefined && frame.isLent !== true && !isRunning(frame)) frame = frame.outer;
+    return frame;
+  }
+
   #tidyUp(): void {
-    if (this.#running > 0 && !this.#isClosed) return;
+    if (this.#works > 0 && !this.#isClosed) return;
     this.#keepProcess?.cancel();
     this.#keepProcess = undefined;
-    if (this.#isClosed && this.#running === 0) disableStorage(this.#current);
+    if (this.#isClosed && this.#works + this.#marks === 0) disableStorage(this.#current);
   }
+}
+
+function holdsOneOf({ lease }: Surrounding, locks: readonly { readonly name: string }[]): boolean {
+  return requestOf(lease).grants.some(({ name }) => locks.some((lock) => lock.name === name));
+}
+
+function isInsideWork(from: Frame | undefined): boolean {
+  for (let frame = from; frame !== undefined; frame = frame.outer) if (isRunning(frame)) return true;
+  return false;
+}
+
+function isRunning({ mark, work }: Frame): boolean {
+  return mark !== undefined || work?.hold.isShared === true;
+}
+
+function never(): boolean {
+  return false;
 }

@@ -8,6 +8,7 @@ import type { Timer } from '../runtime/clock.ts';
 import { closeSession } from './close-session.ts';
 import type { ClientContext } from './context.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
+import { ENDED_BY_ENGINE, Stalls, takenAway, type Why } from './loss-cause.ts';
 import type { LockRequest, RequestSession } from './request.ts';
 import type { RequestEvent } from './request-state.ts';
 
@@ -43,6 +44,7 @@ export class ClientSession implements RequestSession {
   /** When the client sent the last successful renewal. The TTL counts from then. */
   #renewedAt: Moment;
   #triedAt: Moment;
+  readonly #stalls: Stalls;
   #usedAtMs: number;
   #underWay = 0;
   #remembered = 0;
@@ -63,6 +65,7 @@ export class ClientSession implements RequestSession {
     this.#onOver = onOver;
     this.#renewedAt = openedAt;
     this.#triedAt = openedAt;
+    this.#stalls = new Stalls(context.clock);
     this.#usedAtMs = openedAt.monotonicMs;
     this.#unlisten = context.service.listen(
       id,
@@ -77,11 +80,8 @@ export class ClientSession implements RequestSession {
     return Math.max(0, this.ttlMs - elapsedMs(this.#context.clock, this.#renewedAt));
   }
 
-  get heldLocks(): number {
-    return [...this.#requests.values()].reduce(
-      (sum, each) => sum + (each.isHeld ? each.grants.length : 0),
-      0,
-    );
+  get requests(): LockRequest[] {
+    return [...this.#requests.values()];
   }
 
   /** Why the session has ended. `undefined` if it has not. */
@@ -140,15 +140,27 @@ export class ClientSession implements RequestSession {
   checkDeadline(): void {
     if (this.#ended !== undefined || this.remainingMs > 0) return;
     this.#hasTimedOut = true;
-    this.end(`no renewal succeeded within its TTL of ${this.ttlMs} ms`, this.#lastFailure);
+    const { cause, reason } = this.#stalls.whyNotRenewed(this.#renewedAt);
+    const expired = `no renewal succeeded within its TTL of ${this.ttlMs} ms, because ${reason}`;
+    this.#end({ cause, reason: expired }, this.#lastFailure);
+  }
+
+  /** The store says that the session has ended. If its TTL is over, that explains it. */
+  endedByEngine(): void {
+    this.checkDeadline();
+    if (this.#ended === undefined) this.#end(ENDED_BY_ENGINE);
   }
 
   /** Ends the session: all its leases are lost, and its waiting requests fail. */
-  end(reason: string, cause?: unknown): void {
-    if (this.#ended !== undefined) return;
-    const error = new SessionEndedError(reason);
+  #end(why: Why, cause?: unknown): void {
+    const error = new SessionEndedError(why.reason);
     this.#stop(error);
-    this.#tellAll({ kind: 'sessionEnded', error, reason: `its session ended: ${reason}`, cause });
+    this.#tellAll({
+      kind: 'sessionEnded',
+      error,
+      why: { ...why, reason: `its session ended: ${why.reason}` },
+      cause,
+    });
   }
 
   /**
@@ -187,6 +199,7 @@ export class ClientSession implements RequestSession {
     const nextStopMs = sinceMs < ttlMs / 2 ? ttlMs / 2 - sinceMs : ttlMs - sinceMs;
     const delayMs = Math.max(0, Math.min(this.#renewalDueInMs(), nextStopMs, LONGEST_TICK_MS));
     this.#timer?.cancel();
+    this.#stalls.expectIn(delayMs);
     this.#timer = this.#context.clock.setTimer(Math.ceil(delayMs), () => this.#tick(), {
       keepProcess: false,
     });
@@ -209,8 +222,10 @@ export class ClientSession implements RequestSession {
     this.checkDeadline();
     if (this.#ended !== undefined) return;
     const sinceMs = elapsedMs(this.#context.clock, this.#renewedAt);
-    if (sinceMs >= this.ttlMs / 2)
-      this.#tellAll({ kind: 'renewalOverdue', sinceMs, ttlMs: this.ttlMs, cause: this.#lastFailure });
+    if (sinceMs >= this.ttlMs / 2) {
+      const why = this.#stalls.whyNotRenewed(this.#renewedAt);
+      this.#tellAll({ kind: 'renewalOverdue', sinceMs, ttlMs: this.ttlMs, why, cause: this.#lastFailure });
+    }
     const isDue = this.#renewalDueInMs() <= 0;
     const unusedMs = this.#context.clock.monotonicMs() - this.#usedAtMs;
     const isUnused = unusedMs >= LONGEST_UNUSED_MS && this.#remembered === 0;
@@ -232,7 +247,7 @@ export class ClientSession implements RequestSession {
       const { alive, requests } = await service.ask({ method: 'keepAlive', session: this.id });
       if (this.#ended !== undefined) return;
       if (!alive) {
-        this.end('the engine ended it');
+        this.endedByEngine();
         return;
       }
       if (sentAt.monotonicMs >= this.#renewedAt.monotonicMs) this.#renewedAt = sentAt;
@@ -240,6 +255,7 @@ export class ClientSession implements RequestSession {
       if (this.#ended !== undefined) return;
       this.#uncancelled.clear();
       this.#arm();
+      if (this.isFresh) this.#stalls.forget();
       this.#reconcile(granted, queued, requests);
       for (const request of this.#inPhase('granted'))
         request.dispatch({ kind: 'renewed', isFresh: this.isFresh });
@@ -268,7 +284,7 @@ export class ClientSession implements RequestSession {
     for (const request of granted) {
       const own = stored.get(request.id.request);
       const reason = whyMissing(request, own);
-      if (reason !== undefined) request.dispatch({ kind: 'grantMissing', reason });
+      if (reason !== undefined) request.dispatch({ kind: 'grantMissing', why: takenAway(reason) });
       else if (own?.finishRequested === true && request.isHeld) request.askToFinish();
     }
     for (const request of queued)
@@ -313,7 +329,7 @@ export class ClientSession implements RequestSession {
       return { kind: 'refused', error: tickErrorOf(request.names[0] ?? '', message) };
     if (message.kind === 'broken') {
       const error = new RequestFinishedError(message.request, 'broken');
-      return { kind: 'broken', error, reason: `it was broken (${message.reason})` };
+      return { kind: 'broken', error, why: { cause: 'broken', reason: `it was broken (${message.reason})` } };
     }
     // If the user has used this request id before, the message may be about the earlier request.
     if (!request.forget) return { kind: 'outOfSync' };

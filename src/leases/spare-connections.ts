@@ -11,7 +11,6 @@ export function withSpares(
   { runInPostgres, runInMysql }: ClientContext,
 ): Checks {
   const [first, ...others] = checks;
-  if (first.signal === undefined) return checks;
   const spares: Spares = {
     sql({ dialect, spare, source }) {
       if (dialect === 'mysql') return spare === undefined ? inStore(runInMysql) : [];

@@ -1,3 +1,4 @@
+import { CUT_OFF_REQUEST } from '../core/holders.ts';
 import { LONGEST_MS } from '../protocol/arguments.ts';
 import type { CallOf } from '../protocol/calls.ts';
 import { sleep } from '../runtime/clock.ts';
@@ -36,7 +37,7 @@ export async function surrender(lease: CutOffLease): Promise<void> {
     service.listen(parking, () => {})();
     // If this fails, the session expires by itself.
     delay.then(() => service.ask({ method: 'closeSession', session: parking })).catch(() => {});
-    const to = { session: parking, request: 'cut off' };
+    const to = { session: parking, request: CUT_OFF_REQUEST };
     const call = {
       method: 'transfer',
       session,

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../runtime/clock.ts';
 const GRACE_STEPS = 12;
 const STEP_MS = 50;
 /** How long an acquire waits for a session or for its first answer, in ms (L5). */
-export const ANSWER_LIMIT_MS = 10_000;
+export const FIRST_ANSWER_MS = 10_000;
 
 /** The time that one acquire has for all its steps. */
 export class WaitLimit {
@@ -33,7 +33,7 @@ export class WaitLimit {
   }
 
   /** Calls `giveUp` when an answer of the store is overdue. @param mostMs how long the answer may take if `waitMs` is longer */
-  forAnswer(giveUp: () => void, mostMs = ANSWER_LIMIT_MS): Timer {
+  forAnswer(giveUp: () => void, mostMs = FIRST_ANSWER_MS): Timer {
     const step = () => {
       if (this.#stepsLeft === 0) return giveUp();
       this.#stepsLeft -= 1;

@@ -6,47 +6,18 @@ import {
   InvalidArgumentError,
   ReentrantAcquireError,
 } from '../errors/index.ts';
-import { checkFlag } from '../protocol/arguments.ts';
 import type { Clock } from '../runtime/clock.ts';
+import type { Failure } from './held-stream.ts';
+import { Hold } from './hold.ts';
+import { overMaxHold } from './hold-limit.ts';
 import { JointLeaseSet } from './joint-lease-set.ts';
 import { type Lease, type LeaseSet, leaseOn, leaseSetOn, requestOf } from './lease.ts';
-import { ACQUIRE_OPTIONS, type AcquireSettings, type CheckedSettings } from './options.ts';
+import { type CheckedSettings, LOCK_OPTIONS, type LockSettings } from './options.ts';
 import type { LockRequest } from './request.ts';
 import { NEVER_MS, withinOrAborted } from './retries.ts';
 import { type RunSettings, runUnder } from './run-work.ts';
 import type { Scopes, Surrounding } from './scope.ts';
 import { verdict } from './verdict.ts';
-
-/** Options of `withLock` and `transaction`. */
-export interface LockSettings extends AcquireSettings {
-  /**
-   * Only matters if this call is inside the work of another `withLock` call for the same lock. If true, the inner call uses the
-   * lease of the outer call. If false, the inner call throws an error. Default: false.
-   */
-  readonly reentrant?: boolean | undefined;
-  /**
-   * Set this to true if the resource checks the token of all your writes, and the work reads its data in `lease.transaction`.
-   * Then the resource refuses late writes. So the work may go on after the lease was lost, and the loss is not an error.
-   */
-  readonly fenced?: boolean | undefined;
-}
-
-export const LOCK_OPTIONS: Readonly<Record<keyof LockSettings, 1>> = {
-  ...ACQUIRE_OPTIONS,
-  reentrant: 1,
-  fenced: 1,
-};
-
-/**
- * Reads the option `fenced`.
- *
- * @throws InvalidArgumentError
- */
-export function isFenced(settings: Pick<LockSettings, 'fenced'> | undefined): boolean {
-  const fenced = settings?.fenced ?? false;
-  checkFlag('fenced', fenced);
-  return fenced;
-}
 
 /** `ran` says whether the work ran. If not, another client held the lock. */
 export type TryResult<T> = { readonly ran: true; readonly value: T } | { readonly ran: false };
@@ -57,6 +28,8 @@ export interface LockCall extends RunSettings {
   readonly clock: Clock;
   readonly settings: CheckedSettings;
   readonly isReentrant: boolean;
+  /** The `maxHoldMs` that the call itself names. The client's default is not for the leases of surrounding calls. */
+  readonly nestedLimitMs: number | undefined;
   readonly acquire: (locks: readonly AskedLock[]) => Promise<LockRequest>;
 }
 
@@ -88,42 +61,23 @@ export async function withSeveral<T>(
     if (rest.length > 0) return withSeveral(call, rest, work, [...taken, own]);
     if (taken.length === 0) return work(own);
     // The leases of surrounding calls may have ended while this call waited for its other locks.
-    return beginNested(taken, call.settings.maxHoldMs, () => work(new JointLeaseSet(taken, own)));
+    for (const each of taken) beginNested(each, call.scopes.current(requestOf(each)), call.nestedLimitMs);
+    return work(new JointLeaseSet(taken, own));
   };
   if (surrounding === undefined) return runUnder(call.scopes, await call.acquire(locks), call, goOn);
-  const settings = rest.length === 0 ? call.settings : { ...call.settings, maxHoldMs: undefined };
-  return runWithin({ ...call, settings }, surrounding, some, goOn);
+  return runWithin(rest.length === 0 ? call : { ...call, nestedLimitMs: undefined }, surrounding, some, goOn);
 }
 
 /**
- * Runs a nested work under leases of surrounding calls. Work that hangs would run beside the next nested call, so its limit ends
- * these leases as a whole.
+ * Called before a nested work runs under the lease of a surrounding call. Work that hangs would run beside the next nested call, so
+ * its limit ends the lease as a whole.
  *
- * @throws an error if a lease is lost, released or not renewed in time
+ * @throws an error if the lease is lost, released or not renewed in time
  */
-async function beginNested<T>(
-  leases: readonly (Lease | LeaseSet)[],
-  maxHoldMs: number | undefined,
-  work: () => T,
-): Promise<Awaited<T>> {
-  for (const lease of leases) {
-    lease.assertHeld();
-    lease.signal.throwIfAborted();
-  }
-  if (maxHoldMs === undefined) return await work();
-  const limits = leases
-    .map(requestOf)
-    .map((request) => ({ request, wasStreaming: request.isStreaming, limit: request.limitHold(maxHoldMs) }));
-  try {
-    return await work();
-  } finally {
-    for (const { request, wasStreaming, limit } of limits) {
-      // Reading `cutOff` notices a limit whose timer is late.
-      if (request.cutOff !== undefined) continue;
-      if (request.isStreaming && !wasStreaming) request.streams.onceClosed(() => limit.cancel());
-      else limit.cancel();
-    }
-  }
+function beginNested(lease: Lease | LeaseSet, hold: Hold | undefined, maxHoldMs: number | undefined): void {
+  lease.assertHeld();
+  lease.signal.throwIfAborted();
+  if (maxHoldMs !== undefined) hold?.limit(maxHoldMs, overMaxHold(maxHoldMs));
 }
 
 /** Turns a lock that is held into `{ ran: false }`. The same errors from inside the work are about other locks, and pass. */
@@ -157,32 +111,39 @@ export function checkWork<W>(work: W | undefined): asserts work is W {
  *   HeldError or AcquireTimeoutError if the wait ends early; an error if the lease is lost, released or not renewed in time
  */
 async function runWithin<T>(
-  { scopes, permits, demand, settings, clock }: LockCall,
-  { scope, lease }: Surrounding,
+  { scopes, permits, demand, settings, nestedLimitMs, clock }: LockCall,
+  outer: Surrounding,
   locks: readonly AskedLock[],
   work: LeaseWork<T>,
 ): Promise<Awaited<T>> {
-  const { signal, maxHoldMs } = settings;
+  const { signal } = settings;
+  const { lease } = outer;
   const request = requestOf(lease);
   const first = locks[0]?.name ?? lease.name;
   if (signal?.aborted === true) throw new AcquireAbortedError(first, signal.reason);
   for (const { name, mode } of locks) {
-    if (permits !== scope.permits || (mode === 'exclusive' && leaseOn(lease, name).mode === 'shared'))
+    if (permits !== outer.permits || (mode === 'exclusive' && leaseOn(lease, name).mode === 'shared'))
       throw new ReentrantAcquireError(name, 'to share that lease, use the same mode and permits');
   }
-  const { before, leave } = scope.enter();
+  const hold = new Hold(request, outer.hold);
+  const before = hold.enter();
+  let failure: Failure;
   try {
     if (before !== undefined)
       await waitForTurn(Promise.race([before, request.ended]), first, settings, clock);
-    const result = await beginNested([lease], maxHoldMs, () => scopes.run(lease, permits, work));
+    beginNested(lease, hold, nestedLimitMs);
+    const result = await scopes.run({ hold, lease, permits }, work);
     // Only the outer call reports that the client was closed.
     const standing = request.standing === 'closed' ? 'held' : request.standing;
     if (verdict('error' in result ? 'threw' : 'returned', standing, demand).gives === 'loss')
       lease.assertHeld();
     if ('error' in result) throw result.error;
     return result.value;
+  } catch (error) {
+    failure = { error };
+    throw error;
   } finally {
-    leave();
+    hold.leave(failure);
   }
 }
 

@@ -1,12 +1,15 @@
 import { type ConnectOptions, connect, type Where } from '../client/connect.ts';
 import { Pawl } from '../client/pawl.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
+import { limitOf } from '../leases/options.ts';
 import { injectIntoConstructor } from './metadata.ts';
 
 /** The arguments of `connect`. */
 export interface PawlModuleOptions extends ConnectOptions {
   /** Where the locks are stored. Default: `PAWL_SERVER` or `PAWL_DB`. */
   readonly where?: Where | undefined;
+  /** Drains the client for up to this long at the shutdown, in ms, as `close({ drainMs })` does. Default: no drain. */
+  readonly drainMs?: number | undefined;
 }
 
 /** Makes the options from other providers, such as a `ConfigService` or a connection pool. */
@@ -32,6 +35,7 @@ export interface PawlDynamicModule<Import = never> {
 }
 
 const OPTIONS = Symbol('the options of PawlModule');
+const DRAIN_MS = new WeakMap<Pawl, number>();
 
 /** A global Nest module. It provides a client under the class `Pawl`, and closes it when the application shuts down. */
 export class PawlModule {
@@ -59,15 +63,24 @@ export class PawlModule {
     return { module: PawlModule, global: true, imports, providers, exports: [Pawl] };
   }
 
+  /** Nest calls this while other modules still have their connections, which the running works need. */
+  async beforeApplicationShutdown(): Promise<void> {
+    const drainMs = DRAIN_MS.get(this.#pawl);
+    if (drainMs !== undefined) await this.#pawl.close({ drainMs });
+  }
+
   /** Nest calls this after the schedulers have stopped. */
   onApplicationShutdown(): Promise<void> {
     return this.#pawl.close();
   }
 }
 
-function connectWith(options: PawlModuleOptions): Promise<Pawl> {
+async function connectWith(options: PawlModuleOptions): Promise<Pawl> {
   if (typeof options !== 'object' || options === null || Array.isArray(options))
     throw new InvalidArgumentError('options', 'an object, such as { where: "postgres://…" }', typeof options);
-  const { where, ...rest } = options;
-  return connect(where, rest);
+  const { where, drainMs, ...rest } = options;
+  limitOf('drainMs', drainMs, 0);
+  const pawl = await connect(where, rest);
+  if (drainMs !== undefined) DRAIN_MS.set(pawl, drainMs);
+  return pawl;
 }

@@ -1,5 +1,5 @@
 import type { RequestId } from '../core/commands.ts';
-import { withoutExpired } from '../core/holders.ts';
+import { isLockDelay, withoutExpired } from '../core/holders.ts';
 import { jobState } from '../core/jobs.ts';
 import { lastBreakKey } from '../core/legacy/records.ts';
 import {
@@ -119,9 +119,10 @@ export async function requestsOfSession(
  * @param version the holder's token, if the grant is so new that `holder.token` is `undefined`
  */
 export function holderState(holder: Holder, version: Version): HolderState {
-  const { token = version, slot, mode, owner, sinceMs, lost } = holder;
-  const state = { token, slot, mode, owner, sinceMs, ttlMs: ttlOf(holder.session), lockDelay: lost };
-  return holder.finishRequested === true && !lost ? { ...state, finishRequested: true } : state;
+  const { token = version, slot, mode, owner, sinceMs } = holder;
+  const lockDelay = isLockDelay(holder);
+  const state = { token, slot, mode, owner, sinceMs, ttlMs: ttlOf(holder.session), lockDelay };
+  return holder.finishRequested === true && !lockDelay ? { ...state, finishRequested: true } : state;
 }
 
 async function stateOf(engine: Engine, names: readonly string[], nowMs: number): Promise<LockState[]> {

@@ -1,4 +1,4 @@
-import { withoutExpired } from '../core/holders.ts';
+import { isLockDelay, withoutExpired } from '../core/holders.ts';
 import type { Engine } from '../engines/engine.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { endedOf } from './inspection.ts';
@@ -32,7 +32,7 @@ export async function readTotals(engine: Engine, clock: Clock): Promise<StoreTot
       records.flatMap(([, { holders }]) => holders),
     );
     for (const [name, record] of records) {
-      const holders = withoutExpired(name, record.holders, ended).filter(({ lost }) => !lost);
+      const holders = withoutExpired(name, record.holders, ended).filter((holder) => !isLockDelay(holder));
       if (holders.length > 0) held += 1;
       for (const { sinceMs } of holders) heldSinceMs = Math.min(heldSinceMs, sinceMs);
       waiting += record.waiting;

@@ -1,13 +1,34 @@
 import { dropOldest } from '../collections/caches.ts';
 
 const MOST_REMEMBERED = 1000;
-const given = new Set<string>();
+
+/** Passes each warning on once. */
+export class Warnings {
+  readonly #given = new Set<string>();
+  readonly #tell: (code: string, message: string) => void;
+
+  constructor(tell: (code: string, message: string) => void) {
+    this.#tell = tell;
+  }
+
+  give(code: string, message: string): void {
+    const key = `${code} ${message}`;
+    if (this.#given.has(key)) return;
+    this.#given.add(key);
+    dropOldest(this.#given, MOST_REMEMBERED);
+    this.#tell(code, message);
+  }
+}
+
+const listeners = new Set([new Warnings((code, message) => process.emitWarning(message, { code }))]);
 
 /** Emits a warning of the process, unless the same one was emitted before. `code` starts with `PAWL_`. */
 export function warnOnce(code: string, message: string): void {
-  const key = `${code} ${message}`;
-  if (given.has(key)) return;
-  given.add(key);
-  dropOldest(given, MOST_REMEMBERED);
-  process.emitWarning(message, { code });
+  for (const each of listeners) each.give(code, message);
+}
+
+/** Fences and engines know no client, so the log of each client gets their warnings too. @returns stops that */
+export function copyWarnings(to: Warnings): () => void {
+  listeners.add(to);
+  return () => void listeners.delete(to);
 }

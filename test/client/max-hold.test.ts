@@ -147,7 +147,7 @@ describe('maxHoldMs', () => {
     expect(await freeAfter(world, a)).toBe(1100);
   });
 
-  it.each([0, -1, 1.5, '1s', null, Number.POSITIVE_INFINITY])('refuses %s', async (maxHoldMs) => {
+  it.each([0, -1, 1.5, '1s', null, Number.NaN])('refuses %s', async (maxHoldMs) => {
     const { pawl } = new World().process();
     await expect(pawl.acquire('x', { maxHoldMs })).rejects.toMatchObject({ parameter: 'maxHoldMs' });
   });

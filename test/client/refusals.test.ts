@@ -36,13 +36,13 @@ describe('what acquire refuses', () => {
     const world = new World();
     const engine = { minTtlMs: 100 };
     const { pawl } = world.process();
-    const { checkSettings } = await import('../../src/leases/options.ts');
-    expect(() => checkSettings({ ttlMs: 99 }, { ...pawl.guarantees, ...engine })).toThrow(
+    const { checkForStore, checkSettings } = await import('../../src/leases/options.ts');
+    expect(() => checkForStore(checkSettings({ ttlMs: 99 }), { ...pawl.guarantees, ...engine })).toThrow(
       expect.objectContaining({ code: 'PAWL_TTL_TOO_SHORT', minTtlMs: 100 }),
     );
-    expect(() => checkSettings({ ttlMs: 100, lockDelayMs: 50 }, { ...pawl.guarantees, ...engine })).toThrow(
-      code('PAWL_TTL_TOO_SHORT'),
-    );
+    expect(() =>
+      checkForStore(checkSettings({ ttlMs: 100, lockDelayMs: 50 }), { ...pawl.guarantees, ...engine }),
+    ).toThrow(code('PAWL_TTL_TOO_SHORT'));
   });
 
   it('names are kept byte by byte', async () => {

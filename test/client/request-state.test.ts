@@ -4,13 +4,14 @@ import { NEW, transition } from '../../src/leases/request-state.ts';
 
 const grants = Object.freeze([{ name: 'x', mode: 'exclusive', slot: 0, token: 1n }]);
 const error = new HeldError('x');
+const why = { cause: 'broken', reason: 'gone' };
 
 const EVENTS = {
   start: { kind: 'start' },
   giveUp: { kind: 'giveUp', error },
   release: { kind: 'release' },
   export: { kind: 'export', toSession: 's' },
-  cutOff: { kind: 'cutOff', error },
+  cutOff: { kind: 'cutOff', error, why },
   granted: { kind: 'granted', grants, isFresh: true },
   grantedLate: { kind: 'granted', grants, isFresh: false },
   queued: { kind: 'queued', ahead: 0 },
@@ -26,10 +27,10 @@ const EVENTS = {
   outOfSync: { kind: 'outOfSync' },
   renewed: { kind: 'renewed', isFresh: true },
   renewedLate: { kind: 'renewed', isFresh: false },
-  renewalOverdue: { kind: 'renewalOverdue', sinceMs: 600, ttlMs: 1000, cause: undefined },
-  grantMissing: { kind: 'grantMissing', reason: 'gone' },
-  broken: { kind: 'broken', error, reason: 'broken' },
-  sessionEnded: { kind: 'sessionEnded', error: new SessionEndedError('over'), reason: 'over' },
+  renewalOverdue: { kind: 'renewalOverdue', sinceMs: 600, ttlMs: 1000, cause: undefined, why },
+  grantMissing: { kind: 'grantMissing', why },
+  broken: { kind: 'broken', error, why },
+  sessionEnded: { kind: 'sessionEnded', error: new SessionEndedError('over'), why },
   sessionClosed: { kind: 'sessionClosed', error: new ClosedError('The client') },
 };
 

@@ -135,7 +135,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     defect: 'a request to finish reaches a later holder',
     file: 'node/finish-requests.ts',
-    from: 'own !== (token ?? own) || ',
+    from: 'own !== (token ?? own) ||',
     to: '',
   },
   {

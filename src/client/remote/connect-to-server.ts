@@ -1,11 +1,7 @@
 import { EngineUnavailableError, InvalidArgumentError, isPawlError } from '../../errors/index.ts';
-import { checkOptions } from '../../errors/unknown-option.ts';
 import { urlsIn, wrongAddress } from '../../input/address.ts';
 import { isWorkerd } from '../../runtime/builtins.ts';
 import { type Clock, systemClock, within } from '../../runtime/clock.ts';
-import type { PawlMeter } from '../metering.ts';
-import { Pawl } from '../pawl.ts';
-import type { PawlTracer } from '../tracing.ts';
 import { RemoteService } from './remote-service.ts';
 import { SocketDialer, type TlsSettings } from './socket-dialer.ts';
 import { WorkerDialer } from './worker-dialer.ts';
@@ -20,12 +16,6 @@ export interface ServerOptions {
   readonly tls?: TlsSettings;
 }
 
-export interface ConnectToServerOptions extends ServerOptions {
-  readonly tracer?: PawlTracer;
-  readonly meter?: PawlMeter;
-  readonly clock?: Clock;
-}
-
 /**
  * Connects to a Pawl server. If the connection is lost, the client connects to the next server of the list. The client keeps its
  * leases if this takes less than the rest of the TTL.
@@ -34,25 +24,9 @@ export interface ConnectToServerOptions extends ServerOptions {
  * @throws EngineUnavailableError if no server answers within 5 s; UnauthenticatedError, ForbiddenError,
  *   ProtocolVersionError, InvalidArgumentError
  */
-export async function connectToServer(
-  urls: readonly string[],
-  options: ConnectToServerOptions,
-): Promise<Pawl> {
-  checkOptions(options, { token: 1, tls: 1, tracer: 1, meter: 1, clock: 1 });
-  const { clock = systemClock, tracer, meter } = options;
-  const service = await serviceAt(urls, options);
-  try {
-    return new Pawl(service, { clock, tracer, meter });
-  } catch (error) {
-    await service.close();
-    throw error;
-  }
-}
-
-/** Like {@link connectToServer}, for a caller that sends calls itself. */
 export async function serviceAt(
   urls: readonly string[],
-  options: ConnectToServerOptions,
+  options: ServerOptions & { readonly clock?: Clock },
 ): Promise<RemoteService> {
   const list = urls.flatMap(socketUrls);
   if (list.length === 0) throw new InvalidArgumentError('where', EXPECTED, urls);

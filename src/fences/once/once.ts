@@ -1,15 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { has } from '../../adapters/adapter.ts';
 import { EngineUnavailableError, isPawlError } from '../../errors/index.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { checkResource } from '../bearer.ts';
 import { FenceUsageError, OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../errors.ts';
 import { messageOf } from '../message-of.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { fromStored, isPartial, LOST, toStored } from './result.ts';
-import type { BeginOptions, OnceState, OnceStore } from './store.ts';
+import type { OnceState, OnceStore } from './store.ts';
+import { UnusedRuns } from './unused-runs.ts';
 
 export const DEFAULT_RUN_MS = 60_000;
+
+let unusedRuns: UnusedRuns | undefined;
 
 /** Options of `once`. */
 export interface OnceOptions {
@@ -57,7 +61,19 @@ export interface OnceRun {
  *   FenceUsageError if an argument is invalid; errors of the effect. After an error of the effect, the next call behaves as after a crash, unless
  *   `didNothing` returned true.
  */
-export async function once<T>(
+export function once<T>(
+  store: OnceStore,
+  key: string,
+  effect: (run: OnceRun) => T | Promise<T>,
+  options: OnceOptions,
+): Promise<T> {
+  unusedRuns ??= new UnusedRuns(systemClock);
+  return runOnce(unusedRuns, store, key, effect, options);
+}
+
+/** Like {@link once}, for a caller with a clock and an end of its own. */
+export async function runOnce<T>(
+  unused: UnusedRuns,
   store: OnceStore,
   key: string,
   effect: (run: OnceRun) => T | Promise<T>,
@@ -69,9 +85,15 @@ export async function once<T>(
   if (typeof effect !== 'function')
     throw new FenceUsageError(key, 'The effect must be a function, such as () => send(mail).');
   const run = randomUUID();
-  const found = await begin(store, key, run, { runMs, takeOver: onCrash === 'repeat' }).catch((error) => {
+  const takeOver = onCrash === 'repeat';
+  let found: OnceState;
+  try {
+    found = await store.begin(key, run, { runMs, takeOver });
+  } catch (error) {
+    // If only the answer was lost, the record would refuse an effect that never started. After a take-over, it must stay.
+    if (!takeOver && !(error instanceof FenceUsageError)) void unused.forget(store, key, run, true);
     throw isPawlError(error) ? error : notStarted(key, error);
-  });
+  }
   switch (found?.state) {
     case 'done':
       return recordedResult(key, found.value);
@@ -93,7 +115,7 @@ export async function once<T>(
     const isSafe = !found.repeat && saysSo(didNothing, error);
     // Ignore an error of the store here, because the caller needs the effect's error. The record then still says that the effect
     // started.
-    await attempt(() => (isSafe ? store.forget(key, run) : store.giveUp(key, run)));
+    await (isSafe ? unused.forget(store, key, run, false) : attempt(() => store.giveUp(key, run)));
     throw error;
   }
   const { text, problem } = toStored(value);
@@ -108,17 +130,6 @@ export async function once<T>(
   if (text === LOST) throw new OnceUnrecordedError(key, value, `it has no JSON (${problem}). ${RETURN_JSON}`);
   warnOfPartial();
   return value;
-}
-
-async function begin(store: OnceStore, key: string, run: string, options: BeginOptions): Promise<OnceState> {
-  const begun = store.begin(key, run, options);
-  try {
-    return await begun;
-  } catch (error) {
-    // If only the answer was lost, the record would refuse an effect that never started. After a take-over, it must stay.
-    if (!options.takeOver) void attempt(() => store.forget(key, run));
-    throw error;
-  }
 }
 
 /** The driver's own error would look like one of the effect, which may have happened. */

@@ -1,42 +1,28 @@
+import { randomInt } from 'node:crypto';
 import type { Owner } from '../../core/records.ts';
 import {
   AcquireAbortedError,
   AcquireTimeoutError,
+  ClosedError,
   InvalidArgumentError,
   isPawlError,
-  type PawlError,
 } from '../../errors/index.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { AcquireSettings } from '../../leases/options.ts';
-import type { Ending } from '../../leases/run-work.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import { type AcquireSettings, askedLock, type CheckedSettings, NO_LIMITS } from '../../leases/options.ts';
 import { loggable } from '../../objects/as-json.ts';
 import type { LockState } from '../../protocol/service.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { warnOnce } from '../../runtime/warnings.ts';
+import { pause } from '../../runtime/clock.ts';
 import type { Token } from '../../tokens/token.ts';
+
+/** The shortest pause between two attempts to become leader, in ms. The longest pause is twice as long. */
+const CAMPAIGN_PAUSE_MS = 500;
 
 /**
  * Options of `elect`. If `signal` aborts while the client waits, the wait ends. If `signal` aborts while the client leads, the
  * signal of its lease aborts too. `waitMs` limits each wait for the lead, and must be above 0.
  */
 export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId' | 'preemptAfterMs'>;
-
-export interface Term<T> {
-  readonly lease: Lease;
-  /** Aborts the signal of the lease, so that the leader stops its work. This does not release the lease. */
-  readonly stop: (reason: PawlError) => void;
-  /** Runs the leader's work, then releases the lease. */
-  readonly lead: () => Promise<Ending<T>>;
-}
-
-export interface Campaign<T> {
-  readonly clock: Clock;
-  acquire(settings: AcquireSettings): Promise<Term<T>>;
-  /** Reports a failure after which the client tries again to become leader. */
-  failed(error: unknown): void;
-  /** Waits before the next attempt to become leader. The wait ends early if `signal` aborts. */
-  pause(signal: AbortSignal | undefined): Promise<void>;
-}
 
 /** The current leader of an election. */
 export interface Leader {
@@ -49,46 +35,67 @@ export interface Leader {
  * Waits until this client is the leader, then runs the leader's work. If the lease is lost or not renewed in time, the client
  * tries to become leader again.
  */
-export async function elect<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Awaited<T>> {
-  const { signal } = settings;
-  const { preemptAfterMs }: AcquireSettings = settings;
+export async function elect<T>(
+  locks: Locks,
+  name: string,
+  settings: ElectSettings,
+  lead: (lease: Lease) => T,
+): Promise<Awaited<T>> {
+  const checked = checkElection(locks, settings);
+  const stop = new AbortController();
+  const { signal } = stop;
+  const onAbort = () => stop.abort(checked.signal?.reason);
+  if (checked.signal?.aborted) onAbort();
+  checked.signal?.addEventListener('abort', onAbort);
+  const offDrain = locks.onDrain(() => stop.abort(new ClosedError('This Pawl client')));
+  const aborted = () => new AcquireAbortedError(name, signal.reason);
+  let leader: HeldLock | undefined;
+  signal.addEventListener('abort', () => leader?.stop(aborted()));
+  let concluded: Promise<unknown> | undefined;
+  try {
+    for (;;) {
+      leader = undefined;
+      leader = await standForElection(locks, name, { ...checked, signal });
+      // The signal may have aborted while the client waited to become leader.
+      if (signal.aborted) {
+        await leader.lease.release().catch(leaveToBackground);
+        throw aborted();
+      }
+      const ending = await leader.run({ demand: 'term' }, lead);
+      concluded = ending.concluded;
+      if (ending.gives === 'value') return ending.value;
+      if (ending.gives !== 'again') throw ending.error;
+      if ('error' in ending) locks.announcer.emit('campaignFailed', { name, error: ending.error });
+      if (signal.aborted) throw aborted();
+    }
+  } finally {
+    const forget = () => {
+      checked.signal?.removeEventListener('abort', onAbort);
+      offDrain();
+    };
+    // A term that outlasts the call can still be stopped.
+    if (concluded === undefined) forget();
+    else void concluded.then(forget);
+  }
+}
+
+/** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError, ClosedError */
+function checkElection(locks: Locks, settings: AcquireSettings): CheckedSettings {
+  locks.check(settings);
+  const { preemptAfterMs, waitMs, maxHoldMs = NO_LIMITS.maxHoldMs } = settings;
   if (preemptAfterMs !== undefined)
     throw new InvalidArgumentError(
       'preemptAfterMs',
       'left out, or the candidates would depose each other for ever',
       preemptAfterMs,
     );
-  warnOfIgnored(settings);
-  for (;;) {
-    const { lease, stop, lead } = await standForElection(campaign, settings);
-    const onAbort = () => stop(abortOf(lease, signal));
-    signal?.addEventListener('abort', onAbort, { once: true });
-    try {
-      // The signal may have aborted while the client waited to become leader.
-      if (isAborted(signal)) {
-        await lease.release().catch(leaveToBackground);
-        throw abortOf(lease, signal);
-      }
-      const ending = await lead();
-      if (ending.gives === 'value') return ending.value;
-      if (ending.gives !== 'again') throw ending.error;
-      if ('error' in ending) campaign.failed(ending.error);
-    } finally {
-      signal?.removeEventListener('abort', onAbort);
-    }
-    if (isAborted(signal)) throw abortOf(lease, signal);
-  }
+  warnOfIgnored(locks, settings);
+  // With a shared lock, there could be several leaders.
+  const alone = { mode: 'exclusive', requestId: undefined } as const;
+  return locks.check({ ...settings, ...alone, waitMs: waitMs || NO_LIMITS.waitMs, maxHoldMs });
 }
 
-function isAborted(signal: AbortSignal | undefined): boolean {
-  return signal?.aborted === true;
-}
-
-function abortOf({ name }: Lease, signal: AbortSignal | undefined): AcquireAbortedError {
-  return new AcquireAbortedError(name, signal?.reason);
-}
-
-function warnOfIgnored({ mode = 'exclusive', requestId, waitMs }: AcquireSettings): void {
+function warnOfIgnored({ log }: Locks, { mode = 'exclusive', requestId, waitMs }: AcquireSettings): void {
   const ignored = {
     mode: mode !== 'exclusive',
     requestId: requestId !== undefined,
@@ -96,23 +103,24 @@ function warnOfIgnored({ mode = 'exclusive', requestId, waitMs }: AcquireSetting
   };
   for (const [option, isSet] of Object.entries(ignored))
     if (isSet)
-      warnOnce('PAWL_IGNORED_OPTION', `elect ignores ${option}, and waits to be the only leader. Remove it.`);
+      log.warn('PAWL_IGNORED_OPTION', `elect ignores ${option}, and waits to be the only leader. Remove it.`);
 }
 
-async function standForElection<T>(campaign: Campaign<T>, settings: ElectSettings): Promise<Term<T>> {
-  // With a shared lock, there could be several leaders.
-  const alone = { ...settings, mode: 'exclusive', requestId: undefined } as const;
-  let waitMs = settings.waitMs || undefined;
-  const untilMs = campaign.clock.monotonicMs() + (waitMs ?? Number.POSITIVE_INFINITY);
+async function standForElection(locks: Locks, name: string, settings: CheckedSettings): Promise<HeldLock> {
+  const { clock, announcer } = locks;
+  const lock = askedLock(name, null, settings);
+  let { waitMs } = settings;
+  const untilMs = clock.monotonicMs() + (waitMs ?? Number.POSITIVE_INFINITY);
   for (;;) {
     try {
-      return await campaign.acquire({ ...alone, waitMs });
+      return await locks.acquire(lock, { ...settings, waitMs });
     } catch (error) {
-      const isOver = error instanceof AcquireTimeoutError || campaign.clock.monotonicMs() >= untilMs;
+      const isOver = error instanceof AcquireTimeoutError || clock.monotonicMs() >= untilMs;
       if (isOver || !isPassing(error)) throw error;
-      campaign.failed(error);
-      await campaign.pause(settings.signal);
-      waitMs &&= Math.max(1, Math.ceil(untilMs - campaign.clock.monotonicMs()));
+      announcer.emit('campaignFailed', { name, error });
+      // A random pause, so that not all clients try again at the same time after an outage.
+      await pause(clock, randomInt(CAMPAIGN_PAUSE_MS, 2 * CAMPAIGN_PAUSE_MS), settings.signal);
+      waitMs &&= Math.max(1, Math.ceil(untilMs - clock.monotonicMs()));
     }
   }
 }

@@ -3,8 +3,9 @@ import { has } from '../../adapters/adapter.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../../fences/errors.ts';
-import { DEFAULT_RUN_MS, type OnceOptions, once } from '../../fences/once/once.ts';
+import { DEFAULT_RUN_MS, type OnceOptions, runOnce } from '../../fences/once/once.ts';
 import type { OnceStore } from '../../fences/once/store.ts';
+import type { UnusedRuns } from '../../fences/once/unused-runs.ts';
 import { checkWhole } from '../../protocol/arguments.ts';
 
 /**
@@ -25,12 +26,12 @@ export function checkSingleUse(singleUse: SingleUse): void {
   if (typeof singleUse !== 'object')
     throw new InvalidArgumentError('singleUse', '{ store, input }', withoutSecret(singleUse));
   checkOptions(singleUse, { store: 1, input: 1, runMs: 1, keepMs: 1, didNothing: 1 });
-  const { store, input, runMs = 1, keepMs = 1, didNothing = input } = singleUse;
+  const { store, input, runMs = 1, keepMs = 1, didNothing } = singleUse;
   if (!has(store, 'begin', 'finish'))
     throw new InvalidArgumentError('store', 'a store of once, such as postgresOnceStore(pool)', store);
   if (typeof input !== 'function')
     throw new InvalidArgumentError('input', 'a function', withoutSecret(input));
-  if (typeof didNothing !== 'function')
+  if (didNothing !== undefined && typeof didNothing !== 'function')
     throw new InvalidArgumentError('didNothing', 'a function', didNothing);
   checkWhole('runMs', runMs, 1);
   checkWhole('keepMs', keepMs, 1);
@@ -40,17 +41,19 @@ function withoutSecret(input: unknown): unknown {
   return input ? '(hidden)' : input;
 }
 
-/** Spends the input of one flight, unless somebody has spent it before. */
+/** Spends the input of one caller, unless somebody has spent it before. */
 export class Spending {
   readonly #name: string;
   readonly #singleUse: SingleUse;
   readonly #options: OnceOptions;
+  readonly #unusedRuns: UnusedRuns;
   /** The key of an input whose attempt has finished. */
   #spent: string | undefined;
 
-  constructor(name: string, singleUse: SingleUse, waitMs = 0) {
-    const { runMs = Math.max(DEFAULT_RUN_MS, waitMs), keepMs, didNothing } = singleUse;
+  constructor(name: string, singleUse: SingleUse, waitMs: number | undefined, unusedRuns: UnusedRuns) {
+    const { runMs = Math.max(DEFAULT_RUN_MS, waitMs ?? 0), keepMs, didNothing } = singleUse;
     this.#name = name;
+    this.#unusedRuns = unusedRuns;
     this.#singleUse = singleUse;
     this.#options = { onCrash: 'refuse', runMs, keepMs, didNothing };
   }
@@ -79,7 +82,7 @@ export class Spending {
       made = { value: await compute(input) };
     };
     try {
-      await once(this.#singleUse.store, key, effect, this.#options);
+      await runOnce(this.#unusedRuns, this.#singleUse.store, key, effect, this.#options);
       this.#spent = key;
     } catch (error) {
       // The record says that the input is spent, even if its end is missing.

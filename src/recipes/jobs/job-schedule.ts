@@ -2,6 +2,7 @@ import type { JobState } from '../../core/jobs.ts';
 import type { Tick } from '../../core/records.ts';
 import { tickText, unitOf } from '../../core/ticks.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
+import type { ClientLog } from '../../leases/log.ts';
 import { checkDuration, LONGEST_INTERVAL_MS } from '../../protocol/arguments.ts';
 import { tickOf } from '../../protocol/ticks.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
@@ -45,8 +46,8 @@ const SHORT_GAP = 0.8;
 const JITTER_MS = 5000;
 
 /** Warns that the replicas of a job with `everyMs` call at different times. @param sign what shows it */
-export function warnOfUnalignedCalls(job: string, sign: string): void {
-  warnOnce(
+export function warnOfUnalignedCalls(job: string, sign: string, warn = warnOnce): void {
+  warn(
     'PAWL_TICKS_NOT_ALIGNED',
     `The job ${JSON.stringify(job)} ${sign}. setInterval and @Interval count from each replica's start, so the job can run twice in everyMs. Call it from cron or @Cron, or pass as its tick the present time, rounded down to a multiple of the interval.`,
   );
@@ -56,6 +57,11 @@ export function warnOfUnalignedCalls(job: string, sign: string): void {
 export class TickWarnings {
   readonly #warned = new Set<string>();
   readonly #gaps = new Map<string, { runs: number; short: number }>();
+  readonly #warn: typeof warnOnce;
+
+  constructor(log: ClientLog) {
+    this.#warn = (code, message) => log.warn(code, message);
+  }
 
   /** Call this when a run with `everyMs` begins. @param look reads the job, which still shows the run before */
   checkGap(job: string, atMs: number, everyMs: number, look: () => Promise<JobState | undefined>): void {
@@ -69,7 +75,7 @@ export class TickWarnings {
       if (gapMs < everyMs / 2 || gapMs >= everyMs * SHORT_GAP) return;
       gaps.short += 1;
       if (gaps.short > 1 || everyMs - gapMs > JITTER_MS)
-        warnOfUnalignedCalls(job, `runs more often than its everyMs of ${everyMs} ms`);
+        warnOfUnalignedCalls(job, `runs more often than its everyMs of ${everyMs} ms`, this.#warn);
     };
     // The client may have no right to read, and the job must run all the same.
     look().then(compare, () => {});
@@ -79,9 +85,9 @@ export class TickWarnings {
     const isReading = unitOf(atMs) === 'ms' && atMs % ROUND_MS !== 0 && Math.abs(nowMs - atMs) < JUST_NOW_MS;
     if (!isReading || this.#warned.has(job)) return;
     this.#warned.add(job);
-    process.emitWarning(
+    this.#warn(
+      'PAWL_TICK_IS_NOW',
       `The tick ${tickText(atMs)} of the job ${JSON.stringify(job)} looks like the present time. That differs between replicas, so several may run the job. Pass the scheduled time, or { everyMs }.`,
-      { code: 'PAWL_TICK_IS_NOW' },
     );
   }
 }

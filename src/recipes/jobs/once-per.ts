@@ -1,25 +1,13 @@
-import { cutError, type JobState } from '../../core/jobs.ts';
-import type { Tick } from '../../core/records.ts';
-import {
-  AcquireTimeoutError,
-  HeldError,
-  InvalidArgumentError,
-  SessionEndedError,
-  TickDoneError,
-} from '../../errors/index.ts';
+import type { RunReport } from '../../core/commands.ts';
+import { cutError } from '../../core/jobs.ts';
+import { AcquireTimeoutError, HeldError, InvalidArgumentError, TickDoneError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { AcquireSettings } from '../../leases/options.ts';
-import type { LockRequest } from '../../leases/request.ts';
-import { type RunSettings, runUnder } from '../../leases/run-work.ts';
-import type { Scopes } from '../../leases/scope.ts';
-import { isFenced, type LockSettings } from '../../leases/with-lock.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import { askedLock, isFenced, type LockSettings, NO_LIMITS } from '../../leases/options.ts';
 import { checkFlag } from '../../protocol/arguments.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import { askForTick } from './ask-for-tick.ts';
 import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from './job-schedule.ts';
-
-/** How many times a call can ask for the lock. The call asks again if the client's session ended during the wait. */
-const MOST_ASKS = 5;
 
 /** Options of `oncePer`, which runs a scheduled job. */
 export interface JobSettings
@@ -30,7 +18,10 @@ export interface JobSettings
    * each run starts at most once, and is lost if its replica dies.
    */
   readonly takeOver?: boolean | undefined;
-  /** How long to wait while another replica runs the job, in ms. Default: 0, or no limit with `takeOver`. */
+  /**
+   * How long to wait while another replica runs the job, in ms. A call that may wait also keeps trying through an outage of the
+   * store, for up to a minute. Default: 0, or no limit with `takeOver`.
+   */
   readonly waitMs?: number | undefined;
   /** The job shows as overdue if no run succeeds for this long, in ms. Default: never. */
   readonly overdueAfterMs?: number | undefined;
@@ -71,30 +62,32 @@ export interface Job<T> {
   readonly work: (lease: Lease) => T;
 }
 
-export interface JobContext {
-  readonly clock: Clock;
-  readonly acquire: (settings: AcquireSettings, tick: Tick) => Promise<LockRequest>;
-  readonly look: () => Promise<JobState | undefined>;
-  readonly scopes: Scopes;
-  readonly warnings: TickWarnings;
-}
-
 /** Runs a scheduled job on one of several replicas. See `Pawl.oncePer`, also for the errors. */
-export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<TickResult<Awaited<T>>> {
+export async function oncePer<T>(
+  locks: Locks,
+  warnings: TickWarnings,
+  job: Job<T>,
+): Promise<TickResult<Awaited<T>>> {
   const { name, settings, work } = job;
   if (typeof work !== 'function') throw new InvalidArgumentError('work', 'a function', work);
   checkOptions(settings, JOB_OPTIONS);
-  const { takeOver = false, recordError = true, overdueAfterMs } = settings;
+  const { takeOver = false, recordError = true, overdueAfterMs, fenced, ...ofLock } = settings;
   checkFlag('takeOver', takeOver);
   checkFlag('recordError', recordError);
   if (overdueAfterMs !== undefined) checkInterval('overdueAfterMs', overdueAfterMs);
-  const nowMs = context.clock.wallMs();
+  const nowMs = locks.clock.wallMs();
   const { atMs, everyMs } = timeOfTick(job.tick, nowMs);
-  if (everyMs === undefined) context.warnings.check(name, atMs, nowMs);
-  const demand = isFenced(settings) ? 'fenced' : takeOver ? 'whole' : 'alone';
-  let request: LockRequest;
+  if (everyMs === undefined) warnings.check(name, atMs, nowMs);
+  const demand = isFenced({ fenced }) ? 'fenced' : takeOver ? 'whole' : 'alone';
+  const { waitMs = takeOver ? NO_LIMITS.waitMs : 0 } = ofLock;
+  const checked = locks.check({ ...ofLock, waitMs });
+  let held: HeldLock;
   try {
-    request = await ask(context, job, { atMs, everyMs, takeOver, overdueAfterMs });
+    held = await askForTick(
+      locks,
+      askedLock(name, null, checked, { atMs, everyMs, takeOver, overdueAfterMs }),
+      checked,
+    );
   } catch (error) {
     if (error instanceof TickDoneError) {
       const { laterTickMs } = error;
@@ -111,15 +104,15 @@ export async function oncePer<T>(context: JobContext, job: Job<T>): Promise<Tick
       );
     throw error;
   }
-  if (everyMs !== undefined) context.warnings.checkGap(name, atMs, everyMs, context.look);
-  const beforeRelease: RunSettings['beforeRelease'] = (failure) => {
-    request.report =
-      failure === undefined
-        ? { result: { outcome: 'succeeded' }, doneTickMs: takeOver ? atMs : undefined }
-        : { result: { outcome: 'failed', error: recordError ? textOf(failure.error) : undefined } };
-  };
-  const value = await runUnder(context.scopes, request, { permits: null, demand, beforeRelease }, work);
-  return { ran: true, value };
+  if (everyMs !== undefined)
+    warnings.checkGap(name, atMs, everyMs, async () => (await locks.inspect(name)).job);
+  const report = (failure: { readonly error: unknown } | undefined): RunReport =>
+    failure === undefined
+      ? { result: { outcome: 'succeeded' }, doneTickMs: takeOver ? atMs : undefined }
+      : { result: { outcome: 'failed', error: recordError ? textOf(failure.error) : undefined } };
+  const ending = await held.run({ demand, report }, work);
+  if (ending.gives !== 'value') throw ending.error;
+  return { ran: true, value: ending.value };
 }
 
 function textOf(error: unknown): string | undefined {
@@ -128,35 +121,5 @@ function textOf(error: unknown): string | undefined {
   } catch {
     // Not every value can become a string, and the caller must still get what its work threw.
     return undefined;
-  }
-}
-
-/**
- * Acquires the lock for the job. If the process pauses for too long, its session ends, and it loses its place in the queue. Then
- * this function asks again.
- */
-async function ask(
-  { clock, acquire }: JobContext,
-  { settings }: Job<unknown>,
-  tick: Tick,
-): Promise<LockRequest> {
-  const {
-    takeOver,
-    fenced,
-    overdueAfterMs,
-    recordError,
-    waitMs = takeOver === true ? undefined : 0,
-    ...rest
-  } = settings;
-  const fromMs = clock.monotonicMs();
-  let leftMs = waitMs;
-  for (let asks = 1; ; asks += 1) {
-    try {
-      return await acquire({ ...rest, waitMs: leftMs }, tick);
-    } catch (error) {
-      if (!(error instanceof SessionEndedError) || asks === MOST_ASKS) throw error;
-      // A wait that is used up must not become 0, which means one attempt however long it takes.
-      if (waitMs) leftMs = Math.max(1, Math.ceil(waitMs - (clock.monotonicMs() - fromMs)));
-    }
   }
 }

@@ -1,10 +1,10 @@
 import { randomInt } from 'node:crypto';
 import { isPawlError, LeaseLostError } from '../../errors/index.ts';
+import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { LockRequest } from '../../leases/request.ts';
+import type { HeldLock } from '../../leases/locks.ts';
 import { OVERTIME_MS } from '../../leases/retries.ts';
-import type { Ending } from '../../leases/run-work.ts';
-import { isError, withResolvers } from '../../runtime/builtins.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, pause, within } from '../../runtime/clock.ts';
 
 /** The first pause before a shard's work starts again, in ms. It doubles, and a random part of up to a quarter is added. */
@@ -12,33 +12,36 @@ const FIRST_REST_MS = 1000;
 /** The longest such pause, in ms. After a work that has run for this long, the pauses begin anew. */
 const LONGEST_REST_MS = 60_000;
 
-export interface RunContext {
+export interface ShardSettings {
   readonly clock: Clock;
   readonly finishMs: number;
   /** Asks for the lock of a shard, without waiting. */
-  acquire(shard: string): Promise<LockRequest>;
-  /** Runs `work` under the lease, and releases it. */
-  run(request: LockRequest, work: (lease: Lease) => Promise<void>): Promise<Ending<Promise<void>>>;
+  acquire(shard: string): Promise<HeldLock>;
   work(lease: Lease, shard: string): unknown;
   report(error: unknown, shard: string): void;
 }
 
 interface Run {
-  readonly stop: AbortController;
-  /** Set while the work runs. */
-  request: LockRequest | undefined;
+  isGivenUp: boolean;
+  isWorking: boolean;
+  held: HeldLock | undefined;
 }
 
-/** The shards of one replica: it takes them, runs their work again after a failure, and gives them up. */
+/**
+ * The shards of one replica: it takes them, runs their work again after a failure, and gives them up. Its share is the locks that it
+ * holds, also while a work rests. Two replicas that both counted one free shard would leave another without an owner (R1).
+ */
 export class ShardRuns {
-  readonly #context: RunContext;
-  /** What counts as this replica's share, the oldest first. A shard that rests between two runs counts, although its lock is free. */
+  readonly #settings: ShardSettings;
+  /** What counts as this replica's share, the oldest first. */
   readonly #kept = new Map<string, Run>();
   /** These, and the shards that were given up but are still finishing. */
   readonly #busy = new Map<string, Promise<void>>();
+  /** Shards whose lock the store refuses, for example for lack of a right. */
+  readonly #refusals = new Map<string, { readonly untilMs: number; readonly restMs: number }>();
 
-  constructor(context: RunContext) {
-    this.#context = context;
+  constructor(settings: ShardSettings) {
+    this.#settings = settings;
   }
 
   get size(): number {
@@ -46,12 +49,15 @@ export class ShardRuns {
   }
 
   isBusy(shard: string): boolean {
-    return this.#busy.has(shard);
+    const refusal = this.#refusals.get(shard);
+    return (
+      this.#busy.has(shard) || (refusal !== undefined && this.#settings.clock.monotonicMs() < refusal.untilMs)
+    );
   }
 
   /** Tries to get a shard. Resolves when that has an answer. @throws an error of the store that concerns all shards */
   take(shard: string): Promise<void> {
-    const run: Run = { stop: new AbortController(), request: undefined };
+    const run: Run = { isGivenUp: false, isWorking: false, held: undefined };
     const answered = withResolvers<void>();
     this.#kept.set(shard, run);
     const ended = this.#keep(shard, run, answered.resolve)
@@ -68,12 +74,13 @@ export class ShardRuns {
   /** Gives up the shards that rest, and then those that this replica has had for the shortest time. */
   shed(count: number): void {
     const newest = [...this.#kept].reverse();
-    newest.sort(([, a], [, b]) => Number(a.request !== undefined) - Number(b.request !== undefined));
+    newest.sort(([, a], [, b]) => Number(a.isWorking) - Number(b.isWorking));
     for (const [shard, run] of newest.slice(0, count)) this.#giveUp(shard, run);
   }
 
   keepOnly(shards: ReadonlySet<string>): void {
     for (const [shard, run] of this.#kept) if (!shards.has(shard)) this.#giveUp(shard, run);
+    for (const shard of this.#refusals.keys()) if (!shards.has(shard)) this.#refusals.delete(shard);
   }
 
   /** Gives up all shards. Resolves when each work has ended or was cut off. */
@@ -82,86 +89,78 @@ export class ShardRuns {
     await Promise.all(this.#busy.values());
   }
 
-  #giveUp(shard: string, { stop, request }: Run): void {
+  #giveUp(shard: string, run: Run): void {
     this.#kept.delete(shard);
-    stop.abort(GIVEN_UP);
-    request?.askToFinish();
+    run.isGivenUp = true;
+    run.held?.askToFinish();
   }
 
   async #keep(shard: string, run: Run, onAnswer: () => void): Promise<void> {
-    const { clock } = this.#context;
-    const { signal } = run.stop;
-    for (let restMs = FIRST_REST_MS; !signal.aborted; restMs = Math.min(2 * restMs, LONGEST_REST_MS)) {
-      const request = await this.#acquire(shard);
+    const { clock } = this.#settings;
+    for (let restMs = 0; !run.isGivenUp; ) {
+      const held = await this.#acquire(shard);
+      if (held === undefined) return;
       onAnswer();
-      if (request === 'held') return;
-      if (request !== 'refused') {
-        const startMs = clock.monotonicMs();
-        await this.#work(shard, run, request);
-        if (request.standing === 'lost' || request.standing === 'closed') return;
-        if (clock.monotonicMs() - startMs >= LONGEST_REST_MS) restMs = FIRST_REST_MS;
-      }
-      await pause(clock, restMs + randomInt(Math.ceil(restMs / 4)), signal);
+      const startMs = clock.monotonicMs() + restMs;
+      await this.#run(shard, run, held, restMs);
+      if (held.standing === 'lost' || held.standing === 'closed') return;
+      // A work that was asked to finish has not failed.
+      const hasRunWell =
+        held.lease.finishRequested.aborted || clock.monotonicMs() - startMs >= LONGEST_REST_MS;
+      restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs);
     }
   }
 
-  async #acquire(shard: string): Promise<LockRequest | 'held' | 'refused'> {
+  /** @returns `undefined` if the lock is not to be had */
+  async #acquire(shard: string): Promise<HeldLock | undefined> {
+    const { clock, acquire, report } = this.#settings;
     try {
-      return await this.#context.acquire(shard);
+      const held = await acquire(shard);
+      this.#refusals.delete(shard);
+      return held;
     } catch (error) {
-      if (isPawlError(error) && error.code === 'PAWL_HELD') return 'held';
+      if (isPawlError(error) && error.code === 'PAWL_HELD') return undefined;
       if (isPawlError(error) && (error.retryable || error.code === 'PAWL_CLOSED')) throw error;
-      this.#context.report(error, shard);
-      return 'refused';
+      const restMs = longerRest(this.#refusals.get(shard)?.restMs ?? 0);
+      this.#refusals.set(shard, { untilMs: clock.monotonicMs() + restMs, restMs });
+      report(error, shard);
+      return undefined;
     }
   }
 
-  async #work(shard: string, run: Run, request: LockRequest): Promise<void> {
-    const { clock, finishMs, work, report } = this.#context;
-    const asked = withResolvers<undefined>();
-    let isWorking = false;
-    const running = this.#context.run(request, async (lease) => {
-      if (run.stop.signal.aborted || lease.signal.aborted || lease.finishRequested.aborted) return;
-      // A transaction can be rolled back at the limit only if the lease had limits when it began.
-      request.limitHold(finishMs).cancel();
-      const onAsked = () => {
-        if (request.isHeld) request.limitHold(finishMs);
-        asked.resolve(undefined);
-      };
-      lease.finishRequested.addEventListener('abort', onAsked);
-      // So the work needs to watch only one signal.
-      lease.signal.addEventListener('abort', () => request.askToFinish());
-      run.request = request;
-      isWorking = true;
-      try {
-        await work(lease, shard);
-      } catch (error) {
-        if (!isAbort(error, lease)) report(error, shard);
-      } finally {
-        isWorking = false;
-        lease.finishRequested.removeEventListener('abort', onAsked);
-      }
-    });
+  /** Rests, runs the work, and releases the lock. */
+  async #run(shard: string, run: Run, held: HeldLock, restMs: number): Promise<void> {
+    const { clock, finishMs, work, report } = this.#settings;
+    const { name, token, signal, finishRequested } = held.lease;
+    const reason = `its work has not ended within finishMs (${finishMs} ms). End it when lease.finishRequested aborts`;
+    const asked = withResolvers<unknown>();
+    run.held = held;
+    held.limitFinish(finishMs, reason);
+    finishRequested.addEventListener('abort', asked.resolve);
+    // So the work needs to watch only one signal.
+    signal.addEventListener('abort', () => held.askToFinish());
+    if (run.isGivenUp || signal.aborted) held.askToFinish();
+    if (restMs > 0) await pause(clock, restMs + randomInt(Math.ceil(restMs / 4)), finishRequested);
+    const running = held
+      .run({ demand: 'alone' }, async (lease) => {
+        if (finishRequested.aborted) return;
+        run.isWorking = true;
+        try {
+          await work(lease, shard);
+        } catch (error) {
+          if (!isAbort(error, lease)) report(error, shard);
+        }
+        if (run.held === held) run.isWorking = false;
+      })
+      .then(({ concluded }) => concluded);
     await Promise.race([running, asked.promise]);
     // A lease that is lost cannot be cut off, but its work may hang all the same.
     await within(clock, finishMs + OVERTIME_MS, running);
-    run.request = undefined;
-    if (!isWorking) return;
-    const { name, token } = request.first;
-    const reason = `its work has not ended within finishMs (${finishMs} ms). End it when lease.finishRequested aborts`;
-    report(new LeaseLostError(name, token, reason), shard);
+    if (run.isWorking || held.standing === 'cutOff') report(new LeaseLostError(name, token, reason), shard);
+    Object.assign(run, { held: undefined, isWorking: false });
   }
 }
 
-/** The default reason of a signal would be an error with a stack, for each shard. */
-const GIVEN_UP = 'given up';
-
-/** Whether a work has only passed on that it was told to stop. */
-function isAbort(error: unknown, { finishRequested, signal }: Lease): boolean {
-  if (!finishRequested.aborted) return false;
-  return (
-    error === finishRequested.reason ||
-    error === signal.reason ||
-    (isError(error) && error.name === 'AbortError')
-  );
+function longerRest(restMs: number): number {
+  return Math.min(Math.max(2 * restMs, FIRST_REST_MS), LONGEST_REST_MS);
 }

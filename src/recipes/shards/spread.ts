@@ -11,16 +11,16 @@ import {
 } from '../../core/groups.ts';
 import { ClosedError, InvalidArgumentError, isPawlError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { Lease } from '../../leases/lease.ts';
-import type { AcquireSettings, CheckedSettings } from '../../leases/options.ts';
-import type { LockRequest } from '../../leases/request.ts';
+import { messageOf } from '../../fences/message-of.ts';
+import type { Lease } from '../../leases/lease.ts';
+import type { Locks } from '../../leases/locks.ts';
+import { type AcquireSettings, askedLock, NO_LIMITS } from '../../leases/options.ts';
 import { NEVER_MS } from '../../leases/retries.ts';
 import { checkDuration, checkName } from '../../protocol/arguments.ts';
-import type { LockState } from '../../protocol/service.ts';
-import { type Clock, pause, within } from '../../runtime/clock.ts';
-import { warnOnce } from '../../runtime/warnings.ts';
-import { readShardList, type ShardList } from './shard-list.ts';
-import { type RunContext, ShardRuns } from './shard-runs.ts';
+import { pause, within } from '../../runtime/clock.ts';
+import { followList } from './list-follower.ts';
+import type { ShardList } from './shard-list.ts';
+import { ShardRuns } from './shard-runs.ts';
 
 /** How often a replica reads the list of replicas, in ms. In a settled group, it reads nothing else. */
 const LOOK_EVERY_MS = 200;
@@ -51,18 +51,8 @@ export interface SpreadSettings extends Pick<AcquireSettings, 'ttlMs' | 'owner' 
    * two steps of a deployment. A shard without an owner never waits. Default: 0.
    */
   readonly rebalanceDelayMs?: number | undefined;
-  /** Gets each error of a work, with its shard, and those of `shards` and the store. Pawl tries again. Default: a warning of the process. */
+  /** Gets each error of a work, with its shard, and those of `shards` and the store. Pawl tries again. Default: the client's `log`, or a warning of the process. */
   readonly onError?: ((error: unknown, shard: string | undefined) => void) | undefined;
-}
-
-/** What `spread` needs of its client. */
-export interface SpreadContext extends Pick<RunContext, 'run'> {
-  readonly clock: Clock;
-  isClosed(): boolean;
-  check(settings: AcquireSettings): CheckedSettings;
-  acquire(name: string, settings: CheckedSettings): Promise<LockRequest>;
-  inspect(name: string): Promise<LockState>;
-  list(prefix: string): AsyncIterable<LockState>;
 }
 
 /**
@@ -70,7 +60,7 @@ export interface SpreadContext extends Pick<RunContext, 'run'> {
  * It never takes a shard from another: the owner gives it up.
  */
 export class GroupReplica {
-  readonly #context: SpreadContext;
+  readonly #locks: Locks;
   readonly #group: string;
   readonly #settings: SpreadSettings;
   readonly #id = randomUUID().slice(0, 13);
@@ -86,65 +76,65 @@ export class GroupReplica {
   #search = { dueMs: 0, pauseMs: 0 };
 
   /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError */
-  constructor(context: SpreadContext, group: string, settings: SpreadSettings, work: ShardWork) {
+  constructor(locks: Locks, group: string, settings: SpreadSettings, work: ShardWork) {
     checkSpread(group, settings, work);
     const { ttlMs, owner, lockDelayMs, signal, finishMs = 10_000 } = settings;
-    context.check({ owner, signal });
+    locks.check({ owner, signal });
     const labels = { ...owner, [REPLICA_LABEL]: this.#id };
-    const ofShards = context.check({ ttlMs, lockDelayMs, owner: labels, waitMs: 0 });
-    this.#context = context;
+    const ofShards = locks.check({ ...NO_LIMITS, ttlMs, lockDelayMs, owner: labels, waitMs: 0 });
+    this.#locks = locks;
     this.#group = group;
     this.#settings = settings;
     this.#runs = new ShardRuns({
-      clock: context.clock,
+      clock: locks.clock,
       finishMs,
       work,
-      run: context.run,
-      acquire: (shard) => context.acquire(shardPrefix(group) + shard, ofShards),
+      acquire: (shard) => locks.acquire(askedLock(shardPrefix(group) + shard, null, ofShards), ofShards),
       report: (error, shard) => this.#report(error, shard),
     });
   }
 
-  /** Takes part until the signal aborts or the client is closed. */
+  /** Takes part until the signal aborts, or the client is drained or closed. */
   async run(): Promise<void> {
-    const { clock, isClosed } = this.#context;
-    if (isClosed()) throw new ClosedError('This Pawl client');
+    const locks = this.#locks;
+    const { signal } = this.#settings;
+    if (locks.isClosed) throw new ClosedError('This Pawl client');
+    const stop = () => this.#over.abort();
+    const offDrain = locks.onDrain(stop);
+    if (signal?.aborted) stop();
+    signal?.addEventListener('abort', stop);
     try {
       // After an abort, nobody waits for a store or a list that does not answer.
       const loops = () => Promise.race([this.#followList(), this.#followGroup()]);
-      if (this.#settings.signal?.aborted !== true)
-        await within(clock, NEVER_MS, loops(), this.#settings.signal);
+      if (!this.#over.signal.aborted) await within(locks.clock, NEVER_MS, loops(), this.#over.signal);
     } finally {
-      this.#over.abort();
+      stop();
+      offDrain();
+      signal?.removeEventListener('abort', stop);
       // The others look for the shards while this replica finishes its work.
       await Promise.all([leave(this.#membership?.lease), this.#runs.end()]);
     }
   }
 
-  async #followList(): Promise<void> {
+  #followList(): Promise<void> {
     const { shards, listEveryMs = 1000 } = this.#settings;
-    const over = this.#over.signal;
-    while (!over.aborted) {
-      let hasAnswer = false;
-      try {
-        const given = typeof shards === 'function' ? await shards() : shards;
-        hasAnswer = true;
-        const list = readShardList(this.#group, given, this.#list);
-        if (list !== this.#list) this.#runs.keepOnly(list.names);
+    return followList({
+      clock: this.#locks.clock,
+      group: this.#group,
+      shards,
+      listEveryMs,
+      signal: this.#over.signal,
+      onList: (list) => {
         this.#list = list;
-      } catch (error) {
-        // A wrong list at the start is a mistake in the program. Later, the last good list stays.
-        if (hasAnswer && this.#list === undefined) throw error;
-        this.#report(error, undefined);
-      }
-      // An iterator can be read only once.
-      await pause(this.#context.clock, isIterator(shards) ? NEVER_MS : listEveryMs, over);
-    }
+        this.#runs.keepOnly(list.names);
+      },
+      report: (error) => this.#report(error, undefined),
+    });
   }
 
   async #followGroup(): Promise<void> {
     const over = this.#over.signal;
-    for (let hasWorked = false; !over.aborted && !this.#context.isClosed(); ) {
+    for (let hasWorked = false; !over.aborted && !this.#locks.isClosed; ) {
       let pauseMs = LOOK_EVERY_MS;
       try {
         if (this.#list !== undefined) {
@@ -153,13 +143,13 @@ export class GroupReplica {
           hasWorked = true;
         }
       } catch (error) {
-        if (over.aborted || this.#context.isClosed()) return;
+        if (over.aborted || this.#locks.isClosed) return;
         // A member that can take no shard, for example for lack of a right, would keep its share from the others.
         if (!isPawlError(error) || (!error.retryable && !hasWorked)) throw error;
         this.#report(error, undefined);
         pauseMs = PATIENT_MS;
       }
-      await pause(this.#context.clock, pauseMs, over);
+      await pause(this.#locks.clock, pauseMs, over);
     }
   }
 
@@ -169,8 +159,11 @@ export class GroupReplica {
     if (old?.list === list) return;
     const { ttlMs, owner } = this.#settings;
     const labels = { ...owner, ...replicaLabels(this.#id, list, old?.rank) };
-    const settings = this.#context.check({ ttlMs, owner: labels, mode: 'shared', waitMs: 0 });
-    const lease = new Lease(await this.#context.acquire(replicasLock(this.#group), settings));
+    const settings = this.#locks.check({ ...NO_LIMITS, ttlMs, owner: labels, mode: 'shared', waitMs: 0 });
+    const { lease } = await this.#locks.acquire(
+      askedLock(replicasLock(this.#group), null, settings),
+      settings,
+    );
     this.#membership = { lease, rank: old?.rank ?? lease.slot, list };
     this.#search = { dueMs: 0, pauseMs: 0 };
     await leave(old?.lease);
@@ -178,8 +171,8 @@ export class GroupReplica {
   }
 
   async #balance(): Promise<void> {
-    const { clock, inspect } = this.#context;
-    const replicas = replicasOf((await inspect(replicasLock(this.#group))).holders);
+    const { clock } = this.#locks;
+    const replicas = replicasOf((await this.#locks.inspect(replicasLock(this.#group))).holders);
     const place = replicas.findIndex(({ id }) => id === this.#id);
     const list = this.#list;
     if (place < 0 || list === undefined || this.#over.signal.aborted) return;
@@ -229,7 +222,7 @@ export class GroupReplica {
   async #takeFree(list: ShardList, share: number, start: number): Promise<void> {
     const prefix = shardPrefix(this.#group);
     const unowned = new Set(list.names);
-    for await (const { name, holders } of this.#context.list(prefix))
+    for await (const { name, holders } of this.#locks.list(prefix))
       if (holders.length > 0) unowned.delete(name.slice(prefix.length));
     const free = [...unowned].filter((shard) => !this.#runs.isBusy(shard));
     const candidates = [...free.splice(Math.floor(free.length * start)), ...free];
@@ -244,11 +237,13 @@ export class GroupReplica {
   }
 
   #report(error: unknown, shard: string | undefined): void {
-    const warn = (cause: unknown) =>
-      warnOnce(
-        'PAWL_SPREAD_FAILED',
-        `spread of "${this.#group}" tries again after an error. Pass onError to see each one. ${cause}`,
-      );
+    const { log } = this.#locks;
+    const what = `spread of "${this.#group}" tries again after an error.`;
+    const lock = shard === undefined ? replicasLock(this.#group) : shardPrefix(this.#group) + shard;
+    const warn = (cause: unknown) => {
+      if (log.isWanted) log.failure('shardFailed', lock, what, cause);
+      else log.warn('PAWL_SPREAD_FAILED', `${what} Pass onError to see each one. ${messageOf(cause)}`);
+    };
     const { onError = warn } = this.#settings;
     // The handler may throw or reject, and must not end the other shards.
     (async () => onError(error, shard))().catch(warn);
@@ -258,10 +253,6 @@ export class GroupReplica {
 /** If the store does not answer, the release goes on in the background. */
 async function leave(membership: Lease | undefined): Promise<void> {
   if (membership?.held === true) await membership.release().catch(() => {});
-}
-
-function isIterator(shards: unknown): boolean {
-  return typeof (shards as Partial<Iterator<string>>).next === 'function';
 }
 
 function checkSpread(group: string, settings: SpreadSettings, work: unknown): void {

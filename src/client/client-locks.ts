@@ -1,0 +1,189 @@
+import type { AskedLock } from '../core/commands.ts';
+import type { EngineGuarantees } from '../engines/engine.ts';
+import { ClosedError, ReentrantAcquireError } from '../errors/index.ts';
+import { Announcer } from '../leases/events.ts';
+import { LeaseKeeper } from '../leases/lease-keeper.ts';
+import { HeldLock, type Locks } from '../leases/locks.ts';
+import { ClientLog, type ClientLogEntry } from '../leases/log.ts';
+import {
+  ACQUIRE_OPTIONS,
+  type AcquireSettings,
+  type CheckedSettings,
+  checkDefaults,
+  checkForStore,
+  checkSettings,
+  type Defaults,
+} from '../leases/options.ts';
+import { RefusedWrites } from '../leases/refused-writes.ts';
+import type { LockRequest } from '../leases/request.ts';
+import { answerOf } from '../leases/retries.ts';
+import { Scopes } from '../leases/scope.ts';
+import { loggable } from '../objects/as-json.ts';
+import type { LockService, LockState } from '../protocol/service.ts';
+import { checkTracer } from '../protocol/tracer.ts';
+import { type Clock, systemClock } from '../runtime/clock.ts';
+import { type Connection, LazyService } from './lazy-service.ts';
+import { listLocks } from './listing.ts';
+import { withLog } from './logging.ts';
+import { Metering, type PawlMeter } from './metering.ts';
+import { type PawlTracer, Tracing } from './tracing.ts';
+
+/** The options that every client has, whatever it connects to. */
+export interface PawlOptions {
+  /** Default: the clock of the system. For tests, pass a simulated clock, and give the engine the same one. */
+  readonly clock?: Clock;
+  readonly tracer?: PawlTracer | undefined;
+  readonly meter?: PawlMeter | undefined;
+  /** Gets what an operator must know: lost leases with their cause, outages and warnings. An ordinary lock gets no entry. */
+  readonly log?: ((entry: ClientLogEntry) => void) | undefined;
+  /** `ttlMs`, `waitMs`, `maxHoldMs` and `owner` for each call that leaves them out. */
+  readonly defaults?: Defaults | undefined;
+}
+
+export const PAWL_OPTIONS: Readonly<Record<keyof PawlOptions, 1>> = {
+  clock: 1,
+  tracer: 1,
+  meter: 1,
+  log: 1,
+  defaults: 1,
+};
+
+/** What helps a nested call that has no option `reentrant`. */
+export const NO_SHARING = 'use the lease that the surrounding work got, or a reentrant withLock';
+
+/** Puts the parts of the floor of leases together, for the calls of `Pawl` and for the recipes. */
+export class ClientLocks implements Locks {
+  readonly service: LockService;
+  readonly clock: Clock;
+  readonly log: ClientLog;
+  readonly announcer = new Announcer();
+  readonly scopes: Scopes;
+  readonly keeper: LeaseKeeper;
+  readonly metering: Metering | undefined;
+  isDraining = false;
+  isClosed = false;
+  readonly #defaults: Defaults;
+  readonly #lazy: LazyService | undefined;
+  readonly #tracing: Tracing | undefined;
+  readonly #refusedWrites: RefusedWrites;
+  readonly #drainListeners = new Set<() => void>();
+
+  /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError */
+  constructor(connection: Connection, options: PawlOptions) {
+    const { service: given } = connection;
+    const { clock = systemClock, tracer, meter } = options;
+    const { announcer } = this;
+    const lazy = given instanceof LazyService ? given : undefined;
+    checkTracer(tracer);
+    this.#lazy = lazy;
+    this.service = given;
+    this.#defaults = checkDefaults(options.defaults);
+    if (this.#defaults.ttlMs !== undefined) this.check({});
+    this.metering =
+      meter === undefined ? undefined : new Metering(meter, clock, announcer, () => this.keeper.heldLocks);
+    const log = new ClientLog(clock, options.log);
+    const service = log.isWanted ? withLog(given, announcer, log) : given;
+    this.service = service;
+    this.clock = clock;
+    this.log = log;
+    this.scopes = new Scopes(clock);
+    this.#tracing = tracer === undefined ? undefined : new Tracing(tracer, service);
+    this.#refusedWrites = new RefusedWrites({ service, clock, announcer });
+    this.keeper = new LeaseKeeper({
+      service,
+      clock,
+      announcer,
+      log,
+      holds: this.scopes,
+      refusedWrites: this.#refusedWrites,
+      get runInPostgres() {
+        return (lazy?.connection ?? connection).runInPostgres;
+      },
+      get runInMysql() {
+        return (lazy?.connection ?? connection).runInMysql;
+      },
+    });
+  }
+
+  /** `undefined` until a client of `createPawl` has connected. */
+  get guarantees(): EngineGuarantees | undefined {
+    return this.#lazy !== undefined && this.#lazy.connection === undefined
+      ? undefined
+      : this.service.guarantees;
+  }
+
+  /** Lets a new call in. @throws ClosedError while the client is drained, unless a running work makes the call */
+  admit(): void {
+    if (this.isDraining && !this.scopes.watchWork()()) throw new ClosedError('This Pawl client');
+  }
+
+  /** @param names the valid names of options, if there are more than in {@link AcquireSettings} */
+  check(settings: AcquireSettings, names = ACQUIRE_OPTIONS): CheckedSettings {
+    const checked = checkSettings(settings, this.#defaults, names);
+    const { guarantees } = this;
+    if (guarantees !== undefined) checkForStore(checked, guarantees);
+    this.admit();
+    return checked;
+  }
+
+  /** @param advice what helps if a surrounding call holds one of the locks @throws ReentrantAcquireError */
+  request(
+    locks: readonly AskedLock[],
+    settings: CheckedSettings,
+    advice?: string,
+    isNeeded: () => boolean = this.scopes.watchWork(),
+  ): Promise<LockRequest> {
+    for (const lock of locks)
+      if (this.scopes.isHolding(lock)) throw new ReentrantAcquireError(lock.name, advice);
+    const acquiring =
+      this.#tracing?.acquire(locks, settings, (traced) => this.keeper.acquire(locks, traced, isNeeded)) ??
+      this.keeper.acquire(locks, settings, isNeeded);
+    this.metering?.acquire(acquiring);
+    return acquiring;
+  }
+
+  async acquire(lock: AskedLock, settings: CheckedSettings, isNeeded?: () => boolean): Promise<HeldLock> {
+    return new HeldLock(await this.request([lock], settings, NO_SHARING, isNeeded), this.scopes);
+  }
+
+  resume(exported: string): Promise<LockRequest> {
+    this.admit();
+    return this.keeper.resume(exported, { owner: this.#defaults.owner });
+  }
+
+  async inspect(name: string): Promise<LockState> {
+    return loggable(await answerOf(this.clock, () => this.service.ask({ method: 'inspect', name })));
+  }
+
+  list(prefix: string): AsyncGenerator<LockState, void, void> {
+    return listLocks(this.clock, this.service, prefix);
+  }
+
+  probe(): Promise<void> {
+    return this.keeper.probe();
+  }
+
+  onDrain(listener: () => void): () => void {
+    if (this.isDraining) listener();
+    else this.#drainListeners.add(listener);
+    return () => void this.#drainListeners.delete(listener);
+  }
+
+  /** Begins the drain. The recipes hear of it first, so that they end as on their own signal. */
+  drain(): void {
+    this.isDraining = true;
+    for (const listener of [...this.#drainListeners]) listener();
+    this.keeper.drain();
+  }
+
+  /** Releases all leases, and ends the connection. */
+  async close(): Promise<void> {
+    this.isClosed = true;
+    this.scopes.close();
+    this.metering?.close();
+    await this.keeper.close();
+    await this.#refusedWrites.flush();
+    this.log.close();
+    await this.service.close();
+  }
+}

@@ -1,0 +1,33 @@
+import type { Announcer } from '../leases/events.ts';
+import type { ClientLog } from '../leases/log.ts';
+import type { LockService } from '../protocol/service.ts';
+
+/** Writes the events that concern an operator to the log. @returns the same service, which tells the log of outages */
+export function withLog(service: LockService, announcer: Announcer, log: ClientLog): LockService {
+  announcer.on('writeRefused', ({ name, error }) =>
+    log.failure('writeRefused', name, `A late write of "${name}" was refused.`, error),
+  );
+  announcer.on('campaignFailed', ({ name, error }) =>
+    log.failure('campaignFailed', name, `The election of "${name}" goes on after an error.`, error),
+  );
+  announcer.on('closeFailed', ({ names, ttlMs }) => {
+    const stays = (name: string) =>
+      `The store has not confirmed the close, so "${name}" may stay held for ${ttlMs} ms.`;
+    for (const name of names) log.failure('closeFailed', name, stays(name));
+  });
+  return {
+    get guarantees() {
+      return service.guarantees;
+    },
+    ask(call) {
+      const answer = service.ask(call);
+      answer.then(
+        () => log.storeAnswered(),
+        (error) => log.storeFailed(error),
+      );
+      return answer;
+    },
+    listen: (session, listener, onInterrupted) => service.listen(session, listener, onInterrupted),
+    close: () => service.close(),
+  };
+}

@@ -1,0 +1,68 @@
+import { limitOf } from '../leases/options.ts';
+import { unknownOption } from '../objects/option-names.ts';
+import { sleep } from '../runtime/clock.ts';
+import type { ClientLocks } from './client-locks.ts';
+
+/** How often a drain looks whether anything still runs, in ms. */
+const LOOK_EVERY_MS = 10;
+const MOST_NAMES = 10;
+
+/** The end of one client: a drain if its caller wants one, and then the close. */
+export class Shutdown {
+  readonly #locks: ClientLocks;
+  readonly #isIdle: () => boolean;
+  readonly #close: () => Promise<void>;
+  #untilMs = Number.POSITIVE_INFINITY;
+  #done: Promise<void> | undefined;
+
+  /** @param isIdle whether the recipes have nothing under way */
+  constructor(locks: ClientLocks, isIdle: () => boolean, close: () => Promise<void>) {
+    this.#locks = locks;
+    this.#isIdle = isIdle;
+    this.#close = close;
+  }
+
+  /** Of several calls, the one that allows the least time counts. @param settings anything, because `close` may be a listener */
+  begin(settings: unknown): Promise<void> {
+    let drainMs: number | undefined;
+    try {
+      drainMs = this.#drainMsOf(settings);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    this.#untilMs = Math.min(this.#untilMs, this.#locks.clock.monotonicMs() + (drainMs ?? 0));
+    // A listener of a signal may call this again before `#done` is set.
+    if (this.#locks.isDraining || this.#locks.isClosed)
+      return this.#done ?? Promise.resolve().then(() => this.#done);
+    this.#done = drainMs === undefined ? this.#close() : this.#drain().then(this.#close);
+    return this.#done;
+  }
+
+  #drainMsOf(settings: unknown): number | undefined {
+    if (typeof settings !== 'object' || settings === null) return undefined;
+    const { drainMs } = settings as { drainMs?: number };
+    if (drainMs !== undefined) return limitOf('drainMs', drainMs, 0) ?? Number.POSITIVE_INFINITY;
+    const unknown = unknownOption(settings, { drainMs: 1 });
+    if (/drain/i.test(unknown?.name ?? ''))
+      this.#locks.log.warn('PAWL_IGNORED_OPTION', `close ignores an option. ${unknown?.advice}`);
+    return undefined;
+  }
+
+  async #drain(): Promise<void> {
+    const { clock, keeper, scopes, log } = this.#locks;
+    this.#locks.drain();
+    while (!(keeper.isIdle && scopes.isIdle && this.#isIdle())) {
+      const leftMs = this.#untilMs - clock.monotonicMs();
+      if (leftMs <= 0) {
+        const { names } = keeper;
+        const message =
+          'The drain is over, but a work still runs or a lock is still held. End each work when lease.finishRequested aborts, or raise drainMs.';
+        return log.note('warn', 'drainTimedOut', message, {
+          locks: names.slice(0, MOST_NAMES),
+          count: names.length,
+        });
+      }
+      await sleep(clock, Math.min(LOOK_EVERY_MS, leftMs));
+    }
+  }
+}

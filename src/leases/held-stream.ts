@@ -1,0 +1,144 @@
+import { type Clock, type Timer, within } from '../runtime/clock.ts';
+
+/** A body counts as unread after this time without a read, in ms. */
+const UNREAD_MS = 2000;
+/** How long a source gets for the read that is pending when its reader leaves, in ms. */
+const PENDING_READ_MS = 2000;
+/** How long a source then gets to clean up, in ms. */
+const CANCEL_MS = 3000;
+
+/** Why something did not reach its end. */
+export type Failure = { readonly error: unknown } | undefined;
+
+/** What a stream needs of its hold. */
+export interface StreamHost {
+  readonly clock: Clock;
+  /** Resolves when the lease is no longer held. */
+  readonly ended: Promise<void>;
+  assertHeld(): void;
+  /** Runs code of the source as a part of the work that made it. */
+  inside<T>(run: () => T): T;
+  /** @returns what a read must wait for, if anything */
+  beforeRead(): Promise<unknown> | undefined;
+  /** Whether {@link onUnread} would do anything. */
+  mindsUnread(): boolean;
+  onUnread(): void;
+  /** The source is about to be cancelled. It may go on all the same, because nothing can stop its code. */
+  onStopping(): void;
+  /** @throws the loss of the lease, if the release after this stream finds one */
+  onEnd(failure: Failure): Promise<void> | undefined;
+}
+
+/** One stream of `holdUntilEnd`. It passes the chunks of its source on, and tells its host when the source has ended. */
+export class HeldStream {
+  readonly body: ReadableStream;
+  readonly #source: ReadableStreamDefaultReader;
+  readonly #host: StreamHost;
+  #body: ReadableStreamDefaultController | undefined;
+  #isOpen = true;
+  /** Whether the reader of the body waits for a chunk. */
+  #isAwaited = false;
+  #pending: Promise<unknown> | undefined;
+  #failure: Failure;
+  #readAtMs: number;
+  #timer: Timer | undefined;
+
+  constructor(source: ReadableStream, host: StreamHost) {
+    this.#source = source.getReader();
+    this.#host = host;
+    this.#readAtMs = host.clock.monotonicMs();
+    this.body = new ReadableStream(
+      {
+        start: (controller) => {
+          this.#body = controller;
+        },
+        pull: (controller) => this.#pull(controller),
+        cancel: (reason) => this.#stop(reason ?? new DOMException('The stream was cancelled.', 'AbortError')),
+      },
+      { highWaterMark: 0 },
+    );
+    host.ended.then(() => host.assertHeld()).catch((error) => this.abort(error));
+    // A source can fail while nobody reads.
+    this.#source.closed.catch((error) => {
+      if (!this.#isOpen) return;
+      this.#tell(error);
+      this.#end({ error }).catch(readerHasAnError);
+    });
+  }
+
+  /** False once the source has ended, or is being stopped. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Stops the source. A reader of the body gets this error. */
+  abort(error: unknown): void {
+    if (!this.#isOpen) return;
+    this.#tell(error);
+    void this.#stop(error);
+  }
+
+  /** Tells the host once the body is unread. @param isNew whether the body has only now reached somebody who could read it */
+  watchReader(isNew = false): void {
+    const { clock } = this.#host;
+    if (isNew) this.#readAtMs = clock.monotonicMs();
+    this.#timer?.cancel();
+    if (!this.#isOpen || this.#isAwaited || !this.#host.mindsUnread()) return;
+    const leftMs = Math.max(0, this.#readAtMs + UNREAD_MS - clock.monotonicMs());
+    this.#timer = clock.setTimer(leftMs, () => this.#host.onUnread(), { keepProcess: false });
+  }
+
+  /** A body that is attached to a stream of Node without a listener would crash the process. So an error waits for a read. */
+  #tell(error: unknown): void {
+    this.#failure = { error };
+    if (this.#isAwaited) this.#body?.error(error);
+  }
+
+  async #pull(body: ReadableStreamDefaultController): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure.error;
+    this.#isAwaited = true;
+    this.#timer?.cancel();
+    const turn = this.#host.beforeRead();
+    if (turn !== undefined) await turn;
+    if (!this.#isOpen) return;
+    const reading = this.#host.inside(() => this.#source.read());
+    this.#pending = reading;
+    const { done, value } = await reading;
+    this.#pending = undefined;
+    if (!this.#isOpen) return;
+    // The timers of the lease may be late. If this throws, `ended` follows.
+    this.#host.assertHeld();
+    if (done) {
+      // The reader sees the end only after the release. So its next request finds the lock free.
+      await this.#end(undefined);
+      return body.close();
+    }
+    this.#isAwaited = false;
+    this.watchReader(true);
+    body.enqueue(value);
+  }
+
+  /** The pending read comes first, because a cancel would hide whether the source still works on it. Never rejects. */
+  async #stop(error: unknown): Promise<void> {
+    if (!this.#isOpen) return;
+    const host = this.#host;
+    const waitFor = (step: Promise<unknown>, limitMs: number) =>
+      within(host.clock, limitMs, Promise.race([step, host.ended])).catch(readerHasAnError);
+    this.#isOpen = false;
+    host.onStopping();
+    if (this.#pending !== undefined) await waitFor(this.#pending, PENDING_READ_MS);
+    await waitFor(
+      host.inside(() => this.#source.cancel(error)),
+      CANCEL_MS,
+    );
+    await this.#end({ error }).catch(readerHasAnError);
+  }
+
+  async #end(failure: Failure): Promise<void> {
+    this.#isOpen = false;
+    this.#timer?.cancel();
+    await this.#host.onEnd(failure);
+  }
+}
+
+function readerHasAnError(): void {}

@@ -1,0 +1,292 @@
+import { NotHeldError, type PawlError } from '../errors/index.ts';
+import { type Resolvers, withResolvers } from '../runtime/builtins.ts';
+import { type Clock, within } from '../runtime/clock.ts';
+import { type Failure, HeldStream } from './held-stream.ts';
+import { type HoldLimits, OF_THE_LEASE } from './hold-limit.ts';
+import { type Turn, Turns } from './turns.ts';
+
+/** How long a stream that gave up its turn waits for it again, in ms. The call that has it may be waiting for that stream. */
+const NEXT_TURN_MS = 10_000;
+
+/** What all holds of one client share. `Scopes` documents the members. */
+export interface Holds {
+  current(request: HeldRequest): Hold | undefined;
+  countWorks(change: 1 | -1): void;
+}
+
+/** What a hold needs of its lease. `LockRequest` documents the members. */
+export interface HeldRequest {
+  readonly context: { readonly clock: Clock; readonly holds: Holds };
+  readonly first: { readonly name: string };
+  readonly ended: Promise<void>;
+  readonly finishRequested: AbortSignal;
+  readonly limits: HoldLimits;
+  assertHeld(): void;
+  askToFinish(): void;
+  abortSignal(reason: PawlError): void;
+  dropLimit(key: object): void;
+}
+
+/**
+ * One call's use of a lease: its work, and the promises, streams and nested calls that outlast the work. The lease is released
+ * when its outermost hold, the root, is over. The holds that are nested in one hold take turns (H1).
+ */
+export class Hold {
+  /** Of the root: releases the lease. Set if the call has returned before the hold is over. A stream's reader gets its error. */
+  afterLast: ((failure: Failure) => Promise<void>) | undefined;
+  /** Frees the caller of the work, when a limit is over. */
+  onCutOff: (() => void) | undefined;
+  onOver: (() => void) | undefined;
+  /** Runs code as a part of the work. */
+  inside: <T>(run: () => T) => T = directly;
+  readonly #request: HeldRequest;
+  readonly #outer: Hold | undefined;
+  readonly #root: Hold;
+  #isWorking = false;
+  #isCalled = false;
+  #isOver = false;
+  #promises = 0;
+  #ownStreams = 0;
+  #nested: Set<Hold> | undefined;
+  /** How many nested calls have not returned, and who waits for them. */
+  #calls = 0;
+  #callsReturned: Resolvers<void> | undefined;
+  /** How many parts of this hold need its turn: all but the streams that nobody reads. */
+  #awake = 0;
+  #turn: Turn | undefined;
+  #turns: Turns | undefined;
+  // Only the root uses these. They concern all holds of the lease.
+  #works = 0;
+  #streams: Map<HeldStream, Hold> | undefined;
+  #failure: Failure;
+  #hasStoppedStream = false;
+
+  constructor(request: HeldRequest, outer?: Hold) {
+    this.#request = request;
+    this.#outer = outer;
+    this.#root = outer === undefined ? this : outer.#root;
+  }
+
+  /** Whether the work or one of its promises runs. Its code must not wait for the lock then, because the lock waits for it. */
+  get isRunning(): boolean {
+    return this.#isWorking || this.#promises > 0;
+  }
+
+  /** Whether code that the work has started may share the lease. */
+  get isShared(): boolean {
+    return this.isRunning || this.#ownStreams > 0;
+  }
+
+  /** Whether anything keeps this hold open besides its call. */
+  get isProlonged(): boolean {
+    return !this.#isOver && this.#promises + this.#ownStreams + (this.#nested?.size ?? 0) > 0;
+  }
+
+  /** Of the root: whether a promise of any hold is pending. Ask after the work has ended. */
+  get hasPromises(): boolean {
+    return this.#works > Number(this.#isCalled);
+  }
+
+  /** Begins the call. @returns resolves when it may run its work; `undefined` if it may now */
+  enter(): Promise<void> | undefined {
+    const outer = this.#outer;
+    this.#isCalled = true;
+    this.#root.#countWorks(1);
+    if (outer !== undefined) {
+      outer.#calls += 1;
+      outer.#nested ??= new Set();
+      outer.#nested.add(this);
+    }
+    return this.#wake();
+  }
+
+  beginWork(): void {
+    this.#isWorking = true;
+  }
+
+  /** @returns resolves when the nested calls have returned, which the work need not await; `undefined` if there are none */
+  endWork(): Promise<void> | undefined {
+    this.#isWorking = false;
+    if (this.#calls === 0) return undefined;
+    this.#callsReturned = withResolvers();
+    return this.#callsReturned.promise;
+  }
+
+  /** Ends the call. @param failure set if its caller gets no value, and so none of its streams */
+  leave(failure?: Failure): void {
+    const outer = this.#outer;
+    this.#isCalled = false;
+    if (outer !== undefined && --outer.#calls === 0) outer.#callsReturned?.resolve();
+    for (const [stream, hold] of this.#root.#streams ?? []) {
+      if (!hold.#isWithin(this)) continue;
+      if (failure === undefined) stream.watchReader(true);
+      else stream.abort(failure.error);
+    }
+    this.#endPart();
+  }
+
+  /** Keeps the hold open until the promise has settled. */
+  keepFor(promise: Promise<unknown>): void {
+    this.#promises += 1;
+    this.#root.#countWorks(1);
+    void this.#wake();
+    const settled = (failure: Failure) => {
+      this.#promises -= 1;
+      this.#root.#failure ??= failure;
+      this.#endPart();
+    };
+    promise.then(
+      () => settled(undefined),
+      (error) => settled({ error }),
+    );
+  }
+
+  /** Keeps the hold open until the source has ended. @returns the stream to read in its place */
+  keepWhileRead(source: ReadableStream): ReadableStream {
+    const [request, root] = [this.#request, this.#root];
+    const { clock, holds } = request.context;
+    const mustEnd = () => !root.#isCalled && request.finishRequested.aborted;
+    let isAwake = true;
+    const rest = () => {
+      if (isAwake) this.#rest();
+      isAwake = false;
+    };
+    const stream = new HeldStream(source, {
+      clock,
+      ended: request.ended,
+      assertHeld: () => request.assertHeld(),
+      inside: (run) => this.inside(run),
+      beforeRead: () => {
+        if (isAwake) return undefined;
+        isAwake = true;
+        const turn = this.#wake();
+        const isReadByNestedCall = (holds.current(request) ?? root) !== root;
+        return turn === undefined || isReadByNestedCall ? undefined : within(clock, NEXT_TURN_MS, turn);
+      },
+      mindsUnread: () => mustEnd() || (isAwake && this !== root && !this.#isCalled),
+      onUnread: () => (mustEnd() ? stream.abort(request.finishRequested.reason) : rest()),
+      onStopping: () => {
+        root.#hasStoppedStream = true;
+        root.#askIfDeserted();
+      },
+      onEnd: (failure) => {
+        root.#streams?.delete(stream);
+        root.#failure ??= failure;
+        this.#ownStreams -= 1;
+        rest();
+        root.#askIfDeserted();
+        return this.#closeIfDone();
+      },
+    });
+    this.#ownStreams += 1;
+    void this.#wake();
+    root.#adopt(stream, this);
+    return stream.body;
+  }
+
+  /** Cuts the lease off after this time from now, unless this hold is over by then. */
+  limit(ms: number, reason: string): void {
+    this.#request.limits.set(this.#limitKey, ms, reason);
+  }
+
+  /** Like {@link limit}. The limits of surrounding calls move too if they would end earlier, but never come closer. */
+  extend(ms: number, reason: string): void {
+    this.limit(ms, reason);
+    for (let hold = this.#outer; hold !== undefined; hold = hold.#outer)
+      this.#request.limits.putOff(hold.#limitKey, ms, reason);
+  }
+
+  /** A limit is over, so nobody waits for this hold any more. */
+  cutOff(): void {
+    for (const hold of this.#nested ?? []) hold.cutOff();
+    this.onCutOff?.();
+    if (this === this.#root) this.#close()?.catch(nobodyReads);
+  }
+
+  get #limitKey(): object {
+    return this === this.#root ? OF_THE_LEASE : this;
+  }
+
+  #isWithin(hold: Hold): boolean {
+    const outer = this.#outer;
+    return outer === undefined || this === hold ? this === hold : outer.#isWithin(hold);
+  }
+
+  #adopt(stream: HeldStream, hold: Hold): void {
+    if (this.#streams === undefined) {
+      const streams = new Map<HeldStream, Hold>();
+      this.#streams = streams;
+      this.#request.finishRequested.addEventListener('abort', () => {
+        for (const each of streams.keys()) each.watchReader();
+      });
+    }
+    this.#streams.set(stream, hold);
+    stream.watchReader();
+  }
+
+  /** If only sources without a reader are left, they are asked to finish while the lease is still valid. */
+  #askIfDeserted(): void {
+    if (!this.#hasStoppedStream || this.#works > 0) return;
+    if (![...(this.#streams?.keys() ?? [])].some(({ isOpen }) => isOpen)) this.#request.askToFinish();
+  }
+
+  #countWorks(change: 1 | -1): void {
+    const wasWorking = this.#works > 0;
+    this.#works += change;
+    if (!this.#isOver && wasWorking !== this.#works > 0) this.#request.context.holds.countWorks(change);
+  }
+
+  #wake(): Promise<void> | undefined {
+    const outer = this.#outer;
+    this.#awake += 1;
+    if (outer === undefined || this.#awake > 1) return this.#turn?.before;
+    const above = outer.#wake();
+    outer.#turns ??= new Turns();
+    const { before, leave } = outer.#turns.enter();
+    this.#turn = { before: above === undefined ? before : above.then(() => before), leave };
+    return this.#turn.before;
+  }
+
+  #rest(): void {
+    this.#awake -= 1;
+    if (this.#outer === undefined || this.#awake > 0) return;
+    this.#turn?.leave();
+    this.#outer.#rest();
+  }
+
+  /** The call has returned, or a promise has settled. */
+  #endPart(): void {
+    this.#root.#countWorks(-1);
+    this.#rest();
+    this.#root.#askIfDeserted();
+    this.#closeIfDone()?.catch(nobodyReads);
+  }
+
+  /** @returns the release, if this has begun it */
+  #closeIfDone(): Promise<void> | undefined {
+    return this.#isCalled || this.isProlonged ? undefined : this.#close();
+  }
+
+  #close(): Promise<void> | undefined {
+    if (this.#isOver) return undefined;
+    const [request, outer] = [this.#request, this.#outer];
+    if (this.#works > 0) request.context.holds.countWorks(-1);
+    this.#isOver = true;
+    this.onOver?.();
+    if (outer !== undefined) {
+      request.dropLimit(this);
+      outer.#nested?.delete(this);
+      return outer.#closeIfDone();
+    }
+    // A source that was cancelled may still run (H2).
+    if (this.#hasStoppedStream)
+      request.abortSignal(new NotHeldError(request.first.name, 'its stream was not read to the end'));
+    return this.afterLast?.(this.#failure);
+  }
+}
+
+function directly<T>(run: () => T): T {
+  return run();
+}
+
+function nobodyReads(): void {}

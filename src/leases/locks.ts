@@ -1,0 +1,88 @@
+import type { AskedLock } from '../core/commands.ts';
+import type { PawlError } from '../errors/index.ts';
+import type { LockState } from '../protocol/service.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { Announcer } from './events.ts';
+import { Lease } from './lease.ts';
+import type { ClientLog } from './log.ts';
+import type { AcquireSettings, CheckedSettings } from './options.ts';
+import type { LockRequest } from './request.ts';
+import { type Ending, type RunSettings, runToEnd } from './run-work.ts';
+import type { Scopes } from './scope.ts';
+import type { Standing } from './verdict.ts';
+
+export type { CallerContext } from './scope.ts';
+
+/** All that a recipe knows of its client. */
+export interface Locks {
+  readonly clock: Clock;
+  readonly log: ClientLog;
+  readonly announcer: Announcer;
+  readonly scopes: Pick<Scopes, 'isHolding' | 'isMarked' | 'lend' | 'mark' | 'watchWork'>;
+  readonly isDraining: boolean;
+  readonly isClosed: boolean;
+  /** Checks the options of a new call, and fills in the client's defaults. @throws ClosedError while the client is drained */
+  check(settings: AcquireSettings): CheckedSettings;
+  /**
+   * @param isNeeded whether the request stays in the queue while the client is drained. Default: while a work waits for it.
+   * @throws ReentrantAcquireError, and the errors of `Pawl.acquire`
+   */
+  acquire(lock: AskedLock, settings: CheckedSettings, isNeeded?: () => boolean): Promise<HeldLock>;
+  inspect(name: string): Promise<LockState>;
+  list(prefix: string): AsyncIterable<LockState>;
+  /** Resolves if the store answers. */
+  probe(): Promise<void>;
+  /** Calls `listener` when the drain begins, or now if it has. @returns removes the listener */
+  onDrain(listener: () => void): () => void;
+}
+
+/** How a recipe's work ended. Only a term ends with `again`. */
+export type { Ending };
+
+/** The key of a limit that `extendHold` cannot move. */
+const OF_THE_RECIPE = {};
+
+/** A lock that a recipe has acquired. */
+export class HeldLock {
+  /** For a recipe that releases the lock itself. A work gets its own. */
+  readonly lease: Lease;
+  readonly #request: LockRequest;
+  readonly #scopes: Scopes;
+
+  constructor(request: LockRequest, scopes: Scopes) {
+    this.lease = new Lease(request);
+    this.#request = request;
+    this.#scopes = scopes;
+  }
+
+  get standing(): Standing {
+    return this.#request.standing;
+  }
+
+  /** Resolves when the lease has ended: to true if the store, which still answers, says that it was taken away. */
+  async wasBroken(): Promise<boolean> {
+    await this.#request.ended;
+    return this.#request.why?.cause === 'broken';
+  }
+
+  /** Runs the one work of this lock, and releases it. */
+  run<T>(settings: Omit<RunSettings, 'permits'>, work: (lease: Lease) => T): Promise<Ending<T>> {
+    return runToEnd(this.#scopes, this.#request, { ...settings, permits: null }, work);
+  }
+
+  /** Aborts `lease.signal`. The lease stays valid. */
+  stop(reason: PawlError): void {
+    this.#request.abortSignal(reason);
+  }
+
+  askToFinish(): void {
+    this.#request.askToFinish();
+  }
+
+  /** Cuts the lease off if it is still held this long after a request to finish. */
+  limitFinish(ms: number, reason: string): void {
+    const request = this.#request;
+    const { limits, finishRequested } = request;
+    finishRequested.addEventListener('abort', () => request.isHeld && limits.set(OF_THE_RECIPE, ms, reason));
+  }
+}

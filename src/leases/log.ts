@@ -1,0 +1,195 @@
+import { InvalidArgumentError, isPawlError } from '../errors/index.ts';
+import { messageOf } from '../fences/message-of.ts';
+import { type Clock, soon, type Timer } from '../runtime/clock.ts';
+import { copyWarnings, Warnings, warnOnce } from '../runtime/warnings.ts';
+import type { Token } from '../tokens/token.ts';
+import type { Why } from './loss-cause.ts';
+import { isOutage } from './retries.ts';
+
+/** An entry of a client's log. JSON can hold all its fields. docs/reference/events.md lists the events. */
+export interface ClientLogEntry {
+  readonly level: 'debug' | 'info' | 'warn' | 'error';
+  /** What happened, such as `leaseLost`. */
+  readonly event: string;
+  /** What happened, as a sentence. */
+  readonly message: string;
+  /** When the entry was written, in ms since the epoch. */
+  readonly atMs: number;
+  readonly [field: string]: unknown;
+}
+
+type Level = ClientLogEntry['level'];
+type Fields = Readonly<Record<string, unknown>>;
+
+/** In this time, in ms, one kind of event gets a few entries. One more entry then sums up the rest. */
+const WINDOW_MS = 10_000;
+const ENTRIES_IN_WINDOW = 3;
+/** The most names of locks in one entry. */
+const MOST_NAMES = 10;
+/** An outage is over when the store has answered, and not failed again for this long, in ms. */
+const STEADY_MS = 2000;
+
+/** Events of one kind that have no entry yet. The entry describes the first. */
+interface Batch {
+  readonly first: { readonly level: Level; readonly event: string; readonly message: string } & Fields;
+  readonly locks: string[];
+  count: number;
+}
+
+interface Window {
+  entriesLeft: number;
+  batch: Batch | undefined;
+  readonly timer: Timer;
+}
+
+/** Tells the option `log` what an operator must know. Without that option, it only passes warnings to the process. */
+export class ClientLog {
+  readonly #clock: Clock;
+  readonly #write: ((entry: ClientLogEntry) => unknown) | undefined;
+  readonly #warnings: Warnings | undefined;
+  readonly #stopCopies: (() => void) | undefined;
+  readonly #windows = new Map<string, Window>();
+  #outage: { readonly sinceMs: number; steady: Timer | undefined } | undefined;
+  #isClosed = false;
+
+  /** @throws InvalidArgumentError */
+  constructor(clock: Clock, write?: (entry: ClientLogEntry) => unknown) {
+    if (write !== undefined && typeof write !== 'function')
+      throw new InvalidArgumentError('log', 'a function, such as (entry) => console.log(entry)', write);
+    this.#clock = clock;
+    this.#write = write;
+    if (write === undefined) return;
+    this.#warnings = new Warnings((code, message) => this.note('warn', 'warning', message, { code }));
+    this.#stopCopies = copyWarnings(this.#warnings);
+  }
+
+  get isWanted(): boolean {
+    return this.#write !== undefined;
+  }
+
+  /** Writes one entry, however often this is called. */
+  note(level: Level, event: string, message: string, fields: Fields = {}): void {
+    if (this.#write === undefined) return;
+    const entry = { level, event, message, atMs: this.#clock.wallMs(), ...fields };
+    // A log that throws or rejects must not affect the locks.
+    (async () => this.#write?.(entry))().catch(() => {});
+  }
+
+  /** Warns of a mistake in the program, once. */
+  warn(code: string, message: string): void {
+    if (this.#warnings === undefined) warnOnce(code, message);
+    else this.#warnings.give(code, message);
+  }
+
+  trouble(
+    event: 'leaseLost' | 'leaseAtRisk',
+    grants: readonly { name: string; token: Token }[],
+    why: Why,
+  ): void {
+    if (!this.isWanted) return;
+    const { cause, reason } = why;
+    const [level, what] =
+      event === 'leaseLost' ? (['error', 'was lost'] as const) : (['warn', 'is at risk'] as const);
+    // These causes hit all leases at once, so one entry says it all.
+    const entries = cause === 'broken' || cause === 'maxHoldMs' ? ENTRIES_IN_WINDOW : 1;
+    for (const { name, token } of grants) {
+      const message = `The lease on "${name}" ${what}: ${reason}.`;
+      this.#gather(`${event} ${cause}`, entries, name, {
+        level,
+        event,
+        message,
+        cause,
+        token: String(token),
+      });
+    }
+  }
+
+  /** Something failed that no caller hears of. An outage has entries of its own. @param what a sentence, which the error follows */
+  failure(event: string, name: string, what: string, error?: unknown): void {
+    if (!this.isWanted || (this.#outage !== undefined && isOutage(error))) return;
+    const message = error === undefined ? what : `${what} ${messageOf(error)}`;
+    const code = isPawlError(error) ? { code: error.code } : {};
+    this.#gather(event, ENTRIES_IN_WINDOW, name, { level: 'warn', event, message, ...code });
+  }
+
+  promiseFailed(name: string, error: unknown): void {
+    if (this.isWanted)
+      this.failure('waitUntilFailed', name, `A promise of waitUntil on "${name}" rejected.`, error);
+    else warnOnce('PAWL_WAIT_UNTIL_FAILED', `A promise of lease.waitUntil rejected. ${messageOf(error)}`);
+  }
+
+  storeFailed(error: unknown): void {
+    if (!isOutage(error) || this.#isClosed) return;
+    if (this.#outage === undefined)
+      this.note('warn', 'storeUnavailable', `The store of the locks does not answer. ${messageOf(error)}`);
+    this.#outage?.steady?.cancel();
+    this.#outage = { sinceMs: this.#outage?.sinceMs ?? this.#clock.monotonicMs(), steady: undefined };
+  }
+
+  storeAnswered(): void {
+    const outage = this.#outage;
+    if (outage === undefined || outage.steady !== undefined) return;
+    const outageMs = Math.round(this.#clock.monotonicMs() - outage.sinceMs);
+    const end = () => {
+      this.#outage = undefined;
+      this.note('info', 'storeAvailable', `The store of the locks answers again, after ${outageMs} ms.`, {
+        outageMs,
+      });
+    };
+    outage.steady = this.#clock.setTimer(STEADY_MS, end, { keepProcess: false });
+  }
+
+  /** Writes what is held back. */
+  close(): void {
+    this.#isClosed = true;
+    this.#stopCopies?.();
+    this.#outage?.steady?.cancel();
+    this.#outage = undefined;
+    for (const window of this.#windows.values()) {
+      window.timer.cancel();
+      this.#flush(window);
+    }
+    this.#windows.clear();
+  }
+
+  #gather(kind: string, entries: number, name: string, first: Batch['first']): void {
+    if (this.#isClosed) {
+      this.#writeBatch({ first, locks: [name], count: 1 });
+      return;
+    }
+    const window = this.#windows.get(kind) ?? this.#open(kind, entries);
+    if (window.batch === undefined && window.entriesLeft > 0) {
+      window.entriesLeft -= 1;
+      // The end of a session hits all its leases before this runs.
+      soon(() => this.#flush(window));
+    }
+    window.batch ??= { first, locks: [], count: 0 };
+    window.batch.count += 1;
+    if (window.batch.locks.length < MOST_NAMES) window.batch.locks.push(name);
+  }
+
+  #open(kind: string, entriesLeft: number): Window {
+    const end = () => {
+      this.#windows.delete(kind);
+      // As long as events go on, each window gets only its sum.
+      if (window.batch !== undefined) this.#open(kind, 0);
+      this.#flush(window);
+    };
+    const timer = this.#clock.setTimer(WINDOW_MS, end, { keepProcess: false });
+    const window: Window = { entriesLeft, batch: undefined, timer };
+    this.#windows.set(kind, window);
+    return window;
+  }
+
+  #flush(window: Window): void {
+    const { batch } = window;
+    window.batch = undefined;
+    if (batch !== undefined) this.#writeBatch(batch);
+  }
+
+  #writeBatch({ first, locks, count }: Batch): void {
+    const { level, event, message, ...fields } = first;
+    const more = count === 1 ? '' : ` The same happened ${count - 1} more time${count === 2 ? '' : 's'}.`;
+    this.note(level, event, message + more, { locks, count, ...fields });
+  }
+}

@@ -1,0 +1,68 @@
+/** The calls of a lease that change how long it is held. `Lease` documents them. */
+
+import { InvalidArgumentError } from '../errors/index.ts';
+import { isPromise } from '../fences/bearer.ts';
+import { isAbort } from './finish-signal.ts';
+import { Hold } from './hold.ts';
+import { limitOf } from './options.ts';
+import type { LockRequest } from './request.ts';
+
+/** @returns resolves after the release. Never rejects. @throws InvalidArgumentError, NotHeldError */
+export function waitUntil(request: LockRequest, given: PromiseLike<unknown>): Promise<void> {
+  if (!isPromise(given)) throw new InvalidArgumentError('promise', 'a promise', given);
+  const promise = Promise.resolve(given);
+  promise.catch((error) => {
+    if (!isAbort(error, request)) request.context.log.promiseFailed(request.first.name, error);
+  });
+  // A work learns of a loss from its signal, and its caller from the verdict.
+  if (request.leaseState !== 'lost' && request.phase !== 'closed') request.assertHeld();
+  holdOf(request).keepFor(promise);
+  return request.ended.then(() => request.removal());
+}
+
+/** @throws InvalidArgumentError */
+export function holdUntilEnd(
+  request: LockRequest,
+  given: Response | ReadableStream,
+): Response | ReadableStream {
+  const hold = (source: ReadableStream) => {
+    if (source.locked) throw new InvalidArgumentError('response', 'one whose body nobody reads yet', source);
+    return holdOf(request).keepWhileRead(source);
+  };
+  if (isStream(given)) return hold(given);
+  // Frameworks have their own classes of responses.
+  if (typeof given?.status !== 'number' || !(given.body === null || isStream(given.body))) {
+    const expected =
+      'a Response or a ReadableStream (await a promise, and convert a stream of Node with Readable.toWeb)';
+    throw new InvalidArgumentError('response', expected, given);
+  }
+  const { body, status, statusText, headers } = given;
+  if (body !== null) return new Response(hold(body), { status, statusText, headers });
+  if (request.hold === undefined) holdOf(request).keepFor(Promise.resolve());
+  return given;
+}
+
+/** @throws InvalidArgumentError, LeaseLostError, NotHeldError */
+export function extendHold(request: LockRequest, ms: number): void {
+  if (ms === undefined) throw new InvalidArgumentError('ms', 'a whole number of ms, or Infinity', ms);
+  const limitMs = limitOf('ms', ms, 1) ?? Number.POSITIVE_INFINITY;
+  request.assertHeld();
+  const hold = request.context.holds.current(request) ?? request.hold ?? new Hold(request);
+  hold.extend(limitMs, `its maxHoldMs was over, ${ms} ms after the last extendHold`);
+}
+
+/** The hold that the present code belongs to. A lease of `acquire` gets one now, which takes over its release. */
+function holdOf(request: LockRequest): Hold {
+  if (request.hold === undefined) {
+    request.hold = new Hold(request);
+    request.hold.afterLast = async () => {
+      request.forgetLimits();
+      if (await request.releaseFindsLoss()) throw request.loss;
+    };
+  }
+  return request.context.holds.current(request) ?? request.hold;
+}
+
+function isStream(value: unknown): value is ReadableStream {
+  return typeof (value as ReadableStream | undefined)?.getReader === 'function';
+}

@@ -1,0 +1,178 @@
+import { EngineUnavailableError, isPawlError } from '../../errors/index.ts';
+import { OnceRunningError } from '../../fences/errors.ts';
+import type { UnusedRuns } from '../../fences/once/unused-runs.ts';
+import type { Lease } from '../../leases/lease.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import { askedLock } from '../../leases/options.ts';
+import { isOutage } from '../../leases/retries.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { pause, within } from '../../runtime/clock.ts';
+import { type AttemptEvent, type Effect, type Phase, transition } from './attempt-state.ts';
+import type { Caller } from './caller.ts';
+import { Spending } from './single-use.ts';
+
+/** With `failOpen`: how long the store may stay silent before a caller computes without the lock, in ms. */
+const SILENCE_MS = 1000;
+
+/** The flight that an attempt belongs to. `Flight` documents the members. */
+export interface AttemptFlight {
+  readonly name: string;
+  readonly locks: Locks;
+  readonly unusedRuns: UnusedRuns;
+  awaited: OnceRunningError | undefined;
+  pick(preferred: Caller, fits?: (caller: Caller) => boolean): Caller | undefined;
+  read(reader: Caller): Promise<void>;
+  probe(): Promise<void>;
+  perform(effect: Effect, attempt: Attempt, payload: unknown): void;
+}
+
+/** The mark of code that a flight waits for, other than `read`. */
+export function workMark(name: string): string {
+  return `compute ${name}`;
+}
+
+/** One attempt of a flight: it takes the lock, reads once more, and computes. All that happens to it goes through {@link dispatch}. */
+export class Attempt {
+  phase: Phase = 'asking';
+  /** Whose options the lock has, and then whose functions run. It may have left. */
+  caller: Caller;
+  readonly #flight: AttemptFlight;
+  readonly #asking = new AbortController();
+  readonly #queued = withResolvers<void>();
+  #held: HeldLock | undefined;
+  #isWatchingStore = false;
+
+  constructor(flight: AttemptFlight, caller: Caller) {
+    this.#flight = flight;
+    this.caller = caller;
+  }
+
+  /** @param payload the value or the error of the event */
+  dispatch(event: AttemptEvent, payload?: unknown): void {
+    const [phase, ...effects] = transition(this.phase, event);
+    if (phase !== this.phase) this.caller.isComputing = phase === 'computing' || phase === 'alone';
+    this.phase = phase;
+    for (const effect of effects) {
+      if (effect === 'leaveQueue') this.#asking.abort();
+      else if (effect === 'watchLease')
+        void this.#held?.wasBroken().then((was) => was && this.dispatch('broken'));
+      else if (effect === 'work' || effect === 'workWithoutLock') this.#beginWork(effect === 'work');
+      else this.#flight.perform(effect, this, payload);
+    }
+  }
+
+  ask(): void {
+    const { name, locks } = this.#flight;
+    const { checked, leftMs, context } = this.caller;
+    const settings = {
+      ...checked,
+      waitMs: leftMs,
+      signal: this.#asking.signal,
+      onQueued: this.#queued.resolve,
+    };
+    // In a drain, the flight itself knows which callers may stay.
+    context
+      .run(() => locks.acquire(askedLock(name, null, settings), settings, () => true))
+      .then(
+        (held) => this.#granted(held),
+        (error) => this.dispatch(this.#eventOf(error), this.#errorFor(error)),
+      )
+      .finally(() => this.#asking.abort());
+  }
+
+  /** Call this when a caller with `failOpen` waits. The store tells nobody of an outage that begins later, so this asks it (G4). */
+  async watchStore(): Promise<void> {
+    if (this.#isWatchingStore) return;
+    this.#isWatchingStore = true;
+    const { clock } = this.#flight.locks;
+    const { signal } = this.#asking;
+    for (let sign: Promise<unknown> = this.#queued.promise; ; sign = this.#flight.probe()) {
+      const answer = await within(clock, SILENCE_MS, sign, signal).catch((error) => !isOutage(error));
+      if (!answer && !signal.aborted && this.#mayFailOpen) return this.dispatch('outage');
+      await pause(clock, SILENCE_MS, signal);
+      if (signal.aborted) return;
+    }
+  }
+
+  get #mayFailOpen(): boolean {
+    return this.#flight.pick(this.caller, failsOpen) !== undefined;
+  }
+
+  #eventOf(error: unknown): AttemptEvent {
+    if (this.#asking.signal.aborted) return 'dequeued';
+    const code = isPawlError(error) ? error.code : undefined;
+    if (code === 'PAWL_SESSION_ENDED') return 'dequeued';
+    if (code === 'PAWL_HELD' || code === 'PAWL_ACQUIRE_TIMEOUT') return 'timedOut';
+    return isOutage(error) && this.#mayFailOpen ? 'outage' : 'failed';
+  }
+
+  #errorFor(error: unknown): unknown {
+    return this.#eventOf(error) === 'timedOut' ? (this.#flight.awaited ?? error) : error;
+  }
+
+  #granted(held: HeldLock): void {
+    if (this.phase !== 'asking') return void held.lease.release().catch(goesOnByItself);
+    this.#held = held;
+    this.dispatch('granted');
+  }
+
+  /** The callers get the value before the release, which an outage may delay. */
+  #beginWork(hasLock: boolean): void {
+    const { name, locks } = this.#flight;
+    this.caller = this.#flight.pick(this.caller, hasLock ? undefined : failsOpen) ?? this.caller;
+    const work = (lease?: Lease) => locks.scopes.mark(workMark(name), () => this.#work(lease));
+    void this.caller.context.run(async () => {
+      const ending = await (this.#held?.run({ demand: 'fenced' }, work) ?? this.#withoutLock(work));
+      if ('error' in ending) this.dispatch('failed', ending.error);
+    });
+  }
+
+  async #withoutLock(work: () => Promise<void>): Promise<{ readonly error?: unknown }> {
+    const { name, locks } = this.#flight;
+    const { maxHoldMs } = this.caller.checked;
+    const { promise, resolve } = withResolvers<{ readonly error?: unknown }>();
+    const message = `The engine does not answer, so "${name}" was computed without its lock. That has not ended within its maxHoldMs of ${maxHoldMs} ms, and may go on.`;
+    const cutOff = () => resolve({ error: new EngineUnavailableError(message, 'indefinite') });
+    const timer =
+      maxHoldMs === undefined ? undefined : locks.clock.setTimer(maxHoldMs, cutOff, { keepProcess: false });
+    void work().then(() => resolve({}));
+    return promise.finally(() => timer?.cancel());
+  }
+
+  /** Never rejects. */
+  async #work(lease: Lease | undefined): Promise<void> {
+    const [flight, { caller }] = [this.#flight, this];
+    const { singleUse } = caller.settings;
+    const compute = caller.settings.compute as (given: unknown) => unknown;
+    caller.spending ??=
+      singleUse && new Spending(flight.name, singleUse, caller.checked.waitMs, flight.unusedRuns);
+    const { spending } = caller;
+    try {
+      // In this order, an input that a late holder has just stored is never spent for nothing: `read` then finds its value.
+      const input = await spending?.input();
+      if (this.phase === 'checking') await flight.read(caller);
+      this.dispatch('missing');
+      if (this.phase !== 'computing') return;
+      const made =
+        spending === undefined ? { value: await compute(lease) } : await spending.spend(input, compute);
+      flight.awaited = made instanceof OnceRunningError ? made : undefined;
+      if (made === undefined || made instanceof OnceRunningError) return this.dispatch('spent');
+      if (made.value === undefined && caller.isComputing) {
+        caller.isComputing = false;
+        await flight.read(caller);
+      }
+      this.dispatch('computed', made.value);
+    } catch (error) {
+      const hasLost = lease?.signal.aborted || (isPawlError(error) && error.code === 'PAWL_STALE_TOKEN');
+      const mayRepeat = hasLost && spending === undefined && caller.deposed === undefined;
+      if (mayRepeat) caller.deposed = { error };
+      this.dispatch(mayRepeat ? 'deposed' : 'failed', error);
+    }
+  }
+}
+
+function failsOpen({ settings, isWaiting }: Caller): boolean {
+  return isWaiting && settings.failOpen === true;
+}
+
+function goesOnByItself(): void {}

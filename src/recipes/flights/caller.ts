@@ -1,0 +1,102 @@
+import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../errors/index.ts';
+import type { CallerContext, Locks } from '../../leases/locks.ts';
+import type { CheckedSettings } from '../../leases/options.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import type { Timer } from '../../runtime/clock.ts';
+import type { AnyFlightSettings } from './settings.ts';
+import type { Spending } from './single-use.ts';
+
+export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/** The flight that a caller belongs to. */
+export interface CallerFlight {
+  readonly name: string;
+  onOverdue(caller: Caller): void;
+  onGone(caller: Caller): void;
+}
+
+/** One call of `singleFlight`. */
+export class Caller {
+  /** Callers are numbered in the order of their calls. A read answers those that were there when it began (G1). */
+  readonly number: number;
+  readonly settings: AnyFlightSettings<unknown>;
+  readonly checked: CheckedSettings;
+  readonly context: CallerContext;
+  /** How many calls of its `read` are under way. */
+  reads = 0;
+  /** Whether its `compute` runs. Then it gets nothing but the result of that (G3). */
+  isComputing = false;
+  /** The error of a work that lost to a later holder. It tries only once more. */
+  deposed: { readonly error: unknown } | undefined;
+  spending: Spending | undefined;
+  isOverdue = false;
+  readonly #locks: Locks;
+  readonly #flight: CallerFlight;
+  readonly #result = withResolvers<unknown>();
+  /** Set when a read has found nothing. Only then does `waitMs` begin. */
+  #untilMs: number | undefined;
+  #timer: Timer | undefined;
+
+  constructor(
+    locks: Locks,
+    flight: CallerFlight,
+    number: number,
+    settings: AnyFlightSettings<unknown>,
+    checked: CheckedSettings,
+  ) {
+    this.number = number;
+    this.settings = settings;
+    this.checked = checked;
+    this.context = locks.scopes.lend();
+    this.#locks = locks;
+    this.#flight = flight;
+    checked.signal?.addEventListener('abort', this.#onAbort);
+  }
+
+  get result(): Promise<unknown> {
+    return this.#result.promise;
+  }
+
+  get isWaiting(): boolean {
+    return this.#untilMs !== undefined;
+  }
+
+  /** What is left of `waitMs`. A wait that is used up must not become 0, which means one attempt however long it takes. */
+  get leftMs(): number | undefined {
+    const { waitMs } = this.checked;
+    return waitMs && Math.max(1, Math.ceil((this.#untilMs ?? 0) - this.#locks.clock.monotonicMs()));
+  }
+
+  get timeout(): unknown {
+    const { waitMs = 0 } = this.checked;
+    if (this.deposed !== undefined) return this.deposed.error;
+    return waitMs === 0
+      ? new HeldError(this.#flight.name)
+      : new AcquireTimeoutError(this.#flight.name, waitMs);
+  }
+
+  beginWait(): void {
+    const { clock } = this.#locks;
+    const { waitMs } = this.checked;
+    this.#untilMs = clock.monotonicMs() + (waitMs ?? Number.POSITIVE_INFINITY);
+    this.isOverdue = waitMs === 0;
+    const onOverdue = () => {
+      this.isOverdue = true;
+      this.#flight.onOverdue(this);
+    };
+    // The lock and the user's functions keep the process running as long as they need it.
+    if (waitMs) this.#timer = clock.setTimer(waitMs, onOverdue, { keepProcess: false });
+  }
+
+  settle(outcome: Outcome): void {
+    this.#timer?.cancel();
+    this.checked.signal?.removeEventListener('abort', this.#onAbort);
+    this.context.leave();
+    if ('value' in outcome) this.#result.resolve(outcome.value);
+    else this.#result.reject(outcome.error);
+    this.#flight.onGone(this);
+  }
+
+  readonly #onAbort = (): void =>
+    this.settle({ error: new AcquireAbortedError(this.#flight.name, this.checked.signal?.reason) });
+}

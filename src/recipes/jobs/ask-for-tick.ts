@@ -1,0 +1,106 @@
+import { randomInt } from 'node:crypto';
+import type { AskedLock } from '../../core/commands.ts';
+import {
+  AcquireAbortedError,
+  EngineUnavailableError,
+  isPawlError,
+  OutcomeUnknownError,
+  SessionEndedError,
+  TickDoneError,
+} from '../../errors/index.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import type { CheckedSettings } from '../../leases/options.ts';
+import { isOutage } from '../../leases/retries.ts';
+import { pause, type Timer } from '../../runtime/clock.ts';
+
+/** How many times a call that does not wait can ask. It asks again if the client's session had ended. */
+const MOST_ASKS = 5;
+/** How long a call that waits keeps trying through one outage, in ms (J2). */
+const OUTAGE_MS = 60_000;
+/** The shortest pause between two attempts, in ms. The longest pause is twice as long. */
+const PAUSE_MS = 250;
+
+/** Acquires the lock of a job for one tick. @throws TickDoneError, and the errors of an acquire */
+export async function askForTick(
+  locks: Locks,
+  lock: AskedLock,
+  settings: CheckedSettings,
+): Promise<HeldLock> {
+  if (settings.wait) return askPatiently(locks, lock, settings);
+  for (let asks = 1; ; asks += 1) {
+    try {
+      return await locks.acquire(lock, settings);
+    } catch (error) {
+      if (!(error instanceof SessionEndedError) || asks === MOST_ASKS) throw error;
+    }
+  }
+}
+
+/**
+ * One request lasts as long as its session, so that a grant whose answer was lost is found again. If the session ends, in an outage
+ * or because the process pauses, this asks anew.
+ */
+async function askPatiently(locks: Locks, lock: AskedLock, settings: CheckedSettings): Promise<HeldLock> {
+  const { clock } = locks;
+  const untilMs = clock.monotonicMs() + (settings.waitMs ?? Number.POSITIVE_INFINITY);
+  const isNeeded = locks.scopes.watchWork();
+  const outage = new AbortController();
+  const onAbort = () => outage.abort(settings.signal?.reason);
+  if (settings.signal?.aborted) onAbort();
+  settings.signal?.addEventListener('abort', onAbort);
+  let timer: Timer | undefined;
+  const onQueued = () => {
+    timer?.cancel();
+    timer = undefined;
+  };
+  let failure: unknown;
+  let mayHaveBeenGranted = false;
+  try {
+    for (let { waitMs } = settings; ; ) {
+      timer ??= clock.setTimer(OUTAGE_MS, () => outage.abort());
+      try {
+        return await locks.acquire(lock, {
+          ...settings,
+          waitMs,
+          signal: outage.signal,
+          onQueued,
+          isPatient: true,
+        });
+      } catch (error) {
+        if (error instanceof AcquireAbortedError && !settings.signal?.aborted) throw stillDown(lock, failure);
+        if (error instanceof TickDoneError && mayHaveBeenGranted) await refuseLostRun(locks, lock, failure);
+        const hasEnded = error instanceof SessionEndedError;
+        const mustStop = clock.monotonicMs() >= untilMs || (locks.isDraining && !isNeeded());
+        if (!(hasEnded || isOutage(error)) || mustStop) throw error;
+        mayHaveBeenGranted ||= hasEnded || (isPawlError(error) && error.outcome === 'indefinite');
+        const pauseMs = hasEnded && failure === undefined ? 0 : randomInt(PAUSE_MS, 2 * PAUSE_MS);
+        failure = error;
+        timer ??= clock.setTimer(OUTAGE_MS, () => outage.abort());
+        if (pauseMs > 0) await pause(clock, Math.min(pauseMs, untilMs - clock.monotonicMs()), outage.signal);
+        // A wait that is used up must not become 0, which means one attempt however long it takes.
+        waitMs &&= Math.max(1, Math.ceil(untilMs - clock.monotonicMs()));
+      }
+    }
+  } finally {
+    timer?.cancel();
+    settings.signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+function stillDown({ name }: AskedLock, cause: unknown): EngineUnavailableError {
+  const message = `The engine has not answered for ${OUTAGE_MS} ms, so this replica gives up this tick of the job "${name}".`;
+  return new EngineUnavailableError(message, 'indefinite', { cause });
+}
+
+/**
+ * Without `takeOver`, a grant marks its tick as done. If that grant was this caller's own, and never reached it, nobody has run the
+ * job. "Done" would hide that.
+ *
+ * @throws OutcomeUnknownError
+ */
+async function refuseLostRun(locks: Locks, { name, tick }: AskedLock, cause: unknown): Promise<void> {
+  if (tick?.takeOver !== false) return;
+  const state = await locks.inspect(name).catch(() => undefined);
+  if (state !== undefined && (state.job?.running != null || state.job?.lastRun?.outcome !== 'lost')) return;
+  throw new OutcomeUnknownError(`the acquire of the job "${name}"`, { cause });
+}

@@ -1,0 +1,66 @@
+import { EngineUnavailableError, InvalidArgumentError } from '../../errors/index.ts';
+import { NEVER_MS } from '../../leases/retries.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
+import { type Clock, pause, within } from '../../runtime/clock.ts';
+import { readShardList, type ShardList } from './shard-list.ts';
+
+/** After this time without an answer, in ms, the function that gives the shards is called again (R3). */
+const SILENT_MS = 5000;
+
+export type Shards = Iterable<string> | (() => Iterable<string> | PromiseLike<Iterable<string>>);
+
+export interface Following {
+  readonly clock: Clock;
+  readonly group: string;
+  readonly shards: Shards;
+  readonly listEveryMs: number;
+  readonly signal: AbortSignal;
+  /** Gets each list that differs from the one before. */
+  onList(list: ShardList): void;
+  report(error: unknown): void;
+}
+
+/**
+ * Reads the shards again and again, until the signal aborts. After a failure, the last good list stays.
+ *
+ * @throws InvalidArgumentError if the first list is wrong, which is a mistake in the program
+ */
+export function followList(following: Following): Promise<void> {
+  const { clock, group, shards, listEveryMs, signal, onList, report } = following;
+  const ended = withResolvers<void>();
+  let last: { readonly list: ShardList; readonly call: number } | undefined;
+  const read = async (call: number) => {
+    let hasAnswer = false;
+    try {
+      const given = typeof shards === 'function' ? await shards() : shards;
+      hasAnswer = true;
+      // A function that is only slow still counts, unless a later call has overtaken it.
+      if (signal.aborted || call < (last?.call ?? 0)) return;
+      const before = last?.list;
+      last = { list: readShardList(group, given, before), call };
+      if (last.list !== before) onList(last.list);
+    } catch (error) {
+      if (hasAnswer && last === undefined && error instanceof InvalidArgumentError) ended.reject(error);
+      else if (!signal.aborted) report(error);
+    }
+  };
+  const loop = async () => {
+    for (let call = 0; !signal.aborted; call += 1) {
+      const isSilent = (await within(clock, SILENT_MS, read(call), signal)) === undefined && !signal.aborted;
+      if (isSilent) report(silence(group));
+      // An iterator can be read only once.
+      await pause(clock, isIterator(shards) ? NEVER_MS : listEveryMs, signal);
+    }
+  };
+  loop().then(ended.resolve, ended.reject);
+  return ended.promise;
+}
+
+function silence(group: string): EngineUnavailableError {
+  const message = `The function that gives the shards of "${group}" has not answered within ${SILENT_MS} ms. Pawl calls it again, and keeps the last good list.`;
+  return new EngineUnavailableError(message, 'definite');
+}
+
+function isIterator(shards: unknown): boolean {
+  return typeof (shards as Partial<Iterator<string>> | undefined)?.next === 'function';
+}
