@@ -23,7 +23,7 @@ export interface CheckStatements {
 }
 
 /** The answer is empty once its transaction has ended. So it also shows that the client keeps a transaction open. */
-export const READ_ANSWER = `SELECT concat(current_setting('${ANSWER}', true)) AS state`;
+export const READ_ANSWER = `SELECT coalesce(current_setting('${ANSWER}', true), '') AS state`;
 
 /** The usual check is one `CALL`. Postgres keeps the plans of a procedure, but plans a client's statement each time. */
 export function checkByCall(question: Question): CheckStatements {
@@ -38,7 +38,12 @@ export function settling({ schema, resource, settles }: Question): string[] {
 
 // The numbers of both calls are quoted strings. A cast or a default value would double their cost.
 export function admit({ schema, resource, claim, idleMs }: Question): string {
-  return `CALL ${schema}.admit(${textValue(resource)}, '${claim.token}', ${idleMs === undefined ? 'NULL' : `'${idleMs}'`})`;
+  return `CALL ${schema}.admit(${textArgument(resource)}, '${claim.token}', ${idleMs === undefined ? 'NULL' : `'${idleMs}'`})`;
+}
+
+/** A literal is quicker than {@link textValue}. Libraries would take `:id` for a parameter. */
+function textArgument(text: string): string {
+  return /^[\w./:-]+$/.test(text) ? `E'${text.replaceAll(':', '\\072')}'` : textValue(text);
 }
 
 export function honour({ schema, resource, claim: { token, floor } }: Question): string {
