@@ -3,8 +3,10 @@ import type { Lock } from './locks.ts';
 import { resources } from './resources.ts';
 
 /** A pool with the driver's defaults: at most 10 connections. */
-export function postgresPool(port: number): Pool {
-  return resources.adopt(new Pool({ host: '127.0.0.1', port, user: 'postgres' }), (pool) => pool.end());
+export function postgresPool(port: number, database = 'postgres'): Pool {
+  return resources.adopt(new Pool({ host: '127.0.0.1', port, user: 'postgres', database }), (pool) =>
+    pool.end(),
+  );
 }
 
 /** An advisory lock. It stores nothing, has no token, and keeps a connection while it is held. */

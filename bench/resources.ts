@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Release } from '../test/releases/release.ts';
+import { printGains } from './turns.ts';
 
 /** The servers, clients and folders of the running suite. */
 export const resources = new AsyncDisposableStack();
@@ -11,6 +12,7 @@ export async function suite(hasServer: boolean, measure: () => Promise<void>): P
   if (!hasServer) return console.log(`\nSkipped ${process.argv[1]}: its server is not installed.`);
   await using _ = resources;
   await measure();
+  printGains();
 }
 
 /** Starts a server for the running suite. */

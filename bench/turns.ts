@@ -1,11 +1,12 @@
 import { cpus } from 'node:os';
+import { PREVIOUS } from '../test/releases/release.ts';
 import { quick, scaled } from './settings.ts';
 import { median, quantile, sum } from './statistics.ts';
 import { printTable } from './table.ts';
 
 export const RUNS = 3;
-const TURNS_PER_RUN = quick ? 1 : 3;
-const TURN_MS = 250;
+const TURNS_PER_RUN = quick ? 1 : 6;
+const TURN_MS = 125;
 
 /** What a user's program does once. `id` is higher than all earlier ones, so it makes a new name or a new token. */
 export type Task = (id: number) => unknown;
@@ -19,6 +20,7 @@ export interface Turn {
 }
 
 let lastId = 0;
+const besidePrevious: [string, number][] = [];
 
 /** Repeats a task for `forMs` in this process, `atOnce` at a time. */
 export async function repeat(task: Task, atOnce: number, forMs: number): Promise<Turn> {
@@ -49,33 +51,45 @@ export async function compareTasks(
       name,
       (forMs: number) => repeat(task, atOnce, forMs),
     ]);
-    await compare(`${title}, ${atOnce} at once`, Object.fromEntries(contestants));
+    const ratios = await compare(`${title}, ${atOnce} at once`, Object.fromEntries(contestants));
+    const gain = ratios.get(PREVIOUS.name);
+    if (gain !== undefined) besidePrevious.push([`${title}, ${atOnce} at once`, gain]);
   }
+}
+
+/** With `--previous`, repeats the ratios to that release in one table. */
+export function printGains(): void {
+  if (besidePrevious.length > 0)
+    printTable(`Beside the release ${PREVIOUS.name}`, [['', 'speed, of its'], ...besidePrevious]);
 }
 
 /**
  * Prints the median of three runs, and the speed of the first contestant in times of each other's. Within a run, the contestants
  * take short turns, because the speed of a shared machine changes within seconds.
+ *
+ * @returns these ratios, by the other's name
  */
 export async function compare(
   title: string,
   contestants: Record<string, (forMs: number) => Promise<Turn>>,
   { turnMs = TURN_MS, warmUpMs = 1500 } = {},
-): Promise<void> {
+): Promise<Map<string, number>> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
   for (const turn of turns) await turn(scaled(warmUpMs));
   const runs: Awaited<ReturnType<typeof run>>[] = [];
   while (runs.length < RUNS) runs.push(await run(turns, scaled(turnMs)));
+  const ratios = names.map((_, i) => median(runs.map((all) => all[0].perSecond / all[i].perSecond)));
   const rows = names.map((name, i) => [
     name,
     median(runs.map((all) => all[i].perSecond)),
-    median(runs.map((all) => all[0].perSecond / all[i].perSecond)),
+    ratios[i],
     ...(['p50Ms', 'p99Ms', 'clientUs', 'otherUs'] as const).map((field) =>
       median(runs.map((all) => all[i][field])),
     ),
   ]);
   const head = ['', 'a second', `${names[0]} ÷ this`, 'p50 ms', 'p99 ms', 'client CPU µs', 'other CPU µs'];
   printTable(title, [head, ...rows]);
+  return new Map(names.map((name, i) => [name, ratios[i]]));
 }
 
 async function run(turns: readonly ((forMs: number) => Promise<Turn>)[], turnMs: number) {

@@ -35,7 +35,7 @@ async function compareFleets(store: string, port: number, peer: string): Promise
     };
   }
   // Each process gets little CPU, so Node needs long to optimize its code.
-  await compare(`${store}: ${PROCESSES} processes`, fleets, { turnMs: 500, warmUpMs: 8000 });
+  await compare(`${store}: ${PROCESSES} processes`, fleets, { turnMs: 250, warmUpMs: 8000 });
 }
 
 function nextMessage<T>(child: ChildProcess): Promise<T> {

@@ -1,6 +1,7 @@
 /** Locks, the fence, and both together on a Postgres that flushes each commit. */
 import type { PoolClient } from 'pg';
 import { havePostgres, PostgresServer } from '../../test/engines/postgres-server.ts';
+import type { Release } from '../../test/releases/release.ts';
 import { compareColdStarts } from '../cold-start.ts';
 import { compareHandOvers, compareLocks, measureMemory, pawlLocks } from '../locks.ts';
 import { ofEach } from '../packages.ts';
@@ -50,6 +51,14 @@ await suite(havePostgres(), async () => {
   await measureMemory('Postgres', postgresPool(port));
   const pool = postgresPool(port);
   await pool.query(SCHEMA);
+  // In one database, the previous release would run the procedures of this one.
+  const databaseOf = (release: Release) => `of_${release.name.toLowerCase()}`;
+  const pools = await ofEach(async (release) => {
+    await pool.query(`CREATE DATABASE ${databaseOf(release)}`);
+    const own = postgresPool(port, databaseOf(release));
+    await own.query(SCHEMA);
+    return own;
+  });
 
   const update = (tx: PoolClient, id: number) =>
     tx.query('UPDATE invoice SET total = total + 1 WHERE id = $1', [id % INVOICES]);
@@ -68,13 +77,17 @@ await suite(havePostgres(), async () => {
     await pool.query('SELECT delete_two($1, $2)', [name, token]);
   };
 
-  const locks = { ...(await pawlLocks(() => postgresPool(port))), 'advisory lock': advisoryLock(port) };
+  const locks = {
+    ...(await pawlLocks((release) => postgresPool(port, databaseOf(release)))),
+    'advisory lock': advisoryLock(port),
+  };
   await compareLocks('Postgres', { ...locks, 'bound: two rows, flushed': () => twoRows });
 
   await compareTasks('Postgres: pawl.transaction', {
     ...(await ofEach(async (release) => {
-      const pawl = await connected(release, pool);
-      return (id: number) => pawl.transaction(`invoice:${id}`, pool, (tx: PoolClient) => update(tx, id));
+      const own = pools[release.name];
+      const pawl = await connected(release, own);
+      return (id: number) => pawl.transaction(`invoice:${id}`, own, (tx: PoolClient) => update(tx, id));
     })),
     'advisory lock in the transaction': (id) => transaction(id, `BEGIN; SELECT pg_advisory_xact_lock(${id})`),
     'bound: two rows and one upsert': (id) => twoRows(`invoice:${id}`, (token) => upsertFirst(id, token)),
@@ -83,13 +96,13 @@ await suite(havePostgres(), async () => {
   const fenced = await ofEach(async (release) => {
     const fence = (await release.load('pawl/fences/postgres')).postgresFence();
     return (id: number) =>
-      fence.transaction(pool, `invoice:${id}`, BigInt(id), (tx: PoolClient) => update(tx, id));
+      fence.transaction(pools[release.name], `fenced:${id}`, BigInt(id), (tx: PoolClient) => update(tx, id));
   });
-  await compareTasks(
-    'Postgres: a fenced write with a new token',
-    { ...fenced, 'plain transaction': transaction, 'bound: one upsert': (id) => upsertFirst(id, id) },
-    [1],
-  );
+  await compareTasks('Postgres: a fenced write with a new token', {
+    ...fenced,
+    'plain transaction': transaction,
+    'bound: one upsert': (id) => upsertFirst(id, id),
+  });
 
   await compareHandOvers('Postgres', locks);
   compareColdStarts('Postgres', `postgres://postgres@127.0.0.1:${port}/postgres`);
