@@ -1,8 +1,9 @@
 import { randomInt } from 'node:crypto';
 import { dropOldest } from '../collections/caches.ts';
-import type { Command, OutcomeOf } from '../core/commands.ts';
+import { type Command, keyOf, type OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
+import { decideShort } from '../core/short-way.ts';
 import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors/index.ts';
 import type { Reply } from '../protocol/service.ts';
@@ -23,6 +24,8 @@ export interface CommitterOptions {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly maxWaiters: number;
+  /** Whether one free lock skips the general decision. Only tests turn this off. */
+  readonly hasShortWay: boolean;
   /** Called with sessions that have ended. The node then removes their requests. */
   readonly onEnded: (sessions: readonly string[]) => void;
   /** Called after each commit with its number of writes and its duration in ms. */
@@ -119,13 +122,29 @@ export class Committer {
 
   async #run(batch: Submission[]): Promise<void> {
     try {
-      await this.#process(batch);
+      const short = this.#planShort(batch);
+      await (short === undefined ? this.#process(batch) : this.#commit([short]));
     } catch (error) {
       for (const item of batch) if (!this.#queue.has(item)) item.failed(error);
     } finally {
       this.#queue.done(batch);
       this.#pump();
     }
+  }
+
+  /** A command that is alone in its batch needs no grouping, and usually no draft. Its commit is like any other. */
+  #planShort(group: Submission[]): Plan | undefined {
+    const { hasShortWay, maxWaiters, clock } = this.#options;
+    const item = group[0];
+    if (item === undefined || group.length > 1 || item.attempts > 0 || !hasShortWay) return undefined;
+    const { command, touch } = item;
+    if ((command.kind !== 'acquire' && command.kind !== 'release') || touch.names.length !== 1)
+      return undefined;
+    const lock = this.#lastKnown.quietLock(touch.names[0] as string);
+    if (lock === undefined || this.#maxConditions < 2) return undefined;
+    const surroundings = { ended: this.#ended, maxWaiters, wallMs: clock.wallMs() };
+    const decision = decideShort(command, lock, this.#lastKnown.request(keyOf(command)), surroundings);
+    return decision && { group, decision, together: false };
   }
 
   async #process(batch: Submission[]): Promise<void> {
@@ -189,7 +208,7 @@ export class Committer {
     const { engine, clock, onCommit } = this.#options;
     let results: readonly CommitResult[];
     try {
-      const fromMs = clock.monotonicMs();
+      const fromMs = onCommit === undefined ? 0 : clock.monotonicMs();
       results = await engine.commit(writes);
       onCommit?.(writes.length, clock.monotonicMs() - fromMs);
     } catch (error) {

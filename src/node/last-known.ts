@@ -53,6 +53,15 @@ export class LastKnown {
     return { locks, requests };
   }
 
+  /** The cached record of a lock. An unknown lock counts as free. `undefined` if the store must be read, as after a conflict. */
+  quietLock(name: string): LoadedLock | undefined {
+    return this.#readsDue.has(name) ? undefined : (this.#locks.get(name) ?? NO_LOCK);
+  }
+
+  request(key: string): LoadedRequest {
+    return this.#requests.get(key) ?? NO_REQUEST;
+  }
+
   /** Whether the group is a single acquire or release, and probably nobody else uses the same locks. */
   isUncontended(group: readonly Pending[]): boolean {
     const [first] = group;

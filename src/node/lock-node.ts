@@ -43,6 +43,8 @@ export interface LockNodeOptions {
    * store only as much as its client needs.
    */
   readonly isPrivate?: boolean;
+  /** Whether one free lock skips the general decision. Only tests turn this off. */
+  readonly hasShortWay?: boolean;
   /** Signs every grant. If this function throws, the acquire fails with the same error. */
   readonly sign?: SignGrant | undefined;
   /** Called with ended sessions that this node has noticed. Other nodes may notice other sessions. */
@@ -95,6 +97,7 @@ export class LockNode implements LockService {
       engine,
       clock,
       maxWaiters,
+      hasShortWay: options.hasShortWay ?? true,
       onEnded: (sessions) => this.#onEnded(sessions),
       onCommit: options.onCommit,
     });

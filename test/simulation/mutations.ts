@@ -67,6 +67,12 @@ export const MUTATIONS: readonly Mutation[] = [
     to: 'version } = lock;',
   },
   {
+    defect: 'the short way releases a lock that has waiters',
+    file: 'core/short-way.ts',
+    from: 'lock.waiting > 0',
+    to: 'false',
+  },
+  {
     defect: 'sessions need not be alive',
     file: 'core/draft.ts',
     from: 'alive: [...this.#alive]',

@@ -28,6 +28,8 @@ export interface ProcessOptions {
   readonly timeline: Timeline;
   /** Whether the node listens only when it has to, as on a store in another process. */
   readonly isFrugal: boolean;
+  /** False for a process that decides each command the general way, as earlier releases do. */
+  readonly hasShortWay?: boolean;
 }
 
 /** One simulated process: a client and a node on the common store, with its own clock and network. */
@@ -44,7 +46,7 @@ export class SimulatedProcess {
   /** While this is true, the network has no faults. */
   calm = false;
 
-  constructor({ name, chance, time, store, faults, timeline, isFrugal }: ProcessOptions) {
+  constructor({ name, chance, time, store, faults, timeline, isFrugal, hasShortWay = true }: ProcessOptions) {
     this.name = name;
     this.#timeline = timeline;
     const rate = faults.has('drift') ? this.#count('drift', 1 + (chance.share() - 0.5) / 1000) : 1;
@@ -63,7 +65,7 @@ export class SimulatedProcess {
     };
     const engine = memoryEngine({ store, clock: this.#engineClock, faults: this.#faults });
     Object.assign(engine, { isInProcess: !isFrugal });
-    this.node = new LockNode(engine, { clock: this.clock, isPrivate: true });
+    this.node = new LockNode(engine, { clock: this.clock, isPrivate: true, hasShortWay });
     this.pawl = new Pawl(this.node, { clock: this.clock });
     for (const event of LOSSES) this.pawl.on(event, () => timeline.note(event, name));
   }

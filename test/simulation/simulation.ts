@@ -142,6 +142,7 @@ class Run {
       faults: this.#faults,
       timeline: this.#timeline,
       isFrugal,
+      hasShortWay: (this.#started + this.#options.seed) % 3 > 0,
     });
   }
 
