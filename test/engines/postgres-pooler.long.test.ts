@@ -68,6 +68,15 @@ describe.skipIf(!have)('Postgres behind PgBouncer', () => {
     expect(pooler.log).not.toMatch(/S-0x.*closing/);
   }, 60_000);
 
+  it('S2: free locks leave no prepared statement on the connection that all clients share', async () => {
+    const store = pooled.newStore();
+    for (const pawl of [open(await store.open()), open(await store.open())]) {
+      for (let i = 0; i < 5; i += 1) await pawl.withLock('x', () => {});
+      await pawl.close();
+    }
+    expect((await store.admin.query('SELECT name FROM pg_prepared_statements')).rows).toEqual([]);
+  }, 60_000);
+
   it('L5: a statement that waits for a row too long is ended in the server', async () => {
     const store = pooled.newStore();
     const engine = await store.open();

@@ -84,6 +84,27 @@ describe.skipIf(!havePostgres())('the short commit in Postgres', () => {
     expect(await engine.list('', 10)).toEqual([]);
   });
 
+  it('is prepared once for each connection, and goes on if somebody discards that', async () => {
+    const { open, admin, schema } = await start();
+    const [pool, clients] = [postgres.connect(), []];
+    pool.on('connect', (client) => clients.push(client));
+    const engine = await open(undefined, pool);
+    const runs = async () => {
+      const text = `SELECT generic_plans + custom_plans AS runs FROM pg_prepared_statements`;
+      const answers = await Promise.all(clients.map((client) => client.query(text)));
+      return answers.flatMap(({ rows }) => rows.map((row) => Number(row.runs)));
+    };
+    for (const key of 'abc') await mustCommit(engine, create([key]));
+    expect(await runs()).toEqual([2]);
+
+    await admin.query(`DROP FUNCTION ${schema}.pawl_5_short_commit`);
+    for (const key of 'de') await mustCommit(engine, create([key]));
+    await open();
+    for (const client of clients) await client.query('DEALLOCATE ALL');
+    for (const key of 'fg') await mustCommit(engine, create([key]));
+    expect(await engine.list('', 10)).toHaveLength(7);
+  });
+
   it('S1: takes a new version if the key had a higher one while the commit waited', async () => {
     const { engine, admin, schema, someoneWaits } = await start();
     const other = await admin.connect();

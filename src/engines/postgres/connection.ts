@@ -21,6 +21,9 @@ export type PostgresSource = { readonly options: object; unsafe(query: string): 
 export interface PostgresClient {
   query(text: string, values?: unknown[]): Promise<{ rows: unknown[] }>;
   query(statement: { text: string; values: unknown[]; query_timeout: number }): Promise<{ rows: unknown[] }>;
+  query(submittable: { submit(wire: never): void }): unknown;
+  /** The id of the backend, as the server has told it at the login. */
+  readonly processID?: number;
   on(
     event: 'notification',
     listener: (notification: { channel: string; payload?: string | undefined }) => void,
@@ -87,6 +90,7 @@ export async function ownPool(client: unknown): Promise<OwnPool> {
     lock_timeout: undefined,
     types: undefined,
     binary: false,
+    pipeline: false,
     min: 0,
     max: Math.min(Math.max(max, 2), MOST_CONNECTIONS),
     connectionTimeoutMillis: ANSWER_LIMIT_MS,

@@ -4,6 +4,7 @@ import { LastAnswer } from '../last-answer.ts';
 import { cancelStatement } from './cancel.ts';
 import type { OwnPool, PostgresClient } from './connection.ts';
 import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from './failures.ts';
+import { NamedStatements, type Parameter } from './named-statements.ts';
 
 /**
  * Lends the connections of the engine's pool, and replaces those that have failed.
@@ -15,6 +16,7 @@ export class Connections {
   readonly #pool: OwnPool;
   readonly #clock: Clock;
   readonly #lastGivenBack: LastAnswer;
+  readonly #named = new NamedStatements();
   /** Counts how often all connections were replaced. */
   #generation = 0;
   #hasLoggedIn = false;
@@ -78,19 +80,30 @@ export class Connections {
     return false;
   }
 
-  /** Runs one statement. Postgres reports a commit that no standby has confirmed as a success, with a warning. This throws. */
-  async send(client: PostgresClient, text: string, values?: unknown[]): Promise<unknown[]> {
-    const { rows } = await client.query(text, values);
+  /**
+   * Runs one statement. Postgres reports a commit that no standby has confirmed as a success, with a warning. This throws.
+   *
+   * @param isFrequent whether it is one for {@link NamedStatements}
+   */
+  async send(
+    client: PostgresClient,
+    text: string,
+    values?: unknown[],
+    isFrequent = false,
+  ): Promise<unknown[]> {
+    const { rows } = await (isFrequent
+      ? this.#named.query(client, text, values as Parameter[])
+      : client.query(text, values));
     if (this.#unconfirmed.delete(client))
       throw new Error('the wait for its synchronous standby was cancelled');
     return rows;
   }
 
-  /** Runs one statement on any free connection. @throws NotConnectedError, or the error of `pg`. */
-  async query(text: string, values?: unknown[]): Promise<unknown[]> {
+  /** Runs one statement on any free connection, see {@link send}. @throws NotConnectedError, or the error of `pg`. */
+  async query(text: string, values?: unknown[], isFrequent = false): Promise<unknown[]> {
     const client = await this.take();
     try {
-      const rows = await this.send(client, text, values);
+      const rows = await this.send(client, text, values, isFrequent);
       this.giveBack(client);
       return rows;
     } catch (error) {

@@ -10,7 +10,8 @@ import type { KeptConnection } from './kept-connection.ts';
 import { precondition } from './precondition.ts';
 import { prepareSchema } from './preparation.ts';
 import { FORMAT } from './schema.ts';
-import { select } from './uncached.ts';
+import type { ShortCall } from './short-commit.ts';
+import { SELECT_NOW, select, unseen } from './uncached.ts';
 import { keptUpBy } from './versions.ts';
 
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
@@ -52,6 +53,7 @@ export class Database {
   readonly #onEither: Query;
   readonly #connections: Connections;
   readonly #readOnly: boolean;
+  readonly #shortCommit: string;
   #revision = 0;
   #wasThere = false;
   #preparing: Promise<void> | undefined;
@@ -72,6 +74,7 @@ export class Database {
     this.#onEither = (text, values) =>
       (kept.isFree && connections.isCold ? kept : connections).query(text, values);
     this.#connections = connections;
+    this.#shortCommit = `${SELECT_NOW} ${this.#name('short_commit')}($1, $2, $3, $4) AS answer WHERE $5 <> ''`;
   }
 
   /** The revision of the schema when it was last prepared. */
@@ -121,15 +124,16 @@ export class Database {
   }
 
   /** Calls the SQL function `short_commit`. It always writes, and decides on the flush itself, so it needs no precondition. */
-  async shortCommit([alive, ...rest]: readonly unknown[], hasPuts: boolean): Promise<string | null> {
-    const call = `SELECT ${this.#name('short_commit')}($1, $2, $3, $4) AS answer`;
+  async shortCommit(call: ShortCall): Promise<string | null> {
     const isRevised = this.#revision >= 2;
     const text =
-      hasPuts && !isRevised ? `${call} WHERE ${keptUpBy(this.#name('raise'), this.#schema)}` : call;
-    const values = [isRevised ? [alive, null].flat() : alive, ...rest];
+      call.hasPuts && !isRevised
+        ? `${this.#shortCommit} AND ${keptUpBy(this.#name('raise'), this.#schema)}`
+        : this.#shortCommit;
+    const values = call.parameters(isRevised);
     try {
-      const [row] = await this.#retrying(() => select<{ answer: string | null }>(this.#onPool, text, values));
-      return row?.answer ?? null;
+      const [row] = await this.#retrying(() => this.#connections.query(text, [...values, unseen()], true));
+      return (row as { answer: string | null } | undefined)?.answer ?? null;
     } catch (error) {
       // The general function meets the same damage, and has it repaired.
       if (isDamage(error)) return null;

@@ -17,6 +17,7 @@ import { ExpiryFeed, type ExpirySearch, PROMPT_MS } from '../expiry-feed.ts';
 import { postgresGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { type Bounds, boundsOf } from '../key-ranges.ts';
+import { pairOf } from '../pair.ts';
 import { clockFindings } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, type CommitAnswer } from './commit.ts';
@@ -27,7 +28,7 @@ import { type EntryRow, entriesByPart, readArguments } from './entries.ts';
 import { postgresFindings, readLastVersion, revisionFinding, rightsFinding } from './findings.ts';
 import { Inboxes } from './inboxes.ts';
 import { KeptConnection } from './kept-connection.ts';
-import { shortCommit } from './short-commit.ts';
+import { ShortCall, type ShortCommit, shortCommit } from './short-commit.ts';
 
 export { postgresGuarantees } from '../guarantees.ts';
 export type { PostgresPool } from './connection.ts';
@@ -148,8 +149,10 @@ class PostgresEngine implements Engine {
   }
 
   async commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    const pair = pairOf(batch);
+    if (pair !== undefined) return (await this.#tryShortCommit(pair)) ?? this.#commit(batch);
     return this.#ownInboxes.commit(batch, async (rest) => {
-      const results = (await this.#tryShortCommit(rest)) ?? (await this.#commit(rest));
+      const results = (await this.#tryShortCommit(shortCommit(rest))) ?? (await this.#commit(rest));
       for (const [i, result] of results.entries()) {
         if (result.kind !== 'committed') continue;
         for (const { inbox, text } of rest[i]?.messages ?? [])
@@ -159,12 +162,12 @@ class PostgresEngine implements Engine {
     });
   }
 
-  async #tryShortCommit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[] | undefined> {
-    const short = this.#database.revision >= 1 ? shortCommit(writes) : undefined;
-    if (short === undefined) return undefined;
+  async #tryShortCommit(write: ShortCommit | undefined): Promise<readonly CommitResult[] | undefined> {
+    if (write === undefined || this.#database.revision < 1) return undefined;
+    const call = new ShortCall(write);
     await this.#ready();
-    const answer = await this.#database.shortCommit(short.values, writes.some(hasPuts));
-    return answer === null ? undefined : [short.resultOf(answer)];
+    const answer = await this.#database.shortCommit(call);
+    return answer === null ? undefined : [call.resultOf(answer)];
   }
 
   async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {

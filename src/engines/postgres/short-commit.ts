@@ -1,6 +1,7 @@
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 import { byteaArray } from './commit.ts';
 import { functionName, PLANNED_ONCE, SEES_THE_LATEST, STEP_BACK_MS } from './functions.ts';
+import type { Parameter } from './named-statements.ts';
 import { keepUp, lastVersion } from './versions.ts';
 
 /*
@@ -82,12 +83,11 @@ BEGIN
 END $$;`;
 }
 
-/** A write that the SQL function `short_commit` can make. */
-export interface ShortCommit {
-  /** The arguments of the function. */
-  readonly values: unknown[];
-  resultOf(answer: string): CommitResult;
-}
+/** A write that the SQL function `short_commit` can make. Its keys are those of the conditions, in their order. */
+export type ShortCommit = { readonly alive: readonly string[]; readonly keys: readonly string[] } & (
+  | { readonly values: readonly string[]; readonly versions?: undefined }
+  | { readonly values?: undefined; readonly versions: readonly Version[] }
+);
 
 /** @returns `undefined` if the batch needs the general function. */
 export function shortCommit(batch: readonly ConditionalWrite[]): ShortCommit | undefined {
@@ -99,23 +99,53 @@ export function shortCommit(batch: readonly ConditionalWrite[]): ShortCommit | u
     return undefined;
   const expected = new Map<string, Version | null>(conditions.map(({ key, version }) => [key, version]));
   const newValues = new Map(puts.map(({ key, value }) => [key, value]));
-  const creates = newValues.size === count && puts.every(({ key }) => expected.get(key) === null);
+  const keys = [...expected.keys()];
+  if (newValues.size === count && puts.every(({ key }) => expected.get(key) === null))
+    return { alive, keys, values: keys.map((key) => newValues.get(key) as string) };
   const removes =
     new Set(deletes).size === count && deletes.every((key) => typeof expected.get(key) === 'bigint');
-  if (!creates && !removes) return undefined;
-  const keys = [...expected.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
-  return {
-    values: [
-      alive,
-      byteaArray(keys),
-      removes ? `{${keys.map((key) => expected.get(key))}}` : null,
-      creates ? byteaArray(keys.map((key) => newValues.get(key) ?? '')) : null,
-    ],
-    resultOf(answer) {
-      if (!answer.startsWith('{')) return { kind: 'committed', version: BigInt(answer) };
-      const rows = answer.slice(1, -1).split(',');
-      const differing = new Set(rows.map((row) => keys[Number(row) - 1]));
-      return { kind: 'conflict', keys: [...expected.keys()].filter((key) => differing.has(key)) };
-    },
-  };
+  return removes ? { alive, keys, versions: [...expected.values()] as Version[] } : undefined;
+}
+
+/** One call of the function `short_commit`. */
+export class ShortCall {
+  readonly #write: ShortCommit;
+  /** The places of the write's keys, in the byte order of the keys. */
+  readonly #order: readonly number[];
+
+  constructor(write: ShortCommit) {
+    const { keys } = write;
+    this.#write = write;
+    this.#order = keys.map((_, i) => i).sort((a, b) => inByteOrder(keys[a] as string, keys[b] as string));
+  }
+
+  get hasPuts(): boolean {
+    return this.#write.values !== undefined;
+  }
+
+  /** @param insists whether the function must be of revision 2 or later */
+  parameters(insists: boolean): Parameter[] {
+    const { alive, keys, values, versions } = this.#write;
+    const sorted = <T>(list: readonly T[]) => this.#order.map((place) => list[place] as T);
+    return [
+      `{${alive.map((id) => `"${id.replace(/["\\]/g, '\\$&')}"`)}${insists ? ',NULL' : ''}}`,
+      byteaArray(sorted(keys)),
+      versions === undefined ? null : `{${sorted(versions)}}`,
+      values === undefined ? null : byteaArray(sorted(values)),
+    ];
+  }
+
+  resultOf(answer: string): CommitResult {
+    if (!answer.startsWith('{')) return { kind: 'committed', version: BigInt(answer) };
+    const rows = answer.slice(1, -1).split(',');
+    const differing = new Set(rows.map((row) => this.#order[Number(row) - 1]));
+    return { kind: 'conflict', keys: this.#write.keys.filter((_, place) => differing.has(place)) };
+  }
+}
+
+function inByteOrder(one: string, other: string): number {
+  // The two keys of a lock differ in their first letters, which need no encoding.
+  const [first, second] = [one.charCodeAt(0), other.charCodeAt(0)];
+  if (first !== second && first < 128 && second < 128) return first - second;
+  return Buffer.compare(Buffer.from(one), Buffer.from(other));
 }

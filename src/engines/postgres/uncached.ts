@@ -1,18 +1,26 @@
 import { randomBytes } from 'node:crypto';
 import type { Query } from './connection.ts';
 
+/*
+ * No proxy may answer Pawl's SELECTs from a cache. Most of them write, and the others must see the latest data. Some caches leave
+ * out statements that name `now()`, and none has seen the last parameter.
+ */
+
+/** How each such statement begins. */
+export const SELECT_NOW = 'SELECT /* now() */';
+
 let origin: string | undefined;
 let count = 0;
 
-/**
- * Runs a SELECT so that no proxy can answer it from a cache. Most of Pawl's SELECTs write, and the others must see the latest
- * data. Some caches leave out statements that name `now()`, and none has seen the last parameter. The rows get one more column.
- *
- * @param text begins with `SELECT` and its columns.
- */
-export function select<Row>(query: Query, text: string, values: readonly unknown[] = []): Promise<Row[]> {
+/** A parameter that no statement has had. */
+export function unseen(): string {
   origin ??= randomBytes(8).toString('hex');
   count += 1;
-  const unique = `SELECT /* now() */ $${values.length + 1} AS uncached,${text.slice('SELECT'.length)}`;
-  return query(unique, [...values, `${origin}-${count}`]) as Promise<Row[]>;
+  return `${origin}-${count}`;
+}
+
+/** Runs a SELECT past all caches. The rows get one more column. @param text begins with `SELECT` and its columns. */
+export function select<Row>(query: Query, text: string, values: readonly unknown[] = []): Promise<Row[]> {
+  const unique = `${SELECT_NOW} $${values.length + 1} AS uncached,${text.slice('SELECT'.length)}`;
+  return query(unique, [...values, unseen()]) as Promise<Row[]>;
 }

@@ -8,6 +8,7 @@ import { toPawlError } from './failures.ts';
 import { hasOnePlace, keyPrefixOf } from './legacy/key-prefix.ts';
 import { Primary } from './primary.ts';
 import { KEYS } from './scripts.ts';
+import { SHORT_KEYS } from './short-commit.ts';
 
 /** A `Redis` or `Cluster` of ioredis. The interface lists only a part of it, so users do not need the types of ioredis. */
 export interface RedisConnection extends Duplicating {
@@ -30,6 +31,7 @@ export class ScriptRunner {
   readonly #tag: string;
   readonly #primary: Primary;
   #keys: readonly string[] | undefined;
+  #shortKeys: readonly string[] = [];
 
   /** @param onMoved called when the calls have moved to a new connection. */
   constructor(redis: RedisHandle, clock: Clock, tag: string, readOnly: boolean, onMoved: () => void) {
@@ -61,6 +63,11 @@ export class ScriptRunner {
     }
   }
 
+  /** Runs a script with the {@link SHORT_KEYS}. Call this after the first script. @throws errors of the driver */
+  runShort(script: string, args: readonly RedisArgument[]): Promise<unknown> {
+    return this.#primary.run(this.#anyKey, (redis) => runScript(redis, script, this.#shortKeys, args));
+  }
+
   /** Sends a command without keys, such as `INFO`. Call this after the first script. @throws errors of the driver */
   call(command: string, ...args: RedisArgument[]): Promise<unknown> {
     return this.#primary.run(this.#anyKey, (redis) => redis.send([command, ...args], { key: this.#anyKey }));
@@ -78,6 +85,8 @@ export class ScriptRunner {
     const keyPrefix = hasOnePlace(this.#redis)
       ? ''
       : await this.#primary.run(this.#anyKey, (redis) => keyPrefixOf(redis, this.#tag, this.#readOnly));
-    return KEYS.map((name) => `${keyPrefix}${this.#tag}:${name}`);
+    const keyOf = (name: string) => `${keyPrefix}${this.#tag}:${name}`;
+    this.#shortKeys = SHORT_KEYS.map(keyOf);
+    return KEYS.map(keyOf);
   }
 }

@@ -20,6 +20,7 @@ import { inTime, messageOf } from '../failures.ts';
 import { checkFormat } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
+import { type Pair, pairOf } from '../pair.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, COMMIT, Lane } from './commit.ts';
@@ -32,6 +33,7 @@ import { hasOnePlace } from './legacy/key-prefix.ts';
 import { FORMAT, PREPARE, READ_FORMAT } from './prepare.ts';
 import { rightsFinding, TRY_RIGHTS } from './rights.ts';
 import { CORRECT, DISCARD, END, FORGET, KEEP_ALIVE, LOOK, OPEN, RAISE, READ, TIMES_LEFT } from './scripts.ts';
+import { shortArguments, shortResult, shortScript } from './short-commit.ts';
 
 export type { RedisSubscriber } from '../../adapters/ioredis.ts';
 export { redisGuarantees } from '../guarantees.ts';
@@ -158,7 +160,34 @@ class RedisEngine implements Engine {
 
   commit(batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
     if (batch.length === 0) return Promise.resolve([]);
+    const pair = this.#isReady && !this.#isSubscribing ? pairOf(batch) : undefined;
+    if (pair !== undefined) return this.#commitPair(pair, batch);
     return this.#ownInboxes.commit(batch, (rest) => this.#commit(rest));
+  }
+
+  async #commitPair(pair: Pair, batch: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
+    const lane = this.#enterLane();
+    let answer: unknown;
+    try {
+      answer = await this.#scripts.runShort(
+        shortScript(pair),
+        shortArguments(pair, lane.field, lane.nextNumber()),
+      );
+    } catch (error) {
+      await this.#onFailure(toPawlError(error));
+    } finally {
+      lane.running -= 1;
+    }
+    const result = shortResult(pair, answer as string);
+    return result === undefined ? this.#commit(batch) : [result];
+  }
+
+  /** Lower `running` of the lane afterwards. */
+  #enterLane(): Lane {
+    const [first, second] = this.#lanes;
+    const lane = second.running < first.running ? second : first;
+    lane.running += 1;
+    return lane;
   }
 
   async #commit(writes: readonly ConditionalWrite[]): Promise<readonly CommitResult[]> {
@@ -167,9 +196,7 @@ class RedisEngine implements Engine {
     if (this.#isSubscribing && !writes.every(onlyDeletes)) await this.#untilSubscribed();
     const looksOnly = writes.every(changesNothing);
     const batch = new Batch(writes, this.#channels);
-    const [first, second] = this.#lanes;
-    const lane = second.running < first.running ? second : first;
-    lane.running += 1;
+    const lane = this.#enterLane();
     try {
       const args = () => [lane.field, looksOnly ? 0 : lane.nextNumber(), ...batch.args];
       return batch.results(await this.#runTimed<string>(COMMIT, args));

@@ -1,6 +1,16 @@
 import { equal, ok } from 'node:assert/strict';
 import type { ConditionalWrite, Engine, Version } from '../../engines/engine.ts';
-import { type Check, commit, newId, put, valueAt, write } from './subject.ts';
+import {
+  type Check,
+  commit,
+  createPair,
+  mustCommit,
+  newId,
+  put,
+  removePair,
+  valueAt,
+  write,
+} from './subject.ts';
 
 const ENGINES = 3;
 const WORKERS = 9;
@@ -31,6 +41,38 @@ export const raceChecks: readonly Check[] = [
       await Promise.all(
         Array.from({ length: WORKERS }, (_, i) => work(engines[i % ENGINES] as Engine, i * 5)),
       );
+    },
+  ],
+  [
+    'S1, S2, S3: two keys that many create and delete together, alone or in batches, have one creator at a time',
+    async ({ open, ttlMs }) => {
+      const engines = await Promise.all(Array.from({ length: ENGINES }, open));
+      let [rounds, highest] = [0, 0n];
+      const work = async (engine: Engine, i: number) => {
+        const [session, keys] = [newId(), ['pair/shared', `pair/of-${i}`] as const];
+        // An engine may have a shorter way for such a write if it is alone.
+        const others = i === 0 ? [put('pair/other', '1')] : [];
+        await engine.openSession(session, ttlMs * 100);
+        while (rounds < ROUNDS) {
+          const [result] = await engine.commit([createPair(session, keys), ...others]);
+          if (result?.kind === 'conflict') continue;
+          ok(
+            result?.kind === 'committed' && result.version > highest,
+            `after ${highest} came ${result?.kind}`,
+          );
+          const { version } = result;
+          [rounds, highest] = [rounds + 1, version];
+          equal((await commit(engine, removePair(session, keys, [version - 1n, version]))).kind, 'conflict');
+          await mustCommit(engine, removePair(session, keys, [version, version]));
+        }
+        await engine.endSession(session);
+        equal(
+          (await commit(engine, createPair(session, [`${keys[1]}/late`, keys[1]]))).kind,
+          'sessionsEnded',
+        );
+        equal(await valueAt(engine, keys[1]), undefined);
+      };
+      await Promise.all(engines.map(work));
     },
   ],
   [

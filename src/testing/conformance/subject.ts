@@ -69,6 +69,22 @@ export function put(key: string, value: string, version?: Version | null): Condi
   return write({ puts: [{ key, value }], conditions: version === undefined ? [] : [{ key, version }] });
 }
 
+/** Makes a write like the grant of a free lock: it creates two keys for a session. */
+export function createPair(session: string, keys: readonly [string, string]): ConditionalWrite {
+  const conditions = keys.map((key) => ({ key, version: null }));
+  return write({ alive: [session], conditions, puts: keys.map((key) => ({ key, value: `of ${key}` })) });
+}
+
+/** Makes a write like the release of a lock without waiters: it deletes two keys that have these versions. */
+export function removePair(
+  session: string,
+  keys: readonly [string, string],
+  versions: readonly [Version, Version],
+): ConditionalWrite {
+  const conditions = keys.map((key, i) => ({ key, version: versions[i] as Version }));
+  return write({ alive: [session], conditions, deletes: keys });
+}
+
 /** Commits one write. @returns its result. */
 export async function commit(engine: Engine, one: ConditionalWrite): Promise<CommitResult> {
   const [result] = await engine.commit([one]);

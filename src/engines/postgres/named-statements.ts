@@ -1,0 +1,120 @@
+import { createHash } from 'node:crypto';
+import type { PostgresClient } from './connection.ts';
+import { codeOf } from './failures.ts';
+
+/** SQLSTATE: the server has no prepared statement of this name. Nothing has run. */
+const NO_SUCH_STATEMENT = '26000';
+
+/** A parameter as Postgres gets it: in its text format, or as bytes in its binary format. */
+export type Parameter = string | Buffer | null;
+
+/** The class `Connection` of `pg`. */
+interface Wire {
+  readonly stream: { cork?(): void; uncork?(): void };
+  close(message: { type: 'S'; name: string }): void;
+  parse(message: { name: string; text: string }): void;
+  bind(message: { statement: string; values: readonly Parameter[] }): void;
+  execute(message: object): void;
+  sync(): void;
+}
+
+/**
+ * Sends frequent statements by name, so that Postgres parses and plans them once for each connection.
+ *
+ * A pooler may run each statement on another backend, which lacks the name. But it also makes up the process id that it tells at
+ * the login. So the first statement of a connection asks for the backend's id too, and names are used only if both are equal.
+ */
+export class NamedStatements {
+  /** The texts that each connection has prepared. `null` if it must not use names. */
+  readonly #prepared = new WeakMap<PostgresClient, Set<string> | null>();
+  readonly #names = new Map<string, string>();
+
+  /** @param text one of a few `SELECT`s, with one column `answer` of the type `text` */
+  async query(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
+    const prepared = this.#prepared.get(client);
+    if (prepared === undefined) return this.#probe(client, text, values);
+    if (prepared === null) return client.query(text, values);
+    try {
+      const call = new NamedCall(this.#nameOf(text), text, values, prepared.has(text));
+      client.query(call);
+      const rows = await call.rows;
+      prepared.add(text);
+      return { rows };
+    } catch (error) {
+      if (codeOf(error) !== NO_SUCH_STATEMENT) throw error;
+      this.#prepared.set(client, null);
+      return client.query(text, values);
+    }
+  }
+
+  async #probe(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
+    const answer = await client.query(text.replace('SELECT', 'SELECT pg_backend_pid() AS backend,'), values);
+    const [row] = answer.rows as { backend: unknown }[];
+    // The client of `pg-native` has no `connection`.
+    const isDirect = 'connection' in client && row?.backend === client.processID;
+    if (row !== undefined) this.#prepared.set(client, isDirect ? new Set() : null);
+    return answer;
+  }
+
+  /** Equal names mean equal texts, also if programs share a backend after all. */
+  #nameOf(text: string): string {
+    let name = this.#names.get(text);
+    if (name === undefined) {
+      name = `pawl_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`;
+      this.#names.set(text, name);
+    }
+    return name;
+  }
+}
+
+/** A "submittable" of `pg`, as its cursors are. It asks for no description of the rows, which saves a quarter of the driver's time. */
+class NamedCall {
+  readonly rows: Promise<unknown[]>;
+  /** For tracers. */
+  readonly text: string;
+  /** The driver wraps this for its `query_timeout`. */
+  callback!: (error: unknown, answer?: { rows: unknown[] }) => void;
+  readonly #name: string;
+  readonly #values: readonly Parameter[];
+  readonly #isPrepared: boolean;
+  readonly #rows: unknown[] = [];
+
+  constructor(name: string, text: string, values: readonly Parameter[], isPrepared: boolean) {
+    this.#name = name;
+    this.text = text;
+    this.#values = values;
+    this.#isPrepared = isPrepared;
+    this.rows = new Promise((resolve, reject) => {
+      this.callback = (error) => (error ? reject(error) : resolve(this.#rows));
+    });
+  }
+
+  submit(wire: Wire): void {
+    const name = this.#name;
+    wire.stream.cork?.();
+    if (!this.#isPrepared) {
+      // An earlier call may have failed after the statement was prepared.
+      wire.close({ type: 'S', name });
+      wire.parse({ name, text: this.text });
+    }
+    wire.bind({ statement: name, values: this.#values });
+    wire.execute({});
+    wire.sync();
+    wire.stream.uncork?.();
+  }
+
+  handleDataRow({ fields }: { fields: readonly (string | null)[] }): void {
+    this.#rows.push({ answer: fields[0] });
+  }
+
+  handleCommandComplete(): void {}
+
+  handleError(error: unknown): void {
+    this.callback(error);
+  }
+
+  /** Only now has the transaction committed. */
+  handleReadyForQuery(): void {
+    this.callback(null, { rows: this.#rows });
+  }
+}
