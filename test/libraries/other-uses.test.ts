@@ -86,6 +86,18 @@ describe.skipIf(!havePostgres())('the clients of Postgres, beside lease.transact
     );
   });
 
+  it('the oldest pg takes free locks without a broken connection', async () => {
+    const pool = closing(new oldestPg.Pool({ connectionString: url }), (pool) => pool.end());
+    const refusals = [];
+    pool.on('connect', (client) =>
+      client.connection.on('errorMessage', ({ message }) => refusals.push(message)),
+    );
+    await using pawl = await connect(pool);
+    refusals.length = 0;
+    for (let i = 0; i < 5; i += 1) await pawl.withLock('free', () => {});
+    expect(refusals).toEqual([]);
+  });
+
   it('S2: the engine takes any object that lends connections, and leaves no listener on a pool', async () => {
     const { postgresEngine } = await import('../../src/engines/postgres/index.ts');
     const pool = poolOf(url);

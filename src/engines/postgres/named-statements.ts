@@ -50,8 +50,7 @@ export class NamedStatements {
   async #probe(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
     const answer = await client.query(text.replace('SELECT', 'SELECT pg_backend_pid() AS backend,'), values);
     const [row] = answer.rows as { backend: unknown }[];
-    // The client of `pg-native` has no `connection`.
-    const isDirect = 'connection' in client && row?.backend === client.processID;
+    const isDirect = hasWire(client) && row?.backend === client.processID;
     if (row !== undefined) this.#prepared.set(client, isDirect ? new Set() : null);
     return answer;
   }
@@ -65,6 +64,12 @@ export class NamedStatements {
     }
     return name;
   }
+}
+
+/** `pg-native` has no wire. That of `pg` before 8.2 reuses one buffer, so its messages cannot be sent together. */
+function hasWire(client: PostgresClient): boolean {
+  const { connection } = client as { connection?: object };
+  return connection !== undefined && !('writer' in connection);
 }
 
 /** A "submittable" of `pg`, as its cursors are. It asks for no description of the rows, which saves a quarter of the driver's time. */
