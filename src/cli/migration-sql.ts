@@ -4,7 +4,7 @@ import { schemaSql as sqliteStoreSql } from '../engines/sqlite/schema.ts';
 import { tableStatements } from '../fences/mysql/table.ts';
 import { mysqlOnceSql } from '../fences/once/mysql-store.ts';
 import { postgresOnceSql } from '../fences/once/postgres-table.ts';
-import { DEFAULT_SCHEMA, setUp } from '../fences/postgres/schema.ts';
+import { DEFAULT_SCHEMA, migration } from '../fences/postgres/schema.ts';
 import { DEFAULT_TABLE } from '../fences/sql.ts';
 import { readAddress } from '../input/address.ts';
 import { UsageError } from './usage-error.ts';
@@ -21,7 +21,7 @@ export function migrationSql(db: string | undefined): string {
   if (['postgres', 'postgresql'].includes(scheme)) {
     const parts = script({
       locks: postgresStoreSql(),
-      fence: setUp(DEFAULT_SCHEMA),
+      fence: migration(DEFAULT_SCHEMA),
       once: postgresOnceSql(),
     });
     // One statement is atomic by itself, and also inside the transaction of a migration tool.

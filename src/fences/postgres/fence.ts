@@ -8,7 +8,7 @@ import type { IdleOptions } from '../idle-limit.ts';
 import { inEitherOrder } from '../legacy/argument-order.ts';
 import { firstText, firstToken, unreadable } from '../sql.ts';
 import { DURABLY, type PostgresClient, postgresHandle, textValue } from './client.ts';
-import { prepareSchema } from './schema.ts';
+import { migrateSchema, prepareSchema } from './schema.ts';
 import { PostgresTokens } from './tokens.ts';
 
 type Client = PostgresClient | PostgresJs | OrmClient;
@@ -137,7 +137,7 @@ export function postgresFence(options: PostgresFenceOptions = {}): PostgresFence
       }
     },
     migrate: async (client) => {
-      await prepareSchema(postgresHandle(schema, client), schema);
+      await migrateSchema(postgresHandle(schema, client), schema);
     },
   };
 }

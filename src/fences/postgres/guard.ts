@@ -16,7 +16,7 @@ import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, t
 import { createGuardCheck } from './guard-check.ts';
 import { createTriggers, dropTriggers, type GuardedTable } from './guard-triggers.ts';
 import { createOldTriggers } from './legacy/guard-triggers.ts';
-import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
+import { DEFAULT_SCHEMA, isPrepared, migration, prepareSchema } from './schema.ts';
 
 /** Options of `installGuard`. */
 export interface PostgresGuardOptions extends GuardOptions {
@@ -60,7 +60,7 @@ export async function guardStatements(
   const { schema, table, settings } = await plan(client, options);
   return [
     asOneStatement([
-      setUp(schema),
+      migration(schema),
       `PERFORM ${schema}.first_guard()`,
       ...replacement(schema, table, settings),
     ]),

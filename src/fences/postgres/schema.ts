@@ -14,7 +14,7 @@ export const DEFAULT_SCHEMA = 'pawl_fence';
 
 /**
  * Increase this number whenever you change a procedure. Revision 1 has `admit`, and a `honour` that knows of `forget`. In
- * revision 2, `admit` answers, and guards have `check_write`.
+ * revision 2, `admit` answers. A revision adds no function: `pg_restore --clean` of an older backup could not drop the schema.
  */
 const REVISION = 2;
 /** SQLSTATE: the account lacks a right. */
@@ -38,6 +38,7 @@ CREATE TABLE IF NOT EXISTS ${schema}.unfenced (
 ) WITH (fillfactor = 70);
 CREATE INDEX IF NOT EXISTS unfenced_path ON ${schema}.unfenced (path);
 ${guardFunctions(schema)}
+${createGuardCheck(schema)}
 IF EXISTS (SELECT FROM pg_trigger WHERE tgfoid = to_regproc('${schema}.guard')) THEN PERFORM ${schema}.first_guard(); END IF;`;
 }
 
@@ -66,7 +67,7 @@ END $rows$`;
  * out of date. Reading a table refreshes the cache, so the script does this before it looks for the schema. If nothing is left
  * to do, an exception gives the lock back, which the transaction would otherwise keep.
  */
-export function setUp(schema: string): string {
+function setUp(schema: string): string {
   const isCurrent = `coalesce(substring(${commentOf(schema)} FROM 'revision ([0-9]+)')::int, 0) >= ${REVISION}`;
   return `DO $setup$ BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
@@ -77,11 +78,30 @@ IF NOT (${hasTables(schema)}) THEN ${tables(schema)} END IF;
 IF ${isCurrent} THEN RETURN; END IF;
 COMMENT ON TABLE ${schema}.meta IS '${formatComment(REVISION)}';
 ${procedures(schema)}
-${createGuardCheck(schema)}
 EXCEPTION WHEN no_data_found THEN NULL; WHEN insufficient_privilege THEN
   IF NOT (${hasTables(schema)}) THEN RAISE; END IF;
 END $setup$;
 ${firstRows(schema)}`;
+}
+
+/** {@link setUp}, and the functions of guards. The fence of an earlier release gets these only when somebody asks. */
+export function migration(schema: string): string {
+  return `${setUp(schema)};\n${addGuardCheck(schema)}`;
+}
+
+function addGuardCheck(schema: string): string {
+  return `DO $guards$ BEGIN
+IF to_regprocedure('${schema}.check_write()') IS NOT NULL THEN RETURN; END IF;
+PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
+PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
+${createGuardCheck(schema)}
+END $guards$`;
+}
+
+/** Does what {@link migration} does. @throws as {@link prepareSchema} */
+export async function migrateSchema(client: SqlStatements, schema: string): Promise<void> {
+  await prepareSchema(client, schema);
+  await client.change(opaque(addGuardCheck(schema)));
 }
 
 /** One statement that runs `script`, and has no characters that a library replaces. */
