@@ -85,14 +85,21 @@ export class Application {
     return replica;
   }
 
-  /** Makes a database on the shared Postgres server, with the tables of the project's `schema.sql`. */
-  async database(): Promise<{ url: string; rows(query: string): Promise<Record<string, unknown>[]> }> {
+  /**
+   * Makes a database on the shared Postgres server, with the tables of the project's `schema.sql`.
+   *
+   * @param migration a command that creates the tables instead
+   */
+  async database(
+    migration?: string,
+  ): Promise<{ url: string; rows(query: string): Promise<Record<string, unknown>[]> }> {
     const database = new PostgresDatabase();
     await database.create();
     const client = new Client({ connectionString: database.url });
     await client.connect();
     onTestFinished(() => client.end());
-    await client.query(this.read('schema.sql'));
+    if (migration === undefined) await client.query(this.read('schema.sql'));
+    else await this.run(migration, { DATABASE_URL: database.url });
     return { url: database.url, rows: async (query) => (await client.query(query)).rows };
   }
 }

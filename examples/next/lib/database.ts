@@ -1,13 +1,6 @@
 import { drizzle } from 'drizzle-orm/node-postgres';
-import { integer, pgTable } from 'drizzle-orm/pg-core';
 import { connect, type Pawl } from 'pawl';
 import { Pool } from 'pg';
-
-export const events = pgTable('event', {
-  id: integer().primaryKey(),
-  seats: integer().notNull(),
-  sold: integer().notNull(),
-});
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 pool.on('error', (error) => console.error(`An idle connection failed: ${error.message}`));

@@ -1,7 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { eq } from 'drizzle-orm';
 import { isPawlError, type Lease } from 'pawl';
-import { db, events, locks } from '@/lib/database';
+import { db, locks } from '@/lib/database';
+import { events } from '@/lib/schema';
 
 /** Sells the next seat of an event. */
 export async function POST(_request: Request, { params }: { params: Promise<{ id: string }> }) {

@@ -1,0 +1,5 @@
+CREATE TABLE "event" (
+	"id" integer PRIMARY KEY GENERATED ALWAYS AS IDENTITY (sequence name "event_id_seq" INCREMENT BY 1 MINVALUE 1 MAXVALUE 2147483647 START WITH 1 CACHE 1),
+	"seats" integer NOT NULL,
+	"sold" integer DEFAULT 0 NOT NULL
+);
