@@ -143,7 +143,7 @@ export class TransactionEndedError extends FenceError {
   constructor(resource: string, cause: unknown) {
     super(
       resource,
-      `The transaction on "${resource}" ended before its commit, so it changed nothing (${messageOf(cause)}). Earlier transactions stay, and so does a write that went past its tx. Acquire the lock again. Do slow work before the transaction.`,
+      `The transaction on "${resource}" ended before its commit, so it was rolled back (${messageOf(cause)}). Earlier transactions stay, and so does each write that went past its tx, or that a procedure committed. Acquire the lock again. Do slow work before the transaction.`,
       { cause },
     );
   }

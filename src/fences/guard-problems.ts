@@ -1,3 +1,4 @@
+import { beforeNextEvent } from '../runtime/clock.ts';
 import { warnOnce } from '../runtime/warnings.ts';
 import { columnsOf, type GuardReport, type GuardSettings } from './guard.ts';
 
@@ -35,6 +36,12 @@ export function missingColumns(
 
 export function warnOfGuards(problems: readonly string[]): void {
   for (const problem of problems) warnOnce('PAWL_GUARD_LIMITED', problem);
+}
+
+/** Node delivers a warning in its next tick. A program that only awaits SQLite may exit before that, so its write waits for it. */
+export async function warnAndWait(problems: readonly string[]): Promise<void> {
+  warnOfGuards(problems);
+  if (problems.length > 0) await new Promise<void>(beforeNextEvent);
 }
 
 export function reportAndWarn({ report, problems }: Inspection): GuardReport {

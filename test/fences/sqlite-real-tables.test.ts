@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { emptySqlite } from './guarded-databases.ts';
 import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from './real-tables.ts';
 
@@ -24,6 +24,19 @@ describe('guards on real tables in SQLite', () => {
     await guard({ table: 'tag', allowInsert: true });
     await sql("INSERT INTO tag VALUES ('a', 'c')");
     await expect(sql("INSERT INTO tag VALUES ('a', 'B')")).rejects.toThrow(REFUSED);
+  });
+
+  it('the warning of a lost guard has arrived when the first fenced write returns', async () => {
+    const { guard, sql, as } = await withInvoices(emptySqlite);
+    await sql('CREATE TABLE lost (id INT)');
+    await guard({ table: 'lost' });
+    await sql('DROP TABLE lost', 'CREATE TABLE lost (id INT)');
+    const messages = [];
+    const listener = ({ message }) => messages.push(message);
+    process.on('warning', listener);
+    onTestFinished(() => void process.off('warning', listener));
+    await as('a', 'SELECT 1');
+    expect(messages).toEqual([expect.stringContaining('lost is gone')]);
   });
 
   it('an audit records the row that REPLACE deletes', async () => {

@@ -1,11 +1,13 @@
 import type { SyncSqliteHandle } from '../../adapters/sql.ts';
 import { type Checks, checkSynchronous } from '../bearer.ts';
 import { FenceUsageError } from '../errors.ts';
+import { warnAndWait } from '../guard-problems.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { endedEarly, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
 import { endsTransaction } from '../statement-kinds.ts';
 import { inTransaction, reservation, type SqliteDatabase } from './client.ts';
 import { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
+import { vanishedGuards } from './vanished-guards.ts';
 
 /** The databases on which a work is running. A statement that was prepared in one work also runs in the next. */
 const working = new WeakSet<SqliteDatabase>();
@@ -29,15 +31,18 @@ export class SyncSqliteTokens {
     checkSynchronous(resource, work);
     signal?.throwIfAborted();
     if (inTransaction(database)) throw alreadyOpen(resource);
+    const isFirst = this.#fence === undefined;
     this.#fence ??= sqliteFence(database, this.#options);
     const fence = this.#fence;
+    let problems: string[] = [];
     const tx = handle.guarded((text) => {
       if (!working.has(database)) throw usedAfterEnd(resource);
       // After some errors, SQLite has rolled back. The work may also have committed, past `tx`.
       if (!inTransaction(database)) throw endedEarly(resource);
       if (endsTransaction(text, 'sqlite')) throw wouldEnd(resource, 'sqlite');
     });
-    return fence.transaction(resource, bearer, () => {
+    const value = fence.transaction(resource, bearer, () => {
+      if (isFirst) problems = vanishedGuards(database, this.#options.table ?? DEFAULT_TABLE);
       for (const other of others) fence.check(other.resource, other.bearer);
       working.add(database);
       try {
@@ -48,6 +53,8 @@ export class SyncSqliteTokens {
         working.delete(database);
       }
     });
+    if (problems.length > 0) await warnAndWait(problems);
+    return value;
   }
 
   /** Checks the tokens in a transaction that is open. It does all its work before it returns, so the caller need not wait. */

@@ -4,7 +4,7 @@ import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
 import { FenceBusyError } from '../errors.ts';
 import { answers, noteFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
-import { warnOfGuards } from '../guard-problems.ts';
+import { warnAndWait } from '../guard-problems.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
@@ -93,7 +93,7 @@ export class SqliteTokens {
       await this.#prepare(client);
       warnOfLostTokens(`The table ${table}`);
     }
-    if (!this.#hasLookedForGuards) warnOfGuards(await vanishedGuardsAsync(client, table));
+    if (!this.#hasLookedForGuards) await warnAndWait(await vanishedGuardsAsync(client, table));
     this.#hasLookedForGuards = true;
     if (!this.#hasStored) return;
     const state = firstText(
