@@ -13,8 +13,8 @@ export const MAX_HOLDERS = 1024;
 export const CUT_OFF_REQUEST = 'cut off';
 
 /** Whether a holder only keeps the lock closed for a lock-delay. */
-export function isLockDelay({ lost, request, lockDelayMs = 0 }: Holder): boolean {
-  return lost || (request === CUT_OFF_REQUEST && lockDelayMs > 0);
+export function isLockDelay({ lost, request, delaySession }: Holder): boolean {
+  return lost || (request === CUT_OFF_REQUEST && delaySession !== null);
 }
 
 /** Whether nobody holds the lock and nobody waits for it. */

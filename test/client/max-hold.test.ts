@@ -87,6 +87,17 @@ describe('maxHoldMs', () => {
     expect(await freeAfter(world, b)).toBe(700 + lockDelayMs);
   });
 
+  it('shows that lock-delay to inspect, and keeps it against a preemptor', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    const fromMs = b.clock.monotonicMs();
+    a.pawl.withLock('x', { maxHoldMs: 700, lockDelayMs: 5000 }, hang).catch(() => {});
+    await world.advance(1000);
+    expect((await world.settle(b.pawl.inspect('x'))).holders).toMatchObject([{ lockDelay: true }]);
+    const preempting = b.pawl.withLock('x', { preemptAfterMs: 300 }, () => b.clock.monotonicMs() - fromMs);
+    expect(await world.settle(preempting)).toBe(5700);
+  });
+
   it('L1: keeps the lock-delay if the caller then closes its client', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
