@@ -1,9 +1,13 @@
+import { createUIMessageStreamResponse, streamText, toUIMessageStream } from 'ai';
 import { Redis } from 'ioredis';
-import { connect } from 'pawl';
-import { generate } from './model.js';
+import { createPawl } from 'pawl';
+import { model } from './model.js';
 
 export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
-export const pawl = await connect(redis);
+export const pawl = createPawl(redis, {
+  log: (entry) => console.log(JSON.stringify(entry)),
+  defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 120_000 },
+});
 
 export async function history(id) {
   return (await redis.lrange(`messages:${id}`, 0, -1)).map((message) => JSON.parse(message));
@@ -14,32 +18,26 @@ function save(lease, id, message) {
   return lease.transaction(redis, () => [['RPUSH', `messages:${id}`, JSON.stringify(message)]]);
 }
 
-async function* answer(lease, id) {
-  const message = { role: 'assistant', text: '', isComplete: false };
-  try {
-    for await (const word of generate(
-      await history(id),
-      AbortSignal.any([lease.signal, lease.finishRequested]),
-    )) {
-      message.text += word;
-      yield Buffer.from(word);
-    }
-    message.isComplete = true;
-  } catch (error) {
-    if (!lease.finishRequested.aborted) throw error;
-  } finally {
-    // This also runs after Stop, a newer message, or a reader that went away. The lock is still held then.
-    await save(lease, id, message);
-  }
-}
-
-/** One run for each conversation. A run in progress is asked to finish, and gets two seconds to save its answer. */
+/** One run for each conversation. A run in progress is asked to finish, and gets five seconds to save its answer. */
 export function send(id, text) {
-  const options = { preemptAfterMs: 2000, maxHoldMs: 120_000, waitMs: 30_000, ttlMs: 5000 };
-  return pawl.withLock(`chat:${id}`, options, async (lease) => {
+  return pawl.withLock(`chat:${id}`, { preemptAfterMs: 5000 }, async (lease) => {
     await save(lease, id, { role: 'user', text });
-    const headers = { 'content-type': 'text/plain; charset=utf-8' };
-    return lease.holdUntilEnd(new Response(ReadableStream.from(answer(lease, id)), { headers }));
+    const { stream } = streamText({
+      model,
+      messages: (await history(id)).map(({ role, text }) => ({ role, content: text })),
+      abortSignal: AbortSignal.any([lease.signal, lease.finishRequested]),
+    });
+    // This also runs after Stop, a newer message or SIGTERM. The lock is still held then.
+    const onEnd = async ({ responseMessage: { parts }, outcome }) => {
+      const text = parts.map((part) => (part.type === 'text' ? part.text : '')).join('');
+      if (text)
+        await save(lease, id, { role: 'assistant', text, isComplete: outcome.status === 'completed' });
+    };
+    return createUIMessageStreamResponse({
+      stream: toUIMessageStream({ stream, onEnd }),
+      // The server reads its own copy to the end. So the lock follows the run, whatever the browser does.
+      consumeSseStream: (copy) => void lease.waitUntil(copy.stream.pipeTo(new WritableStream())),
+    });
   });
 }
 

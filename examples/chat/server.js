@@ -1,5 +1,4 @@
 import { createServer } from 'node:http';
-import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { isPawlError } from 'pawl';
 import { history, pawl, redis, send, stop } from './chat.js';
@@ -33,13 +32,13 @@ const server = createServer(async (request, response) => {
     return Response.json({ code: error.code }, { status: isPawlError(error) ? 503 : 500 });
   });
   response.writeHead(status, Object.fromEntries(headers)).flushHeaders();
-  // If the reader goes away, this cancels the body, and the lock is released.
-  await pipeline(Readable.fromWeb(body), response).catch((error) => console.error(error.message));
+  // Without Readable.fromWeb: if the client has left, that stream gets no listener, and its error would end the process.
+  await pipeline(body, response).catch((error) => console.error(error.message));
 }).listen(process.env.PORT ?? 3000, '127.0.0.1');
 
-process.once('SIGTERM', () => {
-  server.close(async () => {
-    await pawl.close();
-    await redis.quit();
-  });
+process.once('SIGTERM', async () => {
+  server.close();
+  // Each run is asked to finish, and saves its answer.
+  await pawl.close({ drainMs: 10_000 });
+  await redis.quit();
 });

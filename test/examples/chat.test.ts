@@ -6,19 +6,28 @@ import { followReadme } from './readme.ts';
 describe.skipIf(!haveRedis())('examples/chat', () => {
   const app = new Application('examples/chat');
 
-  it('S2, S7: runs one answer at a time, through Stop, newer messages, a death and a pause', async () => {
+  it('S2, S7: runs one answer at a time, through Stop, newer messages, a shutdown, a death and a pause', async () => {
     const server = new RedisServer();
     onTestFinished(() => server.stop());
     await server.start();
     const start = (WORDS) => app.start({ REDIS_URL: `redis://127.0.0.1:${server.port}`, WORDS });
-    const [one, other, brief] = await Promise.all(['10000', '10000', '3'].map(start));
+    const [one, other, leaving, brief] = await Promise.all(['10000', '10000', '10000', '3'].map(start));
     const history = async (id) => (await fetch(`${brief.url}/chats/${id}/messages`)).json();
     /** Resolves when the answer has begun. */
     const send = async ({ url }, id, body, signal?) => {
       const response = await fetch(`${url}/chats/${id}/messages`, { method: 'POST', body, signal });
-      const [watched, whole] = response.body.tee();
-      await watched.getReader().read();
-      return { text: new Response(whole).text().catch(() => 'cut') };
+      const begun = Promise.withResolvers<void>();
+      const read = async () => {
+        let events = '';
+        for await (const part of response.body.pipeThrough(new TextDecoderStream())) {
+          events += part;
+          if (events.includes('"delta"')) begun.resolve();
+        }
+        return events.match(/(?<="delta":")[^"]*/g).join('');
+      };
+      const text = read().catch(() => 'cut');
+      await Promise.race([begun.promise, text]);
+      return { text };
     };
     const user = (text) => ({ role: 'user', text });
     const answer = (text, isComplete = false) => ({ role: 'assistant', text, isComplete });
@@ -39,11 +48,13 @@ describe.skipIf(!haveRedis())('examples/chat', () => {
     expect(await history('new')).toEqual([user('a'), answer(a), user('b'), answer(b), ...last]);
 
     const reader = new AbortController();
-    await send(one, 'gone', 'bye', reader.signal);
+    await send(brief, 'gone', 'last', reader.signal);
     reader.abort();
-    await expect
-      .poll(() => history('gone'), { timeout: 30_000 })
-      .toEqual([user('bye'), answer(expect.stringMatching(/^bye-1 /))]);
+    await expect.poll(() => history('gone'), { timeout: 30_000 }).toEqual(last);
+
+    const drained = await send(leaving, 'drained', 'bye');
+    await leaving.kill('SIGTERM');
+    expect(await history('drained')).toEqual([user('bye'), answer(await drained.text)]);
 
     const hurt = [await send(one, 'killed', 'first'), await send(other, 'paused', 'first')];
     other.pause();
@@ -51,6 +62,7 @@ describe.skipIf(!haveRedis())('examples/chat', () => {
     await Promise.all(['killed', 'paused'].map(async (id) => (await send(brief, id, 'last')).text));
     other.resume();
     expect(await Promise.all(hurt.map(({ text }) => text))).toEqual(['cut', 'cut']);
+    await other.says('"event":"leaseLost"');
     for (const id of ['killed', 'paused']) expect(await history(id)).toEqual([user('first'), ...last]);
   });
 
