@@ -4,4 +4,4 @@ CREATE TABLE credential (
   access_token text,
   expires_at timestamptz NOT NULL DEFAULT '-infinity'
 );
-INSERT INTO credential (account, refresh_token) VALUES ('ada', 'ada.0');
+INSERT INTO credential (account, refresh_token) VALUES ('ada', 'first-of-ada'), ('bob', 'first-of-bob');

@@ -5,12 +5,13 @@ import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
 import { followReadme } from './readme.ts';
 
+const grantsOf = (provider) => provider.output.match(/^(refreshed|refused) \w+/gm);
+
 describe.skipIf(!havePostgres())('examples/token-refresh', () => {
   const app = new Application('examples/token-refresh');
 
   it('sends each refresh token once, and keeps the late result of a paused holder', async () => {
     const { url, rows } = await app.database();
-    await rows("INSERT INTO credential (account, refresh_token) VALUES ('bob', 'bob.0')");
     const provider = await app.start({}, 'npm run provider');
     const start = (env) => app.start({ DATABASE_URL: url, PROVIDER_URL: provider.url, ...env });
     const unconnected = { PROVIDER_URL: `http://127.0.0.1:${await freePort()}` };
@@ -33,15 +34,39 @@ describe.skipIf(!havePostgres())('examples/token-refresh', () => {
     expect(await unanswered).toBe('no answer');
 
     paused.resume();
-    expect(await Promise.all([late, ...waiting])).toEqual(
-      Array(21).fill({ status: 200, body: { accessToken: 'access-1' } }),
-    );
+    const answers = await Promise.all([late, ...waiting]);
+    const [{ access_token: accessToken }] = await rows("SELECT * FROM credential WHERE account = 'ada'");
+    expect(answers).toEqual(Array(21).fill({ status: 200, body: { accessToken } }));
+
     await rows("UPDATE credential SET expires_at = now() WHERE account = 'ada'");
-    expect((await token(steady, 'ada')).body).toEqual({ accessToken: 'access-2' });
-    await expect
-      .poll(() => provider.output.match(/re(fresh|vok)ed \w+/g))
-      .toEqual(['refreshed ada', 'refreshed bob', 'refreshed ada']);
+    const drained = token(paused, 'ada');
+    await expect.poll(() => paused.output.match(/answered for ada/g)).toHaveLength(2);
+    await paused.kill('SIGTERM');
+    expect(await drained).toMatchObject({ status: 200 });
+    expect(await token(steady, 'ada')).toEqual(await drained);
+    await expect.poll(() => grantsOf(provider)).toEqual(['refreshed ada', 'refreshed bob', 'refreshed ada']);
   });
 
-  it('works as its README says', () => followReadme(app, { prints: [/^(.+)\1$/s] }));
+  it('refreshes once for many callers that get a 401, and never repeats a token that the provider has refused', async () => {
+    const { url, rows } = await app.database();
+    await rows("UPDATE credential SET access_token = 'revoked', expires_at = 'infinity'");
+    await rows("UPDATE credential SET refresh_token = 'revoked' WHERE account = 'bob'");
+    const provider = await app.start({}, 'npm run provider');
+    const replicas = await Promise.all(
+      [1, 2].map(() => app.start({ DATABASE_URL: url, PROVIDER_URL: provider.url })),
+    );
+    const profile = async (index, account) => {
+      const response = await fetch(`${replicas[index % 2].url}/accounts/${account}/profile`);
+      return [response.status, await response.json()];
+    };
+
+    const profiles = await Promise.all(Array.from({ length: 20 }, (_, index) => profile(index, 'ada')));
+    expect(profiles).toEqual(Array(20).fill([200, { sub: 'ada' }]));
+    expect(await profile(0, 'bob')).toEqual([401, { code: 'invalid_grant' }]);
+    expect(await profile(1, 'bob')).toEqual([401, { code: 'PAWL_ONCE_UNFINISHED' }]);
+    await expect.poll(() => grantsOf(provider)).toEqual(['refreshed ada', 'refused invalid_grant']);
+  });
+
+  it('works as its README says', () =>
+    followReadme(app, { prints: [/^(\{"accessToken".+)\1$/s], logs: 'refreshed ada' }));
 });

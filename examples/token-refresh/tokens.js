@@ -1,0 +1,73 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as oidc from 'openid-client';
+import { createPawl } from 'pawl';
+import { postgresOnceStore } from 'pawl/fences/once';
+import pg from 'pg';
+
+export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+pool.on('error', (error) => console.error(error.message));
+export const pawl = createPawl(pool, {
+  log: (entry) => console.log(JSON.stringify(entry)),
+  defaults: { ttlMs: 5000, waitMs: 30_000 },
+});
+const attempts = postgresOnceStore(pool);
+
+// Without discovery, a replica can start while the provider is down.
+const issuer = process.env.PROVIDER_URL;
+const endpoints = { issuer, token_endpoint: `${issuer}/token`, userinfo_endpoint: `${issuer}/me` };
+const provider = new oidc.Configuration(endpoints, 'app', {}, oidc.ClientSecretBasic('secret'));
+if (new URL(issuer).hostname === '127.0.0.1') oidc.allowInsecureRequests(provider);
+
+async function credentialOf(account) {
+  const text = `SELECT *, expires_at > now() + interval '30 s' AS is_fresh FROM credential WHERE account = $1`;
+  const [row] = (await pool.query(text, [account])).rows;
+  if (row === undefined) throw Object.assign(new Error(`No account ${account}.`), { code: 'NO_ACCOUNT' });
+  return row;
+}
+
+async function refresh(account, old) {
+  const tokens = await oidc.refreshTokenGrant(provider, old);
+
+  console.log(`the provider has answered for ${account}`);
+  // Gives you the time to pause this process at the worst moment.
+  await sleep(Number(process.env.WORK_MS ?? 0));
+
+  // No fence: even if the lease is lost, these tokens are the only valid ones. The condition keeps those of a newer sign-in.
+  await pool.query(
+    `UPDATE credential SET refresh_token = $3, access_token = $4, expires_at = now() + $5 * interval '1 s'
+     WHERE account = $1 AND refresh_token = $2`,
+    [account, old, tokens.refresh_token, tokens.access_token, tokens.expires_in],
+  );
+  return tokens.access_token;
+}
+
+export function accessToken(account) {
+  return pawl.singleFlight(`refresh:${account}`, {
+    async read() {
+      const row = await credentialOf(account);
+      return row.is_fresh ? row.access_token : undefined;
+    },
+    singleUse: {
+      store: attempts,
+      input: async () => (await credentialOf(account)).refresh_token,
+      // Try again, unless the provider has refused the token. At worst that costs the sign-in, which giving up costs for certain.
+      didNothing: (error) => error.error !== 'invalid_grant',
+      runMs: Number(process.env.RUN_MS ?? 60_000),
+    },
+    compute: (old) => refresh(account, old),
+  });
+}
+
+/** Calls an API with the access token, and after a 401 once more with a new one. */
+export async function profile(account) {
+  const token = await accessToken(account);
+  try {
+    return await oidc.fetchUserInfo(provider, token, account);
+  } catch (error) {
+    if (error.status !== 401) throw error;
+    // Callers share their reads, so the rejection must be in the table. The condition spares a newer token.
+    const expire = `UPDATE credential SET expires_at = '-infinity' WHERE account = $1 AND access_token = $2`;
+    await pool.query(expire, [account, token]);
+    return oidc.fetchUserInfo(provider, await accessToken(account), account);
+  }
+}
