@@ -1,10 +1,13 @@
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { connect, isPawlError } from 'pawl';
+import { createPawl, isPawlError } from 'pawl';
 
 const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
-const pawl = await connect(redis);
+const pawl = createPawl(redis, {
+  log: (entry) => console.log(JSON.stringify(entry)),
+  defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 20_000 },
+});
 
 /** Stands for a slow query. */
 async function loadReport(id) {
@@ -25,9 +28,6 @@ function cachedReport(id) {
       await lease.transaction(redis, () => [['SET', key, JSON.stringify(report), 'PX', 60_000]]);
       return report;
     },
-    ttlMs: 5000,
-    waitMs: 30_000,
-    maxHoldMs: 20_000,
   });
 }
 
@@ -44,9 +44,8 @@ const server = createServer(async (request, response) => {
   }
 }).listen(process.env.PORT ?? 3000, '127.0.0.1');
 
-process.once('SIGTERM', () => {
-  server.close(async () => {
-    await pawl.close();
-    await redis.quit();
-  });
+process.once('SIGTERM', async () => {
+  server.close();
+  await pawl.close({ drainMs: 20_000 });
+  await redis.quit();
 });

@@ -1,11 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import pg from 'pg';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-const pawl = await connect(pool);
-const stop = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => stop.abort());
+pool.on('error', (error) => console.error(error.message));
+const pawl = createPawl(pool, {
+  log: (entry) => console.log(JSON.stringify(entry)),
+  defaults: { ttlMs: 5000, owner: { replica: process.env.REPLICA ?? 'unnamed' } },
+});
+// The drain asks each work to finish, and `spread` then resolves.
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => pawl.close({ drainMs: 15_000 }));
 
 /** Stands for a long connection, such as one to a mailbox. It yields the positions of the new messages until `signal` aborts. */
 async function* messagesAfter(position, signal) {
@@ -17,7 +21,8 @@ async function follow(lease, account) {
   const { rows } = await lease.transaction(pool, (tx) =>
     tx.query('SELECT position FROM account WHERE name = $1', [account]),
   );
-  if (rows.length === 0) return;
+  // A request to finish may have come during that read.
+  if (rows.length === 0 || lease.finishRequested.aborted) return;
   console.log(`connected ${account}`);
   for await (const position of messagesAfter(rows[0].position, lease.finishRequested)) {
     await lease.transaction(pool, async (tx) => {
@@ -28,16 +33,7 @@ async function follow(lease, account) {
   console.log(`disconnected ${account}`);
 }
 
-await pawl.spread(
-  'accounts',
-  {
-    shards: async () => (await pool.query('SELECT name FROM account')).rows.map(({ name }) => name),
-    signal: stop.signal,
-    ttlMs: 5000,
-    owner: { replica: process.env.REPLICA ?? 'unnamed' },
-    onError: (error, account) => console.error(`${account ?? 'the group'}: ${error.message}`),
-  },
-  follow,
-);
+const shards = async () => (await pool.query('SELECT name FROM account')).rows.map(({ name }) => name);
+await pawl.spread('accounts', { shards }, follow);
 await pawl.close();
 await pool.end();
