@@ -11,7 +11,7 @@ import { compareTasks, RUNS } from './turns.ts';
 /** The TTL of the peers' locks. It is Pawl's default. */
 export const TTL_MS = 10_000;
 
-const HAND_OVERS = 240;
+const HAND_OVERS = 120;
 /** Fewer than the 10 connections of a pool, because a lock of Postgres or MySQL keeps a connection. */
 const HAND_OVERS_AT_ONCE = 8;
 /** How long a holder keeps its lock at most. A waiter that polls has slowed down by then. */

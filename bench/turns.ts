@@ -1,5 +1,6 @@
 import { cpus } from 'node:os';
 import { PREVIOUS } from '../test/releases/release.ts';
+import { PACKAGES } from './packages.ts';
 import { quick, scaled } from './settings.ts';
 import { median, quantile, sum } from './statistics.ts';
 import { printTable } from './table.ts';
@@ -7,6 +8,7 @@ import { printTable } from './table.ts';
 export const RUNS = 3;
 const TURNS_PER_RUN = quick ? 1 : 6;
 const TURN_MS = 125;
+const WARM_UP_MS = 1500;
 
 /** What a user's program does once. `id` is higher than all earlier ones, so it makes a new name or a new token. */
 export type Task = (id: number) => unknown;
@@ -51,7 +53,14 @@ export async function compareTasks(
       name,
       (forMs: number) => repeat(task, atOnce, forMs),
     ]);
-    const ratios = await compare(`${title}, ${atOnce} at once`, Object.fromEntries(contestants));
+    const isFirst = atOnce === counts[0];
+    // Pawl runs other code for one task at a time than for many. The peers are warm by now.
+    if (!isFirst)
+      for (const { name } of PACKAGES)
+        if (name in tasks) await repeat(tasks[name], atOnce, scaled(2 * WARM_UP_MS));
+    const ratios = await compare(`${title}, ${atOnce} at once`, Object.fromEntries(contestants), {
+      warmUpMs: isFirst ? WARM_UP_MS : TURN_MS,
+    });
     const gain = ratios.get(PREVIOUS.name);
     if (gain !== undefined) besidePrevious.push([`${title}, ${atOnce} at once`, gain]);
   }
@@ -72,7 +81,7 @@ export function printGains(): void {
 export async function compare(
   title: string,
   contestants: Record<string, (forMs: number) => Promise<Turn>>,
-  { turnMs = TURN_MS, warmUpMs = 1500 } = {},
+  { turnMs = TURN_MS, warmUpMs = WARM_UP_MS } = {},
 ): Promise<Map<string, number>> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
   for (const turn of turns) await turn(scaled(warmUpMs));
