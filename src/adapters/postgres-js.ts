@@ -66,15 +66,19 @@ export const postgresJs: Adapter<SqlHandle> = {
       inTransaction: has(sql, 'savepoint') || (has(sql, 'release') ? undefined : false),
       noTransaction: has(sql, 'begin')
         ? undefined
-        : 'A reserved connection of postgres.js 3 begins no transaction. Pass its client.',
-      unfenceable:
-        (has(sql, 'savepoint') || has(sql, 'release')) && !has(sql, 'begin') ? VERSION_3 : undefined,
+        : 'A reserved connection of postgres.js begins no transaction. Pass its client.',
+      unfenceable: isConnectionOfVersion3(sql) ? VERSION_3 : undefined,
       ...statements(sql),
       transaction: (body, guard) => transact(sql, body, guard),
       ...(options === undefined ? {} : { source: () => sourceOf(options) }),
     };
   },
 };
+
+/** Version 4 gives a transaction `begin`, and a reserved connection `batch`. */
+function isConnectionOfVersion3(sql: Sql): boolean {
+  return has(sql, 'savepoint') ? !has(sql, 'begin') : has(sql, 'release') && !has(sql, 'batch');
+}
 
 async function transact<T>(
   sql: Sql,
