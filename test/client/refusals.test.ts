@@ -10,10 +10,12 @@ describe('what acquire refuses', () => {
       (name): [string, unknown, Record<string, unknown>] => ['name', name, {}],
     ),
     ...['ttlMs', 'waitMs', 'lockDelayMs'].flatMap((field) =>
-      [-1, Number.NaN, Number.POSITIVE_INFINITY, '1000', 1.5, 2 ** 53, 1e300, 2_592_000_001, null].map(
+      [-1, Number.NaN, Number.NEGATIVE_INFINITY, '1000', 1.5, 2 ** 53, 1e300, 2_592_000_001, null].map(
         (value): [string, unknown, Record<string, unknown>] => [field, 'x', { [field]: value }],
       ),
     ),
+    ['ttlMs', 'x', { ttlMs: Number.POSITIVE_INFINITY }],
+    ['lockDelayMs', 'x', { lockDelayMs: Number.POSITIVE_INFINITY }],
     ['ttlMs', 'x', { ttlMs: 0 }],
     ['ttlMs', 'x', { ttlMs: -0 }],
     ['mode', 'x', { mode: 'both' }],

@@ -1,25 +1,24 @@
 /**
- * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--from N]`.
+ * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--runs R] [--from N] [--only locks|recipes]`.
  *
- * With `--seed` it runs only this seed. Otherwise it runs one seed after the other for `--seconds`, beginning with `--from`. By
+ * With `--seed` it runs only this seed. Otherwise it runs one seed after the other, for `--seconds` or for `--runs` seeds, beginning with `--from`. By
  * default the first seed depends on the time. At the end it prints the number of runs and of injected faults. It exits with 1 if
  * a promise was broken.
  */
 import { parseArgs } from 'node:util';
 import { FAULT_KINDS } from './fault-kinds.ts';
 import { minimise } from './minimise.ts';
+import { simulateRecipes } from './recipes/simulation.ts';
 import { type RunResult, simulate } from './simulation.ts';
-import { simulateSpread } from './spread.ts';
-
-/** One seed in this many also plays a group of `spread`. */
-const GROUP_EVERY = 5;
 
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     steps: { type: 'string', default: '300' },
     seconds: { type: 'string', default: '60' },
+    runs: { type: 'string' },
     from: { type: 'string' },
+    only: { type: 'string' },
   },
 });
 const steps = number('steps', values.steps);
@@ -33,31 +32,34 @@ let simulatedMs = 0;
 
 const from = values.from === undefined ? Date.now() % 2 ** 31 : number('from', values.from);
 if (values.seed === undefined) await playOn(from);
-else {
-  const seed = number('seed', values.seed);
-  add(await play(seed));
-}
+else await play(number('seed', values.seed));
 report();
 process.exit(0);
 
 async function playOn(firstSeed: number): Promise<void> {
   const until = performance.now() + seconds * 1000;
-  for (let seed = firstSeed; performance.now() < until; seed += 1) add(await play(seed));
+  const goesOn = () =>
+    values.runs === undefined ? performance.now() < until : runs < number('runs', values.runs);
+  for (let seed = firstSeed; goesOn(); seed += 1) await play(seed);
 }
 
-async function play(seed: number): Promise<RunResult> {
-  const result = await simulate({ seed, steps });
-  if (result.violation !== undefined) await fail(seed, result);
-  if (seed % GROUP_EVERY === 0) await playGroup(seed);
-  return result;
+async function play(seed: number): Promise<void> {
+  runs += 1;
+  if (values.only !== 'recipes') {
+    const result = await simulate({ seed, steps });
+    if (result.violation !== undefined) await fail(seed, result);
+    add(result);
+  }
+  if (values.only !== 'locks') await playRecipes(seed);
 }
 
-async function playGroup(seed: number): Promise<void> {
-  const violation = await simulateSpread(seed);
-  totals.set('groups', (totals.get('groups') ?? 0) + 1);
+async function playRecipes(seed: number): Promise<void> {
+  const { violation, counts } = await simulateRecipes(seed);
+  for (const [kind, count] of counts)
+    totals.set(`recipes: ${kind}`, (totals.get(`recipes: ${kind}`) ?? 0) + count);
   if (violation === undefined) return;
-  console.log(`Seed ${seed} breaks a promise of spread:\n${violation}\n`);
-  console.log(`Play it again: npm run sim -- --seed ${seed}`);
+  console.log(`Seed ${seed} breaks a promise of the recipes:\n${violation}\n`);
+  console.log(`Play it again: npm run sim -- --only recipes --seed ${seed}`);
   process.exit(1);
 }
 
@@ -72,7 +74,6 @@ async function fail(seed: number, first: RunResult): Promise<never> {
 }
 
 function add({ counts, injected, operations: judged, simulatedMs: ms }: RunResult): void {
-  runs += 1;
   allSteps += steps;
   simulatedMs += ms;
   operations += judged;
@@ -93,7 +94,7 @@ function report(): void {
 }
 
 function row(kind: string, count: number): void {
-  console.log(`  ${kind.padEnd(14)} ${count}`);
+  console.log(`  ${kind.padEnd(22)} ${count}`);
 }
 
 function number(name: string, text: string): number {

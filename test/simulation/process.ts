@@ -28,6 +28,7 @@ export interface ProcessOptions {
   readonly timeline: Timeline;
   /** Whether the node listens only when it has to, as on a store in another process. */
   readonly isFrugal: boolean;
+  readonly makeClient?: (node: LockNode, clock: SimulatedClock) => Pawl;
   /** False for a process that decides each command the general way, as earlier releases do. */
   readonly hasShortWay?: boolean;
 }
@@ -46,7 +47,8 @@ export class SimulatedProcess {
   /** While this is true, the network has no faults. */
   calm = false;
 
-  constructor({ name, chance, time, store, faults, timeline, isFrugal, hasShortWay = true }: ProcessOptions) {
+  constructor(options: ProcessOptions) {
+    const { name, chance, time, store, faults, timeline, isFrugal, hasShortWay = true } = options;
     this.name = name;
     this.#timeline = timeline;
     const rate = faults.has('drift') ? this.#count('drift', 1 + (chance.share() - 0.5) / 1000) : 1;
@@ -66,12 +68,16 @@ export class SimulatedProcess {
     const engine = memoryEngine({ store, clock: this.#engineClock, faults: this.#faults });
     Object.assign(engine, { isInProcess: !isFrugal });
     this.node = new LockNode(engine, { clock: this.clock, isPrivate: true, hasShortWay });
-    this.pawl = new Pawl(this.node, { clock: this.clock });
+    this.pawl = options.makeClient?.(this.node, this.clock) ?? new Pawl(this.node, { clock: this.clock });
     for (const event of LOSSES) this.pawl.on(event, () => timeline.note(event, name));
   }
 
   get alive(): boolean {
     return !this.#dead;
+  }
+
+  get isReachable(): boolean {
+    return !this.#faults.unreachable;
   }
 
   /** Pauses the process, like SIGSTOP. Its timers do not fire, and it sees messages later. */

@@ -3,6 +3,7 @@ import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';
 import { FinishRequests } from './finish-requests.ts';
+import { Injuries } from './injuries.ts';
 import { StoreWatcher } from './invariants.ts';
 import { LOSSES, SimulatedProcess } from './process.ts';
 import { comeToRest } from './rest.ts';
@@ -65,13 +66,11 @@ class Run {
   readonly #workload: Workload;
   readonly #finishRequests: FinishRequests;
   readonly #processes: SimulatedProcess[] = [];
-  /** When each current fault ends, and how to end it. */
-  #healings: { atMs: number; heal: () => void }[] = [];
+  readonly #injuries: Injuries;
   #started = 0;
   #step = 0;
   #operations = 0;
   #rejection: unknown;
-  #isCalm = false;
 
   constructor(options: RunOptions) {
     this.#options = options;
@@ -86,6 +85,21 @@ class Run {
     };
     this.#workload = new Workload(shared);
     this.#finishRequests = new FinishRequests(shared, this.#faults);
+    this.#injuries = new Injuries({
+      ...shared,
+      faults: this.#faults,
+      processes: this.#processes,
+      longestOutageMs: 4000,
+      replicate: () => {
+        const snapshot = this.#store.snapshot();
+        return () => this.#rollBack(snapshot);
+      },
+      restart: (process) => {
+        process.crash();
+        this.#processes.splice(this.#processes.indexOf(process), 1);
+        return this.#startProcess();
+      },
+    });
   }
 
   /** C6: Pawl must never end a process with an unhandled rejection. */
@@ -98,7 +112,7 @@ class Run {
     try {
       for (let i = 0; i < PROCESSES; i += 1) this.#startProcess();
       for (this.#step = 1; this.#step <= this.#options.steps; this.#step += 1) {
-        this.#maybeHurt();
+        this.#injuries.maybeHurt();
         await this.#pass(this.chance.from(5, 120));
       }
       if (this.#faults.has('rollbacks')) {
@@ -147,9 +161,7 @@ class Run {
   }
 
   async #pass(ms: number): Promise<void> {
-    const due = this.#healings.filter(({ atMs }) => atMs <= this.#time.nowMs + ms);
-    this.#healings = this.#healings.filter((each) => !due.includes(each));
-    for (const { heal } of due) heal();
+    this.#injuries.healWithin(ms);
     await this.#time.advance(ms);
     this.#store.endStep();
     this.#watcher.check();
@@ -160,41 +172,6 @@ class Run {
       throw new Violation(`S6, C3: a client said "${loss}" although nothing went wrong`);
   }
 
-  #maybeHurt(): void {
-    const { chance } = this;
-    const process = chance.pick(this.#processes);
-    const hurt = (kind: FaultKind, probability: number): boolean => {
-      if (!this.#faults.has(kind) || !chance.happens(probability)) return false;
-      this.#timeline.noteFault(kind, process.name);
-      return true;
-    };
-    if (hurt('pauses', 0.02)) {
-      process.pause();
-      this.#later(chance.from(200, 8000), () => process.resume());
-    }
-    if (hurt('partitions', 0.02)) {
-      process.setReachable(false);
-      this.#later(chance.from(200, 6000), () => process.setReachable(true));
-    }
-    if (hurt('outages', 0.004)) {
-      for (const each of this.#processes) each.setReachable(false);
-      this.#later(chance.from(100, 4000), () => {
-        for (const each of this.#processes) each.setReachable(true);
-      });
-    }
-    if (hurt('wallJumps', 0.02)) process.clock.jumpWall(chance.from(-100_000, 100_000));
-    if (hurt('sleeps', 0.01)) {
-      process.clock.fallAsleep();
-      this.#later(chance.from(100, 6000), () => process.clock.wakeUp());
-    }
-    if (hurt('rollbacks', 0.01)) {
-      const snapshot = this.#store.snapshot();
-      this.#later(chance.from(20, 1000), () => this.#rollBack(snapshot));
-    }
-    if (hurt('crashes', 0.004)) this.#restart(process);
-    else if (hurt('restartLoops', 0.002)) this.#restart(process, this.#time.nowMs + chance.from(1000, 8000));
-  }
-
   /** Simulates a failover to a replica that has nothing newer than the snapshot. */
   #rollBack(snapshot: ReturnType<WatchedStore['snapshot']>): void {
     const releases = this.#store.rollBack(snapshot, this.#time.nowMs);
@@ -203,40 +180,9 @@ class Run {
     for (let i = 0; i < releases; i += 1) this.#timeline.note('lostRelease');
   }
 
-  /**
-   * Kills a process, and starts a new one.
-   *
-   * @param againUntilMs until this simulated time, the new process is also replaced soon, and so is the next one
-   */
-  #restart(process: SimulatedProcess, againUntilMs = 0): void {
-    const { chance } = this;
-    process.crash();
-    this.#processes.splice(this.#processes.indexOf(process), 1);
-    const next = this.#startProcess();
-    if (this.#time.nowMs >= againUntilMs) return;
-    const livesMs = chance.from(50, 1000);
-    // Half of these processes close their client first. They may not have enough time for it.
-    if (chance.happens(0.5)) this.#later(livesMs - chance.from(0, 50), () => this.#isCalm || next.stop());
-    this.#later(livesMs, () => {
-      if (!this.#isCalm && next.alive) this.#restart(next, againUntilMs);
-    });
-  }
-
-  #later(ms: number, heal: () => void): void {
-    this.#healings.push({ atMs: this.#time.nowMs + ms, heal });
-  }
-
   /** Ends all faults, and then checks that all clients get their locks and that nothing is left. */
   async #comeToRest(): Promise<void> {
-    this.#isCalm = true;
-    for (const { heal } of this.#healings.splice(0)) heal();
-    for (const process of this.#processes.filter((each) => each.stopped)) this.#restart(process);
-    for (const process of this.#processes) {
-      process.resume();
-      process.clock.wakeUp();
-      process.setReachable(true);
-      process.calm = true;
-    }
+    this.#injuries.healAll();
     const judged = await comeToRest({
       processes: this.#processes,
       store: this.#store,

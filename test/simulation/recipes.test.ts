@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import { SEED } from '../seed.ts';
+import { simulateRecipes } from './recipes/simulation.ts';
+
+const RUNS = 24;
+
+it('H1–H4, G1–G5, R1–R3, J1, J2, F3, C6–C9: the recipes hold whatever the user and the world do', async () => {
+  const seen = new Set<string>();
+  for (let seed = SEED; seed < SEED + RUNS; seed += 1) {
+    const { violation, counts } = await simulateRecipes(seed);
+    expect(violation, `npm run sim -- --only recipes --seed ${seed}`).toBeUndefined();
+    for (const kind of counts.keys()) seen.add(kind);
+  }
+  expect([...seen]).toEqual(
+    expect.arrayContaining(['work', 'promise', 'stream', 'committed', 'log', 'lost']),
+  );
+}, 240_000);
+
+it('one seed of the recipes is one run', async () => {
+  expect(await simulateRecipes(6)).toEqual(await simulateRecipes(6));
+});
