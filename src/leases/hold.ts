@@ -146,6 +146,8 @@ export class Hold {
     const [request, root] = [this.#request, this.#root];
     const { clock, holds } = request.context;
     const mustEnd = () => !root.#isCalled && request.finishRequested.aborted;
+    // Then the source runs as a part of that call, which has the turn.
+    const isReadBySibling = () => !this.#isWithin(holds.current(request) ?? root);
     let isAwake = true;
     const rest = () => {
       if (isAwake) this.#rest();
@@ -155,13 +157,12 @@ export class Hold {
       clock,
       ended: request.ended,
       assertHeld: () => request.assertHeld(),
-      inside: (run) => this.inside(run),
+      inside: (run) => (isReadBySibling() ? run() : this.inside(run)),
       beforeRead: () => {
         if (isAwake) return undefined;
         isAwake = true;
         const turn = this.#wake();
-        const isReadByNestedCall = (holds.current(request) ?? root) !== root;
-        return turn === undefined || isReadByNestedCall ? undefined : within(clock, NEXT_TURN_MS, turn);
+        return turn === undefined || isReadBySibling() ? undefined : within(clock, NEXT_TURN_MS, turn);
       },
       mindsUnread: () => mustEnd() || (isAwake && this !== root && !this.#isCalled),
       onUnread: () => (mustEnd() ? stream.abort(request.finishRequested.reason) : rest()),

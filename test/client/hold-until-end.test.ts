@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { sleep } from '../../src/runtime/clock.ts';
+import { pause, sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
 /** A world, and a body that the test writes. */
@@ -152,6 +152,94 @@ describe('holdUntilEnd', () => {
     });
     await (how === 'text' ? value.text() : value.body.cancel());
     expect((await pawl.inspect('x')).job.lastRun).toMatchObject({ outcome });
+  });
+
+  /** A source whose one step takes this long, or ends when it is told to. */
+  function stepping(stepMs: number, obeys: boolean) {
+    const { world, pawl, other, isHeld } = setup();
+    const seen: string[] = [];
+    const note = (what: string) => seen.push(`${world.time.nowMs} ${what}`);
+    const work = (lease) => {
+      for (const name of ['finishRequested', 'signal'])
+        lease[name].addEventListener('abort', () => note(name));
+      const pull = async (body) => {
+        await pause(world.time.clock(), stepMs, obeys ? lease.finishRequested : undefined);
+        note(`saved while ${lease.state}`);
+        body.enqueue('word');
+      };
+      return lease.holdUntilEnd(
+        new ReadableStream({ pull, cancel: () => void note('cancel') }, { highWaterMark: 0 }),
+      );
+    };
+    return { world, pawl, other, isHeld, seen, work };
+  }
+
+  it.each([
+    [true, ['0 finishRequested', '0 saved while held', '0 cancel', '0 signal']],
+    [false, ['0 finishRequested', '2000 cancel', '2000 signal']],
+  ])(
+    'H2: when the last reader leaves, a step is told before the release (it obeys: %s)',
+    async (obeys, order) => {
+      const { world, pawl, isHeld, seen, work } = stepping(60_000, obeys);
+      const reader = (await pawl.withLock('x', work)).getReader();
+      void reader.read();
+      await world.advance(0);
+      void reader.cancel();
+      await world.advance(1999);
+      expect(await isHeld()).toBe(!obeys);
+      await world.advance(1);
+      expect([seen, await isHeld()]).toEqual([order, false]);
+    },
+  );
+
+  it('H2: does not wait for ever for a cancel that hangs', async () => {
+    const { world, isHeld, respond } = setup(() => new Promise(() => {}));
+    await world.settle((await respond()).body.cancel(), 3100);
+    expect(await isHeld()).toBe(false);
+  });
+
+  it('L1: a request to finish ends a body that nobody reads, whose next read gets the error', async () => {
+    const { world, pawl, other, isHeld, work } = stepping(10, false);
+    const reader = (await pawl.withLock('x', work)).getReader();
+    let isErrored = false;
+    reader.closed.catch(() => {
+      isErrored = true;
+    });
+    await world.advance(1500);
+    await other.requestFinish('x');
+    expect(await isHeld()).toBe(true);
+    await world.advance(500);
+    expect([await isHeld(), isErrored]).toEqual([false, false]);
+    await expect(reader.read()).rejects.toMatchObject({ name: 'AbortError' });
+  });
+
+  it('H1: a nested call waits for the stream of a sibling, but only briefly if nobody reads it', async () => {
+    const { world, pawl, seen, work } = stepping(3000, false);
+    const nested = (each) => pawl.withLock('x', { reentrant: true }, each);
+    const sibling = () =>
+      nested(() => seen.push(`${world.time.nowMs} sibling`) && sleep(world.time.clock(), 1000));
+    const outer = pawl.withLock('x', async () => {
+      const reader = (await nested(work)).getReader();
+      void reader.read();
+      const waiting = sibling();
+      await sleep(world.time.clock(), 5500);
+      await Promise.all([reader.read(), waiting]);
+      await reader.cancel();
+    });
+    await world.settle(outer);
+    expect(seen.slice(0, 3)).toEqual(['3000 saved while held', '5000 sibling', '9000 saved while held']);
+  });
+
+  it('H1: a nested call can read the stream of a sibling, and a source can make a nested call', async () => {
+    const { world, pawl } = setup();
+    const nested = (each) => pawl.withLock('x', { reentrant: true }, each);
+    const pull = (body) => nested(() => [body.enqueue(new TextEncoder().encode('text')), body.close()]);
+    const outer = pawl.withLock('x', async () => {
+      const source = () => new ReadableStream({ pull }, { highWaterMark: 0 });
+      const response = await nested((lease) => lease.holdUntilEnd(new Response(source())));
+      return nested(() => response.text());
+    });
+    expect(await world.settle(outer, 2500)).toBe('text');
   });
 
   it('refuses what it cannot watch', async () => {

@@ -3,7 +3,15 @@ import { afterAll, beforeAll, describe } from 'vitest';
 import { World } from './world.ts';
 
 /** These test files take long if their clients use a server. */
-const LONG = ['at-any-moment', 'holding-together', 'job-intervals', 'jobs', 'reconciling'];
+const LONG = [
+  'at-any-moment',
+  'drain',
+  'holding-together',
+  'job-outages',
+  'job-intervals',
+  'jobs',
+  'reconciling',
+];
 
 const suites = readdirSync(new URL('.', import.meta.url))
   .filter((file) => file.endsWith('.test.ts') && !file.startsWith('over-a-server'))

@@ -203,6 +203,83 @@ describe('singleFlight', () => {
     expect(await world.settle(call)).toBe('of the holder');
   });
 
+  it('G1: gives no caller a read that began before its call, and later callers share the next', async () => {
+    const { world, clock, state, get, a } = cache();
+    state.value = 'old';
+    const read = () => {
+      state.reads += 1;
+      const { value } = state;
+      return sleep(clock, 100).then(() => value);
+    };
+    const first = get(a, { read });
+    await world.advance(50);
+    state.value = 'new';
+    const later = times(100, () => get(a, { read }));
+    expect(await world.settle(Promise.all([first, ...later]))).toEqual(['old', ...times(100, () => 'new')]);
+    expect(state.reads).toBe(2);
+  });
+
+  it('G2, G3: gives waiting callers a stored value while compute hangs, and its own caller its result', async () => {
+    const { world, clock, state, get, a, b } = cache();
+    const own = get(a, { compute: () => sleep(clock, 30_000).then(() => 'computed') });
+    await world.advance(10);
+    const others = [get(a), get(b)];
+    await world.advance(5000);
+    state.value = 'stored';
+    expect(await world.settle(Promise.all(others), 2000)).toEqual(['stored', 'stored']);
+    expect(await world.settle(own)).toBe('computed');
+  });
+
+  it('computes anew for the other callers once the lock of a hung compute is broken', async () => {
+    const { world, get, a, b } = cache();
+    void get(a, { compute: hang });
+    await world.advance(10);
+    const other = get(a);
+    const [{ token }] = (await world.settle(b.pawl.inspect('k'))).holders;
+    await world.settle(b.pawl.breakLock('k', { token, reason: 'it hangs' }));
+    expect(await world.settle(other, 1000)).toBe('load 1');
+  });
+
+  it('G4: with failOpen, notices an outage that begins in the queue', async () => {
+    const { world, get, a, b } = cache();
+    await world.settle(b.pawl.acquire('k'));
+    const call = get(a, { failOpen: true, ttlMs: 60_000 });
+    await world.advance(5000);
+    a.faults.onCall = () => ({ kind: 'never' });
+    expect(await world.settle(call, 2500)).toBe('load 1');
+  });
+
+  it.each([
+    ['waits', undefined, 'shared'],
+    ['has left', 500, 'its own'],
+  ])(
+    'H1: compute is nested in the lock of its first caller while that one %s',
+    async (_, leaveMs, expected) => {
+      const { world, clock, get, a } = cache();
+      const stop = new AbortController();
+      if (leaveMs) clock.setTimer(leaveMs, () => stop.abort());
+      const outer = a.pawl.withLock('account', async ({ token }) => {
+        const compute = async () => {
+          await sleep(clock, 1000);
+          return a.pawl.withLock('account', { reentrant: true }, (lease) =>
+            lease.token === token ? 'shared' : 'its own',
+          );
+        };
+        await codeOf(get(a, { compute, signal: stop.signal }));
+        await sleep(clock, 2000);
+      });
+      await world.advance(100);
+      expect((await world.settle(Promise.all([get(a), outer])))[0]).toBe(expected);
+    },
+  );
+
+  it('gives a listener of compute the stored value, and refuses a read that asks again', async () => {
+    const { world, settings, get, a } = cache();
+    expect(await world.settle(codeOf(get(a, { read: () => get(a) })))).toBe('PAWL_REENTRANT_ACQUIRE');
+    const compute = () => settings.compute().then(async () => `heard ${await get(a)}`);
+    expect(await world.settle(get(a, { compute }))).toBe('heard load 1');
+  });
+
   it('refuses to wait for itself, and wrong options', async () => {
     const { world, get, a } = cache();
     expect(await world.settle(codeOf(get(a, { compute: () => get(a) })))).toBe('PAWL_REENTRANT_ACQUIRE');
@@ -293,6 +370,17 @@ describe('singleFlight with a single-use input', () => {
     const { world, store, get, a } = account();
     store.finish = () => Promise.reject(new Error('down'));
     expect(await world.settle(get(a))).toBe('access 1');
+  });
+
+  it('G5: leaves an input unspent if the answer to its record is lost in an outage', async () => {
+    const { world, store, spent, get, a, others } = account();
+    const { begin, forget } = store;
+    const down = () => Promise.reject(new Error('down'));
+    Object.assign(store, { begin: (...given) => begin(...given) && down(), forget: down });
+    expect(await world.settle(codeOf(get(a)))).toBe('PAWL_ENGINE_UNAVAILABLE');
+    await world.advance(30_000);
+    Object.assign(store, { begin, forget });
+    expect([await world.settle(get(others[0]), 1000), spent]).toEqual(['access 1', ['secret 0']]);
   });
 
   it('says so if compute has stored nothing', async () => {

@@ -140,6 +140,32 @@ describe('spread', () => {
     expect(errors).toMatchObject(timesMs.map(() => ({ shard: 's1', error: { message: 'bad' } })));
   });
 
+  it.each(named(6))(
+    'R1: leaves no healthy shard without an owner while %s fails and a replica leaves',
+    async (bad) => {
+      const { owners, untilAsked, join, moves } = group({ shards: named(6) });
+      const work = (lease, shard) => (shard === bad ? Promise.reject(new Error('bad')) : untilAsked(lease));
+      const replicas = [];
+      while (replicas.length < 3) await moves(replicas.push(join({ work })) && 1500);
+      replicas[1].leave();
+      await moves(3000);
+      expect([...owners.keys()].sort()).toEqual(named(6).filter((shard) => shard !== bad));
+    },
+  );
+
+  it('R3: reports a list that is silent for 5 s and asks again, and uses one that is only slow', async () => {
+    let list = () => new Promise(() => {});
+    const { clock, owners, errors, join, moves } = group({ shards: () => list() });
+    join();
+    await moves(100);
+    list = () => sleep(clock, 7000).then(() => ['a']);
+    await moves(14_000);
+    expect([[...owners.keys()], errors[0].error.message]).toEqual([
+      ['a'],
+      expect.stringContaining('5000 ms'),
+    ]);
+  });
+
   it('runs a work again that has returned, or that somebody asked to finish', async () => {
     const { world, errors, join, moves } = group({ shards: ['a'] });
     const { pawl } = join();

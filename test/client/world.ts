@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { open } from '../../src/client/open.ts';
+import { type OpenOptions, open } from '../../src/client/open.ts';
 import { Pawl } from '../../src/client/pawl.ts';
 import { RemoteService } from '../../src/client/remote/remote-service.ts';
 import type { Engine } from '../../src/engines/engine.ts';
@@ -38,7 +38,7 @@ export class World {
   readonly store = new MemoryStore();
 
   /** @param options `rate`: speed of the process's monotonic clock */
-  process(options: { rate?: number; maxWaiters?: number } = {}): Process {
+  process(options: { rate?: number } & OpenOptions = {}): Process {
     const { rate = 1, ...openOptions } = options;
     const clock = this.time.clock({ rate });
     // The clock of a client may run too fast or too slowly. The store has an exact clock, and decides when sessions end.
@@ -48,7 +48,7 @@ export class World {
     const pawl =
       World.node === 'local'
         ? open(engine, { clock, ...openOptions })
-        : this.#connect(engine, clock, openOptions.maxWaiters);
+        : this.#connect(engine, clock, openOptions);
     onTestFinished(async () => {
       faults.unreachable = false;
       faults.onCall = undefined;
@@ -59,7 +59,8 @@ export class World {
   }
 
   /** A client with its own server, over a connection without delay. */
-  #connect(engine: Engine, clock: SimulatedClock, waitersPerLock = 100_000): Pawl {
+  #connect(engine: Engine, clock: SimulatedClock, options: OpenOptions): Pawl {
+    const { maxWaiters: waitersPerLock = 100_000, ...ofClient } = options;
     const serverClock = this.time.clock();
     const limits = checkLimits({ waitersPerLock });
     const parts = serverContext({ engine, clock: serverClock, limits, log: new Log(serverClock) });
@@ -71,7 +72,7 @@ export class World {
     const { guarantees } = engine;
     const service = new RemoteService({ urls: ['loopback'], dialer: { dial }, clock, guarantees });
     onTestFinished(() => parts.close());
-    return new Pawl(service, { clock });
+    return new Pawl(service, { clock, ...ofClient });
   }
 
   advance(ms: number): Promise<void> {

@@ -1,13 +1,14 @@
 /**
  * Checks that the simulation finds defects. It puts each defect into a copy of the sources and runs the simulation there. `npm
  * run sim:mutations` exits with 1 if a defect is not found within a minute. `-- TEXT` only tries the defects whose description
- * contains the text.
+ * contains the text, and `-- recipes` those of the recipes.
  */
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { OF_THE_RECIPES } from './recipes/mutations.ts';
 
 export interface Mutation {
   readonly defect: string;
@@ -15,9 +16,11 @@ export interface Mutation {
   readonly file: string;
   readonly from: string;
   readonly to: string;
+  /** Which simulation finds it. Default: that of the locks. */
+  readonly only?: 'recipes';
 }
 
-export const MUTATIONS: readonly Mutation[] = [
+const OF_THE_LOCKS: readonly Mutation[] = [
   {
     defect: 'the fence accepts lower tokens',
     file: 'fences/bearer.ts',
@@ -212,6 +215,11 @@ export const MUTATIONS: readonly Mutation[] = [
   },
 ];
 
+export const MUTATIONS: readonly Mutation[] = [
+  ...OF_THE_LOCKS,
+  ...OF_THE_RECIPES.map((mutation) => ({ ...mutation, only: 'recipes' as const })),
+];
+
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The file with its defect. @throws Error if the code to replace is no longer there. */
@@ -231,7 +239,7 @@ async function findMutation(mutation: Mutation): Promise<string | undefined> {
     symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
     writeFileSync(join(folder, 'src', mutation.file), mutated(mutation));
     // The seeds are always the same, so that the result does not depend on luck.
-    const options = ['--seconds', '60', '--from', '1'];
+    const options = ['--seconds', '60', '--from', '1', '--only', mutation.only ?? 'locks'];
     return await played(join(folder, 'test/simulation/main.ts'), options);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -263,7 +271,9 @@ function played(main: string, options: readonly string[]): Promise<string | unde
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   let missed = 0;
   const wanted = process.argv[2] ?? '';
-  for (const mutation of MUTATIONS.filter(({ defect }) => defect.includes(wanted))) {
+  for (const mutation of MUTATIONS.filter(({ defect, only = 'locks' }) =>
+    `${only} ${defect}`.includes(wanted),
+  )) {
     const startedAt = performance.now();
     const found = await findMutation(mutation);
     const took = ((performance.now() - startedAt) / 1000).toFixed(1);

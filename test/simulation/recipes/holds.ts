@@ -41,6 +41,8 @@ export function wasCutOff(lease): boolean {
 }
 
 export class HoldWatcher {
+  /** The tokens of the leases that somebody has broken. */
+  readonly broken = new Set<bigint>();
   readonly #stage: Stage;
   readonly #parts = new Set<Part>();
 
@@ -91,7 +93,4 @@ export class HoldWatcher {
     } else if (!isNestedIn(a, b) && !isNestedIn(b, a) && !one.isExcused?.() && !other.isExcused?.())
       this.#stage.fail(`H1: ${both}`);
   }
-
-  /** The tokens of the leases that somebody has tried to break. */
-  readonly broken = new Set<bigint>();
 }

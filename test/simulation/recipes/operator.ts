@@ -22,11 +22,16 @@ export class Operator {
       isFrugal: false,
     });
     // A waiter breaks leases without the operator. The store sees each break.
-    const { store } = works.stage;
+    const { store, faults } = works.stage;
     const commit = store.commit.bind(store);
     store.commit = (write, ...rest) => {
-      for (const { key, value } of write.puts)
-        if (/^lost\/.*-broken$/.test(key)) works.holds.broken.add(decodeLost(key, value).token);
+      for (const { key, value } of write.puts) {
+        if (!/^lost\/.*-broken$/.test(key)) continue;
+        const { token, reason } = decodeLost(key, value);
+        works.holds.broken.add(token);
+        if (faults.size === 0 && /preempted/.test(reason))
+          this.process.clock.setTimer(5, () => void this.#checkBreak(key.split('/')[1]));
+      }
       return commit(write, ...rest);
     };
   }
@@ -50,9 +55,8 @@ export class Operator {
     const { stage, delays } = this.#works;
     if (stage.faults.size > 0) return;
     replica.pawl.on('lost', ({ name, token, error }) => {
-      if (/maxHoldMs/.test(error.message) && delays.has(token) && replica.mustServe)
-        this.#closed.set(name, { untilMs: stage.time.nowMs + delays.get(token) - 5, token });
-      if (/preempted/.test(error.message)) this.process.clock.setTimer(5, () => void this.#checkBreak(name));
+      if (/maxHoldMs/.test(error.message) && delays.has(`${name} ${token}`) && replica.mustServe)
+        this.#closed.set(name, { untilMs: stage.time.nowMs + delays.get(`${name} ${token}`) - 5, token });
     });
     replica.pawl.on('acquired', ({ name }) => {
       const closed = this.#closed.get(name);

@@ -70,6 +70,11 @@ export class Replica extends SimulatedProcess {
     return [...this.#calls].map(({ what }) => `${this.name} ${what}`);
   }
 
+  /** The end of a pause must not bring a dead process back. */
+  override resume(): void {
+    if (this.alive) super.resume();
+  }
+
   /** Call this before time passes. */
   observe(untilMs: number): void {
     const before = this.clock.setTimer(0, () => {});

@@ -15,8 +15,8 @@ export class Works {
   readonly holds: HoldWatcher;
   /** Set by the flights, which works also call. */
   fly: (replica: Replica, outer: Call | undefined) => Promise<unknown>;
-  /** The lock-delay of each lease that has one, by its token. */
-  readonly delays = new Map<bigint, number>();
+  /** The lock-delay of each lease that has one, by its name and token. */
+  readonly delays = new Map<string, number>();
 
   constructor(stage: Stage, holds: HoldWatcher) {
     this.stage = stage;
@@ -57,7 +57,7 @@ export class Works {
       replica.pawl.withLock(names.length === 1 ? first : names, settings, (lease) => {
         hasBegun = true;
         if (settings.lockDelayMs && outer === undefined && names.length === 1)
-          this.delays.set(lease.token, settings.lockDelayMs);
+          this.delays.set(`${first} ${lease.token}`, settings.lockDelayMs);
         return this.work({ replica, what, lease, names, above, running: 0 });
       }),
     );

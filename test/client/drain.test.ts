@@ -1,0 +1,99 @@
+import { describe, expect, it } from 'vitest';
+import { pause, sleep } from '../../src/runtime/clock.ts';
+import { World } from './world.ts';
+
+const hang = () => new Promise(() => {});
+const codeOf = (call) => call.catch((error) => error.code);
+
+function setup() {
+  const world = new World();
+  const entries = [];
+  const [{ pawl, clock }, other] = [
+    world.process({ log: (entry) => entries.push(entry) }),
+    world.process().pawl,
+  ];
+  const until = (signal) => pause(clock, 1e9, signal);
+  return { world, pawl, other, entries, until, wait: (ms: number) => sleep(clock, ms) };
+}
+
+describe('close({ drainMs })', () => {
+  it.each([
+    ['a work', (pawl, work) => pawl.withLock('x', work)],
+    ['a job', (pawl, work) => pawl.oncePer('x', 1, work)],
+    ['a promise', (pawl, work) => pawl.withLock('x', (lease) => lease.waitUntil(work(lease)))],
+    [
+      'an acquired lease',
+      (pawl, work) => pawl.acquire('x').then((lease) => work(lease).then(() => lease.release())),
+    ],
+    ['a shard', (pawl, work) => pawl.spread('g', { shards: ['x'], finishMs: 60_000 }, work)],
+    [
+      'a flight that its caller has left',
+      (pawl, compute, signal) => codeOf(pawl.singleFlight('x', { read: () => null, compute, signal })),
+    ],
+  ])('C8: asks %s to finish, and renews its lease until it has', async (what, call) => {
+    const { world, pawl, other, entries, until, wait } = setup();
+    const leave = new AbortController();
+    let end: string | undefined;
+    const work = async (lease) => {
+      await until(lease.finishRequested);
+      await wait(25_000);
+      // Pawl cannot tell which code belongs to an acquired lease.
+      end = what === 'an acquired lease' ? lease.state : await pawl.withLock('inner', () => lease.state);
+    };
+    const running = call(pawl, work, leave.signal);
+    await world.advance(500);
+    leave.abort();
+    await world.settle(Promise.all([pawl.close({ drainMs: 60_000 }), running]), 25_100);
+    expect([end, entries, await world.settle(Array.fromAsync(other.list('g/')))]).toEqual(['held', [], []]);
+  });
+
+  it('C8: refuses new calls and sends waiters away, but for those of a running work', async () => {
+    const { world, pawl, other } = setup();
+    const lease = await world.settle(other.acquire('busy'));
+    const flight = { read: () => null, compute: () => 1 };
+    const waiters = [
+      pawl.acquire('busy'),
+      pawl.singleFlight('busy', flight),
+      pawl.elect('busy', () => {}),
+    ].map(codeOf);
+    const work = pawl.withLock('x', () => pawl.withLock('busy', () => 'got it'));
+    await world.advance(100);
+    const closing = pawl.close({ drainMs: 5000 });
+    const late = [pawl.tryAcquire('y'), pawl.singleFlight('y', flight), pawl.inspect('y')].map(codeOf);
+    expect(await world.settle(Promise.all([...waiters, ...late]), 100)).toEqual([
+      ...['PAWL_CLOSED', 'PAWL_CLOSED', 'PAWL_ACQUIRE_ABORTED'],
+      ...late.map(() => 'PAWL_CLOSED'),
+    ]);
+    expect((await world.settle(Promise.all([work, lease.release(), closing]), 200))[0]).toBe('got it');
+  });
+
+  it('C8: stops a leader as its signal would', async () => {
+    const { world, pawl, until } = setup();
+    const leading = pawl.elect('x', (lease) => until(lease.signal).then(() => lease.state));
+    await world.advance(100);
+    expect(await world.settle(Promise.all([leading, pawl.close({ drainMs: 5000 })]), 100)).toEqual([
+      'held',
+      undefined,
+    ]);
+  });
+
+  it.each([
+    ['its time is over', 3000, () => {}],
+    ['close() is called', 0, (pawl) => pawl.close()],
+  ])('L1: closes beside a work that hangs when %s', async (_, ms, hurry) => {
+    const { world, pawl, other, entries } = setup();
+    void pawl.withLock('x', hang);
+    await world.advance(100);
+    await world.settle(Promise.all([pawl.close({ drainMs: 3000 }), hurry(pawl)]), ms + 50);
+    expect(entries).toMatchObject([{ level: 'warn', event: 'drainTimedOut', locks: ['x'] }]);
+    expect(await world.settle(other.tryAcquire('x'))).not.toBeNull();
+  });
+
+  it('refuses a wrong time and stays open, and still works as a listener', async () => {
+    const { world, pawl } = setup();
+    await expect(pawl.close({ drainMs: '5s' })).rejects.toMatchObject({ parameter: 'drainMs' });
+    expect(await world.settle(pawl.withLock('x', () => 1))).toBe(1);
+    await world.settle(pawl.close('SIGTERM'));
+    expect(await world.settle(codeOf(pawl.acquire('x')))).toBe('PAWL_CLOSED');
+  });
+});

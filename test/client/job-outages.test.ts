@@ -1,0 +1,63 @@
+import { describe, expect, it } from 'vitest';
+import { World } from './world.ts';
+
+const OUTAGE = { code: 'PAWL_ENGINE_UNAVAILABLE' };
+
+describe('oncePer in an outage of the store', () => {
+  it.each([{ takeOver: true }, { waitMs: 50_000 }])(
+    'J2: with %j, runs the tick once after 40 s',
+    async (settings) => {
+      const world = new World();
+      const replicas = [world.process(), world.process()];
+      await world.settle(replicas[0].pawl.withLock('warm', () => {}));
+      for (const { faults } of replicas) faults.unreachable = true;
+      const calls = replicas.map(({ pawl }) => pawl.oncePer('job', 1, () => {}, settings));
+      await world.advance(40_000);
+      for (const { faults } of replicas) faults.unreachable = false;
+      expect((await world.settle(Promise.all(calls), 2000)).map(({ ran }) => ran).sort()).toEqual([
+        false,
+        true,
+      ]);
+    },
+  );
+
+  it.each([
+    [{}, 0],
+    [{ takeOver: true, waitMs: 0 }, 0],
+    [{ waitMs: 3000 }, 3],
+    [{ takeOver: true }, 60],
+  ])('J2, L5: with %j, fails after %i s', async (settings, seconds) => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    faults.unreachable = true;
+    expect(await world.failure(pawl.oncePer('job', 1, () => {}, settings))).toMatchObject(OUTAGE);
+    expect(Math.floor(world.time.nowMs / 1000)).toBe(seconds);
+  });
+
+  it('J2: ends with its signal', async () => {
+    const world = new World();
+    const { pawl, faults, clock } = world.process();
+    const stop = new AbortController();
+    clock.setTimer(5000, () => stop.abort());
+    faults.unreachable = true;
+    const call = pawl.oncePer('job', 1, () => {}, { takeOver: true, signal: stop.signal });
+    expect(await world.failure(call, 5100)).toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
+  });
+
+  it.each([
+    [5000, { ran: true }],
+    [20_000, { code: 'PAWL_OUTCOME_UNKNOWN' }],
+  ])('J1: never calls a tick done whose grant it missed in an outage of %i ms', async (outageMs, result) => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    faults.onCall = (method) => {
+      if (method !== 'commit') return undefined;
+      Object.assign(faults, { onCall: undefined, unreachable: true });
+      return { kind: 'lost' };
+    };
+    const call = pawl.oncePer('job', 1, () => {}, { waitMs: 50_000 }).catch((error) => error);
+    await world.advance(outageMs);
+    faults.unreachable = false;
+    expect(await world.settle(call)).toMatchObject(result);
+  });
+});
