@@ -36,7 +36,8 @@ export function noCommand(name: string): UsageError {
 }
 
 function overview(): string {
-  const lines = names.map((name) => entry(`  ${name}`, 15, COMMANDS[name].meaning));
+  const column = Math.max(...names.map((name) => name.length)) + 4;
+  const lines = names.map((name) => entry(`  ${name}`, column, COMMANDS[name].meaning));
   return `${[
     'Pawl: distributed locks with fencing tokens.',
     '',

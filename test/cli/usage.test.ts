@@ -147,6 +147,11 @@ describe('the help', () => {
     }
   });
 
+  it('separates each command from its meaning', () => {
+    for (const command of Object.keys(COMMANDS))
+      expect(helpText(undefined, false)).toContain(`\n  ${command}  `);
+  });
+
   it('is also the reference page', () => {
     const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8');
     expect(page).toBe(helpText(undefined, true));
