@@ -41,7 +41,7 @@
  *
  * @typedef {Lock & { held: number, troubles: readonly Trouble[], mayBreak: boolean }} Row
  *
- * @typedef {{ id: string, trouble: Trouble, lock: Row, locks: number, search: string }} Warning
+ * @typedef {{ id: string, trouble: Trouble, lock: Row, locks: number, search: string, processes: number, unheard: readonly string[] }} Warning
  *
  * @typedef {{ owner: Owner, startMs: number }} Run
  * @typedef {Run & { outcome: 'succeeded' | 'failed' | 'lost' | 'unknown', durationMs: number | null, error?: string }} EndedRun
@@ -90,6 +90,7 @@
  * @property {Lock} lock
  * @property {readonly { mode: string, owner: Owner, sinceMs: number }[]} waiters
  * @property {readonly Trouble[]} troubles
+ * @property {readonly string[]} knownLosses
  * @property {boolean} mayBreak
  * @property {string | null} you the user's name, if the server knows it
  * @property {readonly LockEvent[]} events

@@ -33,16 +33,16 @@ class Figure {
   constructor(parent, title, kind, text) {
     this.#kind = kind;
     this.#text = text;
-    parent.append(
-      element(
-        'article',
-        { class: `card figure ${kind}` },
-        element('h2', {}, title),
-        this.#value,
-        this.#note,
-        this.#place,
-      ),
+    const heading = element('h2', {}, title);
+    this.card = element(
+      'article',
+      { class: `card figure ${kind}` },
+      heading,
+      this.#value,
+      this.#note,
+      this.#place,
     );
+    parent.append(this.card);
     new ResizeObserver(() => this.#plot?.setSize(this.#size())).observe(this.#place);
   }
 
@@ -143,7 +143,7 @@ class Figure {
   }
 }
 
-/** Four numbers at the top of the page. Each has a graph of the last 15 minutes. */
+/** The numbers at the top of the page. Each has a graph of the last 15 minutes. */
 export class Figures {
   #grants;
   #waits;
@@ -169,6 +169,8 @@ export class Figures {
     const known = perSecond.slice(-lately).filter((each) => each !== null);
     const rate = known.reduce((sum, each) => sum + each, 0) / Math.max(1, known.length);
     const here = 'this server';
+    // If all programs use Pawl as a library, the server grants nothing.
+    for (const { card } of [this.#grants, this.#waits]) card.hidden = !grants.some(Boolean);
     this.#grants.show(rateText(rate), here, times, perSecond);
     const wait = waitP99Ms.slice(-lately).findLast((each) => each !== null) ?? null;
     this.#waits.show(measuredText(wait), wait === null ? 'none in the last minute' : here, times, [

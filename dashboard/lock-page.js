@@ -4,7 +4,7 @@ import { kindOf } from './api.js';
 import { element } from './dom.js';
 import { isRenewed, leaseOf } from './lock-table.js';
 import { age } from './running.js';
-import { explain, takenAway, WARNED_FOR, who } from './sentences.js';
+import { explain, explainKnownLoss, takenAway, WARNED_FOR, who } from './sentences.js';
 import { countText, leftText, nameText, ownerText, processText, timeText } from './text.js';
 
 /** @import { Lease, LockEvent, LockPage } from './api.js' */
@@ -13,16 +13,18 @@ import { countText, leftText, nameText, ownerText, processText, timeText } from 
  * @param {LockPage} page
  * @returns {HTMLElement[]}
  */
-export function lockParts({ lock, waiters, troubles, mayBreak, you, events, nowMs }) {
+export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you, events, nowMs }) {
   const { name, holders, waiting } = lock;
   const kind = kindOf(lock, holders.length);
   const behind = waiting - waiters.length;
   const warnings = troubles.map((trouble) =>
-    element(
-      'li',
-      { class: trouble.refusedAtMs ? 'refused' : trouble.kind },
-      ...explain(trouble, lock, nowMs),
-    ),
+    trouble.kind === 'lost' && !trouble.refusedAtMs && knownLosses.includes(trouble.token)
+      ? element('li', { class: 'known' }, ...explainKnownLoss(trouble))
+      : element(
+          'li',
+          { class: trouble.refusedAtMs ? 'refused' : trouble.kind },
+          ...explain(trouble, lock, nowMs),
+        ),
   );
   if (troubles.some(({ kind }) => kind === 'lost'))
     warnings.push(element('li', { class: 'quiet' }, WARNED_FOR));

@@ -4,10 +4,12 @@ import { element } from './dom.js';
 import { age, left } from './running.js';
 import { authorText, countText, nameText, ownerText, printable, processText, shortened } from './text.js';
 
-/** @import { Lock, Owner, Trouble } from './api.js' */
+/** @import { Lock, Owner, Trouble, Warning } from './api.js' */
 
 /** Most characters of a name or a reason in a sentence. */
 const LONGEST = 60;
+/** Most processes that a sentence names. */
+const MOST_NAMED = 5;
 
 /** The 15 minutes must be the same as `RECENT_MS` in the server's code. */
 export const WARNED_FOR = 'Warnings of lost locks end by themselves after 15 minutes.';
@@ -138,6 +140,39 @@ function explainLoss(loss, { name, permits, holders }, locks) {
     ),
     element('p', {}, ...cause),
     element('p', {}, `${step} `, help),
+  ];
+}
+
+/**
+ * Explains an expired lease of a process that has run since.
+ *
+ * @param {Trouble} loss
+ * @param {number} [locks]
+ */
+export function explainKnownLoss({ owner, atMs }, locks = 1) {
+  const lost = ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')} `;
+  return [
+    element('p', { class: 'safe' }, 'The holder runs again, and knows of its loss.'),
+    element('p', {}, who(processOf(owner)), lost, age(atMs), ' ago. Its log names the cause.'),
+  ];
+}
+
+/**
+ * Explains the expired leases of several processes.
+ *
+ * @param {Warning} warning
+ */
+export function explainOutage({ trouble, locks, processes, unheard }) {
+  const lost = `${countText(processes, 'process', 'processes')} lost ${countText(locks, 'lock')}`;
+  const cause = element('p', {}, `${lost} `, age(trouble.atMs), ' ago, as in an outage of the store.');
+  if (unheard.length === 0)
+    return [element('p', { class: 'safe' }, 'The holders run again, and know of their losses.'), cause];
+  const names = unheard.slice(0, MOST_NAMED).map((name) => shortened(printable(name), LONGEST));
+  const more = unheard.length > names.length ? ` and ${countText(unheard.length - names.length)} more` : '';
+  return [
+    danger('Work may still be running, without its lock.'),
+    cause,
+    element('p', {}, 'Not seen since: ', element('bdi', {}, names.join(', ')), `${more}. Check their logs.`),
   ];
 }
 

@@ -5,7 +5,7 @@ import { byId, element, say, show } from './dom.js';
 import { explainGroup } from './groups.js';
 import { explainJob, hasFailed } from './jobs.js';
 import { lockLink } from './lock-table.js';
-import { danger, explain, WARNED_FOR } from './sentences.js';
+import { danger, explain, explainKnownLoss, explainOutage, WARNED_FOR } from './sentences.js';
 import { countText, printable } from './text.js';
 
 /** @import { Group, Overview, Warning } from './api.js' */
@@ -43,7 +43,7 @@ export function showWarnings(seen) {
   /** @type {(Node | string)[]} */
   const notes = [];
   if (count > items.length) notes.push(`And ${countText(count - items.length)} more. `);
-  if (items.some((each) => each.matches('.lost, .refused'))) notes.push(`${WARNED_FOR} `);
+  if (items.some((each) => each.matches('.lost, .refused, .known'))) notes.push(`${WARNED_FOR} `);
   if (dismissed > 0)
     notes.push(
       element(
@@ -111,9 +111,14 @@ function groupWarning(group) {
  * @param {Warning} warning
  * @param {number} nowMs
  */
-function lockWarning({ id, trouble, lock, locks, search }, nowMs) {
+function lockWarning(warning, nowMs) {
+  const { id, trouble, lock, locks, search, processes, unheard } = warning;
   const others = `and ${countText(locks - 1, 'more lock')}`;
   const more = locks > 1 ? [element('a', { class: 'kind', href: linkTo({ find: search }) }, others)] : [];
+  const isKnown = trouble.kind === 'lost' && trouble.by === null && unheard.length === 0;
+  if (processes > 1) return item(id, isKnown ? 'known' : 'lost', lock.name, more, explainOutage(warning));
+  if (isKnown && !trouble.refusedAtMs)
+    return item(id, 'known', lock.name, more, explainKnownLoss(trouble, locks));
   return item(
     id,
     trouble.refusedAtMs ? 'refused' : trouble.kind,

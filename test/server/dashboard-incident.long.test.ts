@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { MemoryFaults, memoryEngine } from '../../src/engines/memory/index.ts';
+import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { hashToken } from '../../src/server/index.ts';
@@ -135,6 +135,38 @@ describe.skipIf(CHROMIUM === undefined)(
       await says(page, '#authentication', 'Enter an access token');
       expect(await page.evaluate('document.body.textContent')).not.toContain(HOSTILE);
     }, 60_000);
+
+    it('gives one warning for an outage, blames no replica that runs again, and has no empty chart', async () => {
+      const [store, faults] = [new MemoryStore(), new MemoryFaults()];
+      const { server } = await running({ engine: memoryEngine({ store }) });
+      const pawl = await client(memoryEngine({ store, faults }));
+      const hosts = ['api-1', 'api-2'];
+      const leases = await Promise.all(
+        hosts.map((host) => pawl.acquire(host, { ttlMs: 5000, ...on(host, '1') })),
+      );
+      faults.unreachable = true;
+      await until(() => leases.every(({ state }) => state === 'lost'));
+      faults.unreachable = false;
+      for (const host of hosts) await pawl.withLock(host, () => {});
+      const page = await BrowserPage.open(server.url);
+      await says(
+        page,
+        '#attention',
+        '1 warning',
+        '2 processes lost 2 locks',
+        'api-1 · pid 1',
+        'api-2 · pid 1',
+      );
+
+      for (const host of hosts) await pawl.acquire(`next:${host}`, { ttlMs: 60_000, ...on(host, '1') });
+      expect(await says(page, '#attention', '1 warning', 'know of their losses')).not.toMatch(/may|Check/);
+      expect(await says(page, '#figures', 'Lost leases', 'Store errors')).not.toMatch(/Grants|Acquire/);
+      await expectToFit(page, 'outage');
+      await (await client(server.url)).withLock('here', () => {});
+      await says(page, '#figures', 'Grants', 'Acquire p99');
+      await page.evaluate("location.hash = 'lock=api-1'");
+      expect(await says(page, '#warnings', 'knows of its loss')).not.toContain('stop it');
+    }, 120_000);
 
     it('counts store errors, also if the store was down before the page opened', async () => {
       const faults = new MemoryFaults();

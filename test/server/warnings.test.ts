@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
-import { warningsOf } from '../../src/server/overview/warnings.ts';
+import { SignsOfLife } from '../../src/server/overview/signs-of-life.ts';
+import { warningsOf as joined } from '../../src/server/overview/warnings.ts';
 
 const A = { host: 'a', pid: '1' };
+const warningsOf = (judged, isKnown = () => false) => joined(judged, isKnown);
 
 function lost(name, owner, more = {}) {
   const loss = { token: 1n, sinceMs: 0, atMs: 10, by: null, reason: null, refusedAtMs: null };
@@ -12,15 +14,15 @@ it('one process has one warning, whatever its other labels; holders without labe
   const judged = [
     lost('x', { ...A, shard: '1' }),
     lost('y', { ...A, shard: '2' }),
-    lost('z', { ...A, pid: '2' }),
+    lost('z', { ...A, pid: '2' }, { atMs: -60_000 }),
     lost('p', {}),
     lost('q', {}),
   ];
   expect(warningsOf(judged).map(({ lock, locks }) => `${lock.name} ${locks}`)).toEqual([
     'x 2',
-    'z 1',
     'p 1',
     'q 1',
+    'z 1',
   ]);
 });
 
@@ -35,4 +37,32 @@ it('a warning keeps its id until the holder loses another lock', () => {
   const id = (...judged) => warningsOf(judged)[0].id;
   expect(id(lost('x', A, { refusedAtMs: 20 }))).toBe(id(lost('x', A)));
   expect(id(lost('x', A), lost('y', A, { atMs: 40 }))).not.toBe(id(lost('x', A)));
+});
+
+it('one outage has one warning, which blames only the processes that have not been seen since', () => {
+  const judged = ['1', '2', '3'].map((pid) => lost(`x${pid}`, { ...A, pid }, { atMs: pid * 1000 }));
+  expect(warningsOf(judged, ({ owner }) => owner.pid !== '2')).toMatchObject([
+    { lock: { name: 'x2' }, locks: 3, processes: 3, unheard: ['a · pid 2'] },
+  ]);
+  const noticedLater = lost('y', { ...A, pid: '4' }, { atMs: 300_000 });
+  expect(warningsOf([...judged, noticedLater], () => true)).toMatchObject([{ processes: 4, unheard: [] }]);
+});
+
+it('a grant or a renewal after a loss shows that its process knows of it, also after the release', () => {
+  const [loss] = lost('x', A, { atMs: 5000 }).troubles;
+  const isKnown = (holder, trouble = loss) => {
+    const signs = new SignsOfLife();
+    const holders = [{ owner: A, sinceMs: 0, ttlMs: 10_000, leftMs: null, lockDelay: false, ...holder }];
+    for (const locks of [[{ holders }], []]) signs.note({ locks, losses: [trouble], jobs: [] }, 6000);
+    return signs.isKnown(trouble);
+  };
+  expect([{ sinceMs: 5000 }, { leftMs: 9500 }].map((each) => isKnown(each))).toEqual([true, true]);
+  const noSigns = [
+    {},
+    { leftMs: 8000 },
+    { sinceMs: 5500, lockDelay: true },
+    { sinceMs: 5500, owner: { ...A, pid: '2' } },
+  ];
+  expect(noSigns.filter((each) => isKnown(each))).toEqual([]);
+  expect(isKnown({ sinceMs: 5500 }, { ...loss, by: 'ops' })).toBe(false);
 });

@@ -61,6 +61,11 @@ const warning = named(
     lock: described('One of the affected locks.', row),
     locks: described('How many locks are affected.', number),
     search: described('The search that finds the locks of this holder.', text),
+    processes: described('How many processes are affected. An outage can hit several.', number),
+    unheard: described(
+      'Those whose leases expired, and that have not shown since that they know it.',
+      list(text),
+    ),
   }),
 );
 
@@ -94,7 +99,7 @@ export const overviewPage = named(
     needAttention: number,
     attention: list(row),
     warnings: described(
-      'One for each holder and cause, and for each long queue. The worst 50.',
+      'One for each holder and cause, for each outage, and for each long queue. The worst 50.',
       list(warning),
     ),
     jobWarnings: described(
@@ -133,6 +138,7 @@ export const lockPage = named(
     lock: object(surveyedLock),
     waiters: described('The first in line.', list(object({ mode, owner: labels, sinceMs: number }))),
     lost: list(object(lostGrant)),
+    knownLosses: described('The tokens of expired leases whose processes have run since.', list(token)),
     troubles,
     mayBreak: flag,
     you: described('The name of the token or certificate; null without authentication.', nullable(text)),

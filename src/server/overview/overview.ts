@@ -30,6 +30,7 @@ import type { StoreProbe } from '../store-probe.ts';
 import type { JobsPage, LockPage, LockRow, OverviewPage } from './answers.ts';
 import { groupsOf } from './groups.ts';
 import type { RecentEvents } from './recent-events.ts';
+import { SignsOfLife } from './signs-of-life.ts';
 import { eventsOf, MOST_EVENTS } from './timeline.ts';
 import { holderName, type Judged, jobWarningId, warningsOf } from './warnings.ts';
 
@@ -62,6 +63,7 @@ export class Overview {
   readonly #events: RecentEvents;
   readonly #metrics: ServerMetrics;
   readonly #probe: StoreProbe;
+  readonly #signs = new SignsOfLife();
   readonly #survey: () => Promise<Survey>;
 
   constructor(engine: Engine, clock: Clock, events: RecentEvents, metrics: ServerMetrics, probe: StoreProbe) {
@@ -70,7 +72,11 @@ export class Overview {
     this.#clock = clock;
     this.#events = events;
     this.#metrics = metrics;
-    this.#survey = sharedRead(clock, REUSE_TIMES, () => this.#counted(surveyStore(engine, clock)));
+    this.#survey = sharedRead(clock, REUSE_TIMES, async () => {
+      const survey = await this.#counted(surveyStore(engine, clock));
+      this.#signs.note(survey, clock.wallMs() - (clock.monotonicMs() - survey.atMs));
+      return survey;
+    });
   }
 
   /**
@@ -99,7 +105,7 @@ export class Overview {
       mayBreak: principal.may('break', lock.name),
     });
     const troubled = judged.filter(({ troubles }) => troubles.length > 0);
-    const warnings = warningsOf(troubled);
+    const warnings = warningsOf(troubled, (trouble) => this.#signs.isKnown(trouble));
     const jobs = survey.jobs.filter((job) => needsAttention(job) && principal.may('read', job.name));
     return {
       nowMs,
@@ -131,10 +137,14 @@ export class Overview {
     principal.require('read', name);
     const [look] = (await this.#counted(lookClosely(this.#engine, [name]))) as [CloseLook];
     const nowMs = this.#clock.wallMs();
+    const troubles = troublesIn(look, nowMs);
+    const losses = troubles.filter((trouble) => trouble.kind === 'lost');
+    if (losses.some((loss) => loss.by === null && !this.#signs.isKnown(loss))) await this.#survey();
     return {
       ...look,
       nowMs,
-      troubles: troublesIn(look, nowMs),
+      troubles,
+      knownLosses: losses.filter((loss) => this.#signs.isKnown(loss)).map(({ token }) => token),
       mayBreak: principal.may('break', name),
       you: principal === ANYBODY ? null : principal.name,
       events: eventsOf(look, this.#events.of(name, MOST_EVENTS), nowMs - this.#clock.monotonicMs()),

@@ -18,35 +18,92 @@ interface Case {
   readonly trouble: Trouble;
 }
 
-/** One trouble of one holder, which can affect many locks. `lock` and `trouble` stand for all of them. */
+/** One trouble of one holder, or one outage. It can affect many locks. `lock` and `trouble` stand for all of them. */
 export interface Warning extends Case {
   readonly id: string;
   readonly locks: number;
   readonly search: string;
+  readonly processes: number;
+  /** The holders whose leases expired, and that have not shown since that they know it. */
+  readonly unheard: readonly string[];
+}
+
+/** The cases with one holder and cause. */
+interface Group {
+  readonly cause: string;
+  readonly cases: readonly Case[];
+  readonly newest: Case;
+  readonly telling: Case;
+  readonly isKnown: boolean;
+}
+
+/** Processes whose losses were noticed within this time of each other have met the same outage, in ms. */
+const TOGETHER_MS = 30_000;
+
+/** `undefined` if the labels do not identify a process. */
+export function processName({ host, pid }: Owner): string | undefined {
+  return host === undefined || pid === undefined ? undefined : `${host} · pid ${pid}`;
 }
 
 /** Names the process of a holder. Its other labels can differ from lock to lock. `''` if the holder has no labels. */
 export function holderName({ [TRACEPARENT]: _, ...labels }: Owner): string {
-  const { host, pid } = labels;
-  if (host !== undefined && pid !== undefined) return `${host} · pid ${pid}`;
-  return Object.entries(labels)
-    .map(([key, value]) => `${key}=${value}`)
-    .sort()
-    .join(' · ');
+  const pairs = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+  return processName(labels) ?? pairs.sort().join(' · ');
 }
 
-/** Joins the troubles that have the same holder and cause. @returns the worst first */
-export function warningsOf(judged: readonly Judged[]): Warning[] {
-  const cases = judged.flatMap(({ lock, troubles }) => troubles.map((trouble) => ({ lock, trouble })));
-  return [...groupBy(cases, causeOf)]
-    .map(([cause, group]) => {
-      const newest = group.reduce((a, b) => (momentOf(b) > momentOf(a) ? b : a));
-      const { lock, trouble } = tellingOf(group, newest);
-      const search = 'owner' in trouble ? holderName(trouble.owner) : '';
-      const locks = new Set(group.map((each) => each.lock.name)).size;
-      return { id: idOf(cause, momentOf(newest)), lock, trouble, locks, search };
-    })
+/**
+ * Joins the troubles that have the same holder and cause, and the losses of one outage.
+ *
+ * @param isKnown whether the holder knows of this loss
+ * @returns the worst first
+ */
+export function warningsOf(judged: readonly Judged[], isKnown: (trouble: Trouble) => boolean): Warning[] {
+  const all = judged.flatMap(({ lock, troubles }) => troubles.map((trouble) => ({ lock, trouble })));
+  const groups = [...groupBy(all, causeOf)].map(([cause, cases]): Group => {
+    const newest = cases.reduce((a, b) => (momentOf(b) > momentOf(a) ? b : a));
+    return { cause, cases, newest, telling: tellingOf(cases, newest), isKnown: isKnown(newest.trouble) };
+  });
+  return [
+    ...outagesOf(groups.filter(isExpiry)),
+    ...groups.filter((each) => !isExpiry(each)).map((each) => [each]),
+  ]
+    .map(warningOf)
     .sort((a, b) => gravityOf([b.trouble]) - gravityOf([a.trouble]));
+}
+
+function isExpiry({ newest: { trouble } }: Group): boolean {
+  return trouble.kind === 'lost' && trouble.by === null && processName(trouble.owner) !== undefined;
+}
+
+/** A loss is noticed only when somebody uses its lock, which can be much later. So all known losses count as one outage. */
+function outagesOf(groups: readonly Group[]): Group[][] {
+  const runs: Group[][] = [];
+  let lastMs = Number.POSITIVE_INFINITY;
+  for (const group of groups.toSorted((a, b) => momentOf(b.newest) - momentOf(a.newest))) {
+    if (lastMs - momentOf(group.newest) > TOGETHER_MS) runs.push([]);
+    runs.at(-1)?.push(group);
+    lastMs = momentOf(group.newest);
+  }
+  const isOver = (run: readonly Group[]) => run.every(({ isKnown }) => isKnown);
+  return [...runs.filter((run) => !isOver(run)), runs.filter(isOver).flat()].filter((run) => run.length > 0);
+}
+
+/** @param groups at least one, the newest first */
+function warningOf(groups: readonly Group[]): Warning {
+  const [first] = groups as [Group];
+  const unheard = groups.filter(
+    ({ isKnown, telling: { trouble } }) =>
+      !isKnown && trouble.kind === 'lost' && trouble.by === null && trouble.refusedAtMs === null,
+  );
+  const nameOf = ({ newest: { trouble } }: Group) => ('owner' in trouble ? holderName(trouble.owner) : '');
+  return {
+    ...(unheard[0] ?? first).telling,
+    id: idOf(first.cause, momentOf(first.newest)),
+    locks: new Set(groups.flatMap(({ cases }) => cases.map(({ lock }) => lock.name))).size,
+    search: groups.length === 1 ? nameOf(first) : '',
+    processes: groups.length,
+    unheard: unheard.map(nameOf),
+  };
 }
 
 /** A job's warning is a new one after each further run. */
