@@ -1,8 +1,11 @@
 import { Redis } from 'ioredis';
-import { connect, isPawlError, type Lease } from 'pawl';
+import { createPawl, isPawlError, type Lease } from 'pawl';
 
 const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
-const pawl = await connect(redis);
+const pawl = createPawl(redis, {
+  log: ({ level, message }) => console[level](message),
+  defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 60_000 },
+});
 
 /** Adds an item to a cart, which is one JSON value. Without the lock, two requests would overwrite each other. */
 async function addItem(lease: Lease, key: string, item: string): Promise<string[]> {
@@ -30,13 +33,13 @@ const server = Bun.serve({
     '/carts/:id/:item': {
       async POST({ params }) {
         const key = `cart:${params.id}`;
-        const options = { fenced: true, ttlMs: 5000, waitMs: 30_000 };
         try {
           return Response.json(
-            await pawl.withLock(key, options, (lease) => addItem(lease, key, params.item)),
+            await pawl.withLock(key, { fenced: true }, (lease) => addItem(lease, key, params.item)),
           );
         } catch (error) {
-          if (!isPawlError(error) || !error.retryable) throw error;
+          // During a shutdown, another replica can take the request.
+          if (!isPawlError(error) || !(error.retryable || isPawlError(error, 'PAWL_CLOSED'))) throw error;
           return Response.json({ error: error.name, code: error.code }, { status: 503 });
         }
       },
@@ -46,7 +49,6 @@ const server = Bun.serve({
 console.log(`listening at ${server.url}`);
 
 process.once('SIGTERM', async () => {
-  await server.stop();
-  await pawl.close();
+  await Promise.all([server.stop(), pawl.close({ drainMs: 25_000 })]);
   await redis.quit();
 });

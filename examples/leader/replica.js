@@ -1,13 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AcquireAbortedError, connect } from 'pawl';
+import { createPawl, isPawlError } from 'pawl';
 import pg from 'pg';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 pool.on('error', (error) => console.error(error.message));
-const pawl = await connect(pool);
-pawl.on('campaignFailed', ({ error }) => console.error(`standing by after an error: ${error.message}`));
-const stop = new AbortController();
-for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => stop.abort());
+const pawl = createPawl(pool, { log: ({ level, message }) => console[level](message) });
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => pawl.close({ drainMs: 25_000 }));
 
 async function book(lease, sale) {
   console.log(`booking sale ${sale.id}`);
@@ -24,6 +22,8 @@ async function lead(lease) {
   let cursor = rows[0].last_sale;
   console.log(`leading after sale ${cursor}`);
   while (!lease.signal.aborted) {
+    // A leader that hangs in one step is cut off, and another replica leads.
+    lease.extendHold(60_000);
     const [sale] = (await pool.query('SELECT * FROM sale WHERE id > $1 ORDER BY id LIMIT 1', [cursor])).rows;
     if (sale === undefined) {
       await sleep(500);
@@ -35,9 +35,10 @@ async function lead(lease) {
 }
 
 try {
-  await pawl.elect('bookkeeper', { signal: stop.signal, ttlMs: 5000 }, lead);
+  await pawl.elect('bookkeeper', { ttlMs: 5000 }, lead);
 } catch (error) {
-  if (!(error instanceof AcquireAbortedError)) throw error;
+  // A replica that stands by gets this error at its shutdown.
+  if (!isPawlError(error, 'PAWL_ACQUIRE_ABORTED')) throw error;
 } finally {
   await pawl.close();
   await pool.end();

@@ -7,9 +7,13 @@ const STEPS = [
   ['prices-in-cents', 'ALTER TABLE product ALTER price TYPE int USING price * 100'],
 ];
 
+/** A replica that hangs in one step for this long is cut off. */
+const STEP_MS = 300_000;
+
 /** Runs the steps that no replica has run yet. Resolves when the schema is current. */
 export function migrate(pawl, pool) {
-  return pawl.withLock('migrate', { ttlMs: 5000, waitMs: 600_000, fenced: true }, async (lease) => {
+  const options = { ttlMs: 5000, waitMs: 600_000, maxHoldMs: STEP_MS, fenced: true };
+  return pawl.withLock('migrate', options, async (lease) => {
     // Read through the fence too: from now on, it refuses the steps of earlier holders.
     const done = await lease.transaction(pool, async (tx) => {
       await tx.query('CREATE TABLE IF NOT EXISTS migration (name text PRIMARY KEY)');
@@ -21,6 +25,7 @@ export function migrate(pawl, pool) {
         await tx.query(statement);
         await tx.query('INSERT INTO migration VALUES ($1)', [name]);
       });
+      lease.extendHold(STEP_MS);
       console.log(`applied ${name}`);
       // Gives you the time to pause or kill this process between two steps.
       await sleep(Number(process.env.WORK_MS ?? 0));

@@ -1,5 +1,5 @@
 import { createServer } from 'node:http';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import pg from 'pg';
 import { migrate } from './migrate.js';
 
@@ -7,7 +7,7 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 pool.on('error', (error) => console.error(error.message));
 
 // An error ends the process before it listens. Its supervisor starts it again.
-const pawl = await connect(pool);
+const pawl = createPawl(pool, { log: ({ level, message }) => console[level](message) });
 await migrate(pawl, pool).finally(() => pawl.close());
 
 const server = createServer(async (request, response) => {

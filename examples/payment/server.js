@@ -1,5 +1,6 @@
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isPawlError } from 'pawl';
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import pg from 'pg';
 
@@ -36,7 +37,10 @@ async function pay(orderId) {
   return chargeId;
 }
 
-const STATUS = { NO_ORDER: 404, PAWL_ONCE_RUNNING: 409 };
+function statusOf(error) {
+  if (isPawlError(error, 'PAWL_ONCE_RUNNING')) return 409;
+  return error.code === 'NO_ORDER' ? 404 : 503;
+}
 
 const server = createServer(async (request, response) => {
   const send = (status, body) =>
@@ -47,7 +51,7 @@ const server = createServer(async (request, response) => {
     send(200, { charge: await pay(orderId) });
   } catch (error) {
     console.error(error.message);
-    send(STATUS[error.code] ?? 503, { code: error.code });
+    send(statusOf(error), { code: error.code });
   }
 }).listen(process.env.PORT ?? 3000, '127.0.0.1');
 

@@ -1,4 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from 'pawl';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { havePostgres } from '../engines/postgres-server.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW, WORKING } from './faults.ts';
@@ -32,6 +34,50 @@ describe.skipIf(!havePostgres())('examples/nest', () => {
     await expect.poll(invoices).toEqual([100, 20]);
     await Promise.all([one.kill('SIGTERM'), other.kill('SIGTERM')]);
     expect(await invoices()).toEqual([100, 20]);
+  });
+
+  it('ends each job and frees its lock, through 10 rolling restarts under load', async () => {
+    const { url, rows } = await app.database();
+    const start = () => app.start({ DATABASE_URL: url, WORK_MS: '1000' }, 'exec node dist/main.js');
+    const pawl = await connect(url);
+    onTestFinished(() => pawl.close());
+    const startedAtMs = Date.now();
+    const all = await Promise.all([start(), start()]);
+    const serving = [...all];
+    let isLoaded = true;
+    const load = (async () => {
+      // A replica that is going down may refuse the connection.
+      for (let i = 0; isLoaded; i += 1, await sleep(50))
+        await serving[i % serving.length].post('/usage', { cents: 1 }).catch(() => {});
+    })().finally(() => serving.splice(0));
+    onTestFinished(() => {
+      isLoaded = false;
+    });
+    const works = ({ output }) => output.split(WORKING).length - 1;
+
+    for (let round = 0; round < 10; round += 1) {
+      const before = serving.map(works);
+      const busy = () => serving.findIndex((replica, i) => works(replica) > before[i]);
+      await expect.poll(busy, { interval: 20 }).not.toBe(-1);
+      const [old] = serving.splice(busy(), 1);
+      await old.kill('SIGTERM');
+      const [, pid] = /\[Nest\] (\d+)/.exec(old.output);
+      expect((await pawl.inspect('billing')).holders.map(({ owner }) => owner.pid)).not.toContain(pid);
+      all.push(await start());
+      serving.push(all.at(-1));
+    }
+    isLoaded = false;
+    await load;
+    await expect.poll(() => rows('SELECT id FROM usage WHERE NOT billed')).toEqual([]);
+    await Promise.all(all.map((replica) => replica.kill('SIGTERM')));
+
+    const invoices = await rows('SELECT cents FROM invoice');
+    expect(all.flatMap(({ output }) => output.match(/^.*(ERROR|\[Pawl\]).*$/gm) ?? [])).toEqual([]);
+    expect(invoices).toHaveLength(all.reduce((sum, replica) => sum + works(replica), 0));
+    expect(invoices.length).toBeLessThanOrEqual(Math.ceil((Date.now() - startedAtMs) / 2000));
+    expect(await rows('SELECT id FROM usage')).toHaveLength(
+      invoices.reduce((sum, { cents }) => sum + cents, 0),
+    );
   });
 
   it('works as its README says', () => followReadme(app, { prints: [/"cents":100\b/] }));

@@ -1,4 +1,4 @@
-import { Module } from '@nestjs/common';
+import { Logger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import { PawlModule } from 'pawl/nest';
@@ -6,8 +6,17 @@ import { BillingController } from './billing.controller.js';
 import { BillingService } from './billing.service.js';
 import { PrismaService } from './prisma.service.js';
 
+const logger = new Logger('Pawl');
+const locks = PawlModule.forRoot({
+  where: process.env.DATABASE_URL,
+  log: ({ level, message }) => logger[level === 'info' ? 'log' : level](message),
+  defaults: { ttlMs: 5000, maxHoldMs: 60_000 },
+  // At a shutdown, a job that runs gets this long to end.
+  drainMs: 25_000,
+});
+
 @Module({
-  imports: [ScheduleModule.forRoot(), PawlModule.forRoot({ where: process.env.DATABASE_URL })],
+  imports: [ScheduleModule.forRoot(), locks],
   controllers: [BillingController],
   providers: [PrismaService, BillingService],
 })

@@ -1,5 +1,5 @@
 import { drizzle } from 'drizzle-orm/node-postgres';
-import { connect, type Pawl } from 'pawl';
+import { createPawl } from 'pawl';
 import { Pool } from 'pg';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
@@ -7,13 +7,5 @@ pool.on('error', (error) => console.error(`An idle connection failed: ${error.me
 
 export const db = drizzle(pool);
 
-let connecting: Promise<Pawl> | undefined;
-
-/** Connects at first use, because `next build` loads this file too, and has no database. */
-export function locks(): Promise<Pawl> {
-  connecting ??= connect(db).catch((error) => {
-    connecting = undefined;
-    throw error;
-  });
-  return connecting;
-}
+/** Connects at its first use, so `next build` needs no database. */
+export const pawl = createPawl(db, { log: ({ level, message }) => console[level](message) });

@@ -1,4 +1,4 @@
-import { connect, isPawlError, type Lease, type Pawl } from 'pawl';
+import { type ClientLogEntry, createPawl, isPawlError, type Lease } from 'pawl';
 import { Pool } from 'pg';
 
 interface Env {
@@ -9,6 +9,8 @@ interface Env {
   readonly WORK_MS?: string;
 }
 
+const log = ({ level, message }: ClientLogEntry) => console[level](message);
+
 export default {
   async fetch(request: Request, env: Env): Promise<Response> {
     if (request.method !== 'POST' || new URL(request.url).pathname !== '/invoices')
@@ -18,11 +20,10 @@ export default {
     const pool = new Pool({ connectionString: env.DATABASE_URL });
     // In a Worker, pg reports an error for each idle connection that `end` closes.
     pool.on('error', () => {});
-    let pawl: Pawl | undefined;
+    const pawl = env.PAWL_SERVER
+      ? createPawl(env.PAWL_SERVER, { token: env.PAWL_SERVER_TOKEN, log })
+      : createPawl(pool, { log });
     try {
-      pawl = await (env.PAWL_SERVER
-        ? connect(env.PAWL_SERVER, { token: env.PAWL_SERVER_TOKEN })
-        : connect(pool));
       const options = { fenced: true, ttlMs: 5000, waitMs: 30_000 };
       const number = await pawl.withLock('invoices:main', options, (lease) => issueInvoice(lease, pool, env));
       return Response.json({ number });
@@ -30,7 +31,7 @@ export default {
       if (!isPawlError(error) || !error.retryable) throw error;
       return Response.json({ error: error.name, code: error.code }, { status: 503 });
     } finally {
-      await pawl?.close();
+      await pawl.close();
       await pool.end();
     }
   },

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { eq } from 'drizzle-orm';
 import { isPawlError, type Lease } from 'pawl';
-import { db, locks } from '@/lib/database';
+import { db, pawl } from '@/lib/database';
 import { events } from '@/lib/schema';
 
 /** Sells the next seat of an event. */
@@ -10,7 +10,6 @@ export async function POST(_request: Request, { params }: { params: Promise<{ id
   if (!/^\d{1,9}$/.test(text)) return Response.json({ error: 'no such event' }, { status: 404 });
   const id = Number(text);
   try {
-    const pawl = await locks();
     const options = { fenced: true, ttlMs: 5000, waitMs: 30_000 };
     return await pawl.withLock(`event:${id}`, options, (lease) => sellSeat(lease, id));
   } catch (error) {
