@@ -1,6 +1,6 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -227,5 +227,68 @@ main();
     expect(
       execFileSync(process.execPath, [...flags, 'main.js'], { cwd, encoding: 'utf8', timeout: 120_000 }),
     ).toBe('ok\n');
+  },
+);
+
+it.each(['nest-11', 'nest-12'] as const)(
+  'PawlModule of %s drains a job on SIGTERM, and logs with the lines of the docs',
+  { timeout: 600_000 },
+  (packages) => {
+    const page = readFileSync(join(root, 'docs/deploy/service.md'), 'utf8');
+    const [toConsole, toNest] = [/^\| `console` \| `(.*)` \|$/m, /^\| Nest.* \| `(.*)` \|$/m].map(
+      (row) => row.exec(page)[1],
+    );
+    const cwd = project(packages, 'module');
+    compile(
+      cwd,
+      `import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Injectable, Logger, Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Cron, ScheduleModule } from '@nestjs/schedule';
+import { createPawl, type Lease, Pawl } from 'pawl';
+import { OncePer, PawlModule } from 'pawl/nest';
+
+@Injectable()
+class Jobs {
+  constructor(readonly pawl: Pawl) {}
+  @Cron('* * * * * *')
+  @OncePer('job', { everyMs: 1000 })
+  async run(lease: Lease) {
+    await this.pawl.withLock('hangs', { maxHoldMs: 10 }, () => new Promise(() => {})).catch(() => {});
+    process.kill(process.pid, 'SIGTERM');
+    await once(lease.finishRequested, 'abort');
+    // The next tick is due meanwhile.
+    await sleep(1500);
+    await this.pawl.withLock('nested', () => console.log('the job ends', lease.state));
+  }
+  onApplicationShutdown() {
+    console.log('the pool closes');
+  }
+}
+
+const plain = createPawl('./locks.db', { log: ${toConsole} });
+await plain.withLock('plain', { maxHoldMs: 10 }, () => sleep(1000)).catch(() => {});
+await plain.close();
+
+const logger = new Logger('Pawl');
+const locks = PawlModule.forRoot({ where: './locks.db', drainMs: 60_000, log: ${toNest} });
+@Module({ imports: [ScheduleModule.forRoot(), locks], providers: [Jobs] })
+class App {}
+(await NestFactory.createApplicationContext(App)).enableShutdownHooks();
+`,
+    );
+    const env = { ...process.env, NO_COLOR: '1' };
+    const { stdout, stderr } = spawnSync(process.execPath, ['main.js'], {
+      cwd,
+      env,
+      encoding: 'utf8',
+      timeout: 120_000,
+    });
+    expect(stdout).toMatch(/^the job ends held\nthe pool closes$/m);
+    expect(stderr).toMatch(/^The lease on "plain" was lost/m);
+    expect(stderr.match(/ERROR.*/g)).toEqual([
+      expect.stringContaining('[Pawl] The lease on "hangs" was lost'),
+    ]);
   },
 );

@@ -78,7 +78,7 @@ describe.skipIf(!havePostgres())('the programs of the tasks', () => {
 
   it('a leader hands over on SIGTERM, and a candidate just ends', async () => {
     // With this long TTL, no lease can expire during the test. So the lock becomes free only if the leader releases it.
-    const program = recipe('tasks/leader').replace('{ signal: stop', '{ ttlMs: 600_000, signal: stop');
+    const program = recipe('tasks/leader').replace("'dispatcher',", '$& { ttlMs: 600_000 },');
     expect(program).toContain('ttlMs');
     const replicas = [1, 2, 3].map(() => start(program));
     const leaders = () => replicas.filter(({ said }) => said.includes('leading with token'));

@@ -1,0 +1,112 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { PostgresDatabase } from '../engines/postgres-database.ts';
+import { havePostgres } from '../engines/postgres-server.ts';
+import { documentedPrograms, freePort, saveProgram } from '../engines/server-tools.ts';
+import { client } from '../server/setup.ts';
+import { startLogging } from './process.ts';
+
+/** Saves the page's program, with a tick each second. Its TTL outlasts the test, so only a release frees a lock. */
+function saveService(): string {
+  const folder = mkdtempSync(fileURLToPath(new URL('../.snippets-', import.meta.url)));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const program = documentedPrograms('deploy/service')[0]
+    .replace('EVERY_MS = 60_000', 'EVERY_MS = 1000')
+    .replace('defaults: {', '$& ttlMs: 600_000,');
+  expect(program).toMatch(/ttlMs.*EVERY_MS = 1000/s);
+  saveProgram(join(folder, 'service.js'), program);
+  return join(folder, 'service.js');
+}
+
+async function startReplica(file: string, DATABASE_URL: string) {
+  const port = await freePort();
+  const replica = startLogging([file], { DATABASE_URL, PORT: String(port) });
+  await expect
+    .poll(() => replica.lines.some(({ msg }) => msg.includes('listening')), { timeout: 60_000 })
+    .toBe(true);
+  const debit = async (id: number) => {
+    const answer = await fetch(`http://127.0.0.1:${port}/wallets/${id}`, {
+      method: 'POST',
+      headers: { connection: 'close' },
+    });
+    await answer.text();
+    return answer.status;
+  };
+  return { ...replica, debit };
+}
+
+describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => {
+  it('J1: 10 rolling restarts under load cut off no work, run no tick twice, and leave no lock to its TTL', async () => {
+    const database = new PostgresDatabase();
+    await database.create();
+    const file = saveService();
+    const all = await Promise.all([1, 2].map(() => startReplica(file, database.url)));
+    const serving = [...all];
+    const pawl = await client(database.url);
+    const statuses = [];
+    let isLoaded = true;
+    onTestFinished(() => {
+      isLoaded = false;
+    });
+    const callers = Array.from({ length: 9 }, async (_, caller) => {
+      for (let i = caller; isLoaded; i += 1, await sleep(10))
+        statuses.push(await serving[i % serving.length].debit(caller % 3).catch(() => 'refused'));
+    });
+    const works = ({ lines }, verb: string) =>
+      lines.filter(({ msg }) => msg.endsWith(verb)).map(({ msg }) => msg.slice(0, -verb.length));
+
+    for (let round = 0; round < 10; round += 1) {
+      const [old] = serving;
+      await expect.poll(() => works(old, ' ends').length).toBeGreaterThan(5);
+      await expect
+        .poll(() => works(old, ' begins').length - works(old, ' ends').length, { interval: 5 })
+        .not.toBe(0);
+      old.child.kill('SIGTERM');
+      serving.shift();
+      expect(await old.exitCode).toBe(0);
+      for await (const { holders } of pawl.list())
+        expect(holders.map(({ owner }) => owner.pid)).not.toContain(String(old.child.pid));
+      all.push(await startReplica(file, database.url));
+      serving.push(all.at(-1));
+    }
+    isLoaded = false;
+    await Promise.all(callers);
+    for (const { child } of serving) child.kill('SIGTERM');
+    expect(await Promise.all(serving.map(({ exitCode }) => exitCode))).toEqual([0, 0]);
+
+    for (const replica of all)
+      expect(works(replica, ' ends').sort()).toEqual(works(replica, ' begins').sort());
+    const done = all.flatMap((replica) => works(replica, ' ends'));
+    const ticks = done.filter((what) => what.startsWith('report'));
+    console.log(
+      ticks.length,
+      done.length,
+      Object.entries(Object.groupBy(statuses, String)).map(([k, v]) => [k, v.length]),
+    );
+    expect(ticks.length).toBeGreaterThan(3);
+    expect(ticks).toEqual([...new Set(ticks)]);
+    expect(statuses.filter((status) => status === 204)).toHaveLength(done.length - ticks.length);
+    expect(statuses.filter((status) => ![204, 503, 'refused'].includes(status))).toEqual([]);
+    // Pino's level 40 is `warn`. A tick that is asked for at the moment of SIGTERM is refused.
+    const alarms = all
+      .flatMap(({ lines }) => lines)
+      .filter(({ level, err }) => level >= 40 && err?.code !== 'PAWL_CLOSED');
+    expect(alarms).toEqual([]);
+  }, 400_000);
+
+  it('starts during an outage, answers 503, tells pino, and ends on SIGTERM', async () => {
+    const replica = await startReplica(
+      saveService(),
+      `postgres://postgres@127.0.0.1:${await freePort()}/app`,
+    );
+    expect(await replica.debit(1)).toBe(503);
+    replica.child.kill('SIGTERM');
+    expect(await replica.exitCode).toBe(0);
+    expect(replica.lines.filter(({ event }) => event !== undefined)).toMatchObject([
+      { level: 40, event: 'storeUnavailable', msg: expect.stringContaining('does not answer') },
+    ]);
+  }, 120_000);
+});
