@@ -1,10 +1,11 @@
 import { Pawl } from '../client/pawl.ts';
-import { InvalidArgumentError } from '../errors/index.ts';
+import { ClosedError, InvalidArgumentError } from '../errors/index.ts';
 import { checkOptions } from '../errors/unknown-option.ts';
 import type { Lease } from '../leases/lease.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { checkInterval, type JobInterval, warnOfUnalignedCalls } from '../recipes/jobs/job-schedule.ts';
 import { JOB_OPTIONS, type JobSettings } from '../recipes/jobs/once-per.ts';
+import { DRAINING } from './draining.ts';
 import { copyMetadata, hasInterval, injectIntoProperty } from './metadata.ts';
 
 /** The interval of the job, and the options of `Pawl.oncePer`. */
@@ -45,8 +46,19 @@ export function OncePer(name: string, options: OncePerOptions) {
         throw new InvalidArgumentError('@OncePer', expected, prototype.constructor.name);
       }
       if (hasInterval(once)) warnOfUnalignedCalls(name, 'has @Interval');
-      const result = await pawl.oncePer(name, { everyMs }, (lease) => method?.call(this, lease), settings);
-      return result.ran ? result.value : undefined;
+      let hasStarted = false;
+      const work = (lease: Lease) => {
+        hasStarted = true;
+        return method?.call(this, lease);
+      };
+      try {
+        const result = await pawl.oncePer(name, { everyMs }, work, settings);
+        return result.ran ? result.value : undefined;
+      } catch (error) {
+        // A replica that shuts down leaves the tick to the others.
+        if (error instanceof ClosedError && !hasStarted && DRAINING.has(pawl)) return undefined;
+        throw error;
+      }
     }
     Object.defineProperty(once, 'name', { value: method.name });
     copyMetadata(method, once);

@@ -2,6 +2,7 @@ import { type ConnectOptions, connect, type Where } from '../client/connect.ts';
 import { Pawl } from '../client/pawl.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
 import { limitOf } from '../leases/options.ts';
+import { DRAINING } from './draining.ts';
 import { injectIntoConstructor } from './metadata.ts';
 
 /** The arguments of `connect`. */
@@ -66,7 +67,9 @@ export class PawlModule {
   /** Nest calls this while other modules still have their connections, which the running works need. */
   async beforeApplicationShutdown(): Promise<void> {
     const drainMs = DRAIN_MS.get(this.#pawl);
-    if (drainMs !== undefined) await this.#pawl.close({ drainMs });
+    if (drainMs === undefined) return;
+    DRAINING.add(this.#pawl);
+    await this.#pawl.close({ drainMs }).finally(() => DRAINING.delete(this.#pawl));
   }
 
   /** Nest calls this after the schedulers have stopped. */
