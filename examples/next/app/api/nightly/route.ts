@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm';
-import { db, locks } from '@/lib/database';
+import { db, pawl } from '@/lib/database';
 import { events } from '@/lib/schema';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -10,7 +10,6 @@ const DAY_MS = 24 * 60 * 60 * 1000;
  * The job's lock does not exclude the locks of single events. So it writes only its own column, and computes in the statement.
  */
 export async function POST() {
-  const pawl = await locks();
   const price = sql`20 + 30 * ${events.sold} / ${events.seats}`;
   const { ran } = await pawl.oncePer('nightly-prices', { everyMs: DAY_MS }, (lease) =>
     lease.transaction(db, (tx) => tx.update(events).set({ price })),
