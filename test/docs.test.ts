@@ -159,7 +159,11 @@ describe('the documents tell the truth', () => {
 
   it('every link to a file leads somewhere', () => {
     const broken = pages.flatMap((page) =>
-      [...readFileSync(join(root, page), 'utf8').matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g)]
+      [
+        ...readFileSync(join(root, page), 'utf8')
+          .replaceAll(/^```.*?^```|`[^`\n]*`/gms, '')
+          .matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g),
+      ]
         .map((match) => match[1] ?? '')
         .filter((target) => !exists(join(root, page, '..', target)))
         .map((target) => `${page}: ${target}`),

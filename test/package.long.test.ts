@@ -235,9 +235,11 @@ describe('the README, followed in an empty project', () => {
     expect(pages).toContain('README.md');
     expect(pages.length).toBeGreaterThan(15);
     const links = pages.flatMap((page) =>
-      [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g)].map(
-        ([, target = '']) => join(page, '..', target),
-      ),
+      [
+        ...readFileSync(join(installed, page), 'utf8')
+          .replaceAll(/^```.*?^```|`[^`\n]*`/gms, '')
+          .matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g),
+      ].map(([, target = '']) => join(page, '..', target)),
     );
     expect(links).toContain('docs/tasks/entity.md');
     expect(links.filter((target) => !existsSync(join(installed, target)))).toEqual([]);

@@ -81,11 +81,6 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
       expect(works(replica, ' ends').sort()).toEqual(works(replica, ' begins').sort());
     const done = all.flatMap((replica) => works(replica, ' ends'));
     const ticks = done.filter((what) => what.startsWith('report'));
-    console.log(
-      ticks.length,
-      done.length,
-      Object.entries(Object.groupBy(statuses, String)).map(([k, v]) => [k, v.length]),
-    );
     expect(ticks.length).toBeGreaterThan(3);
     expect(ticks).toEqual([...new Set(ticks)]);
     expect(statuses.filter((status) => status === 204)).toHaveLength(done.length - ticks.length);
