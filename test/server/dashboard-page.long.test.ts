@@ -69,9 +69,10 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
   it('shows the replicas of a group with their shares, and warns of a shard without an owner', async () => {
     const { server } = await running();
     const settings = { shards: ['a', 'b', 'bad'], owner: { text: 'east' }, onError() {} };
-    void (await client(server.url)).spread(HOSTILE, settings, (lease, shard) =>
-      shard === 'bad' ? Promise.reject(new Error('bad')) : once(lease.finishRequested, 'abort'),
-    );
+    const pawl = await client(server.url);
+    // No replica can get this shard.
+    await pawl.acquire(`${HOSTILE}/shard/bad`);
+    void pawl.spread(HOSTILE, settings, (lease) => once(lease.finishRequested, 'abort'));
     const page = await BrowserPage.open(server.url);
     await says(page, '#attention', HOSTILE, '1 of 3 shards has no owner');
     expect(await says(page, '#groups', HOSTILE, '3 shards on 1 replica')).toMatch(/east\s+[23]\s+3/);
