@@ -28,10 +28,7 @@ async function startReplica(file: string, DATABASE_URL: string) {
     .poll(() => replica.lines.some(({ msg }) => msg.includes('listening')), { timeout: 60_000 })
     .toBe(true);
   const debit = async (id: number) => {
-    const answer = await fetch(`http://127.0.0.1:${port}/wallets/${id}`, {
-      method: 'POST',
-      headers: { connection: 'close' },
-    });
+    const answer = await fetch(`http://127.0.0.1:${port}/wallets/${id}`, { method: 'POST' });
     await answer.text();
     return answer.status;
   };
@@ -91,6 +88,17 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
       .filter(({ level, err }) => level >= 40 && err?.code !== 'PAWL_CLOSED');
     expect(alarms).toEqual([]);
   }, 400_000);
+
+  it('ends before SIGKILL, although the caller of a running request keeps its connection', async () => {
+    const database = new PostgresDatabase();
+    await database.create();
+    const replica = await startReplica(saveService(), database.url);
+    replica.child.stdout.on('data', (lines) => {
+      if (lines.includes('debit 1 begins')) replica.child.kill('SIGTERM');
+    });
+    expect(await replica.debit(1)).toBe(204);
+    await expect.poll(() => replica.child.exitCode, { timeout: 30_000 }).toBe(0);
+  }, 120_000);
 
   it('starts during an outage, answers 503, tells pino, and ends on SIGTERM', async () => {
     const replica = await startReplica(
