@@ -73,7 +73,7 @@ export interface Redlock {
 
   /**
    * Deletes the token counters of all free locks, to save space. Each server keeps the highest deleted counter, so tokens still
-   * rise. This reads the names of all keys, in batches. Do not call it while processes of the release e9f8702 or an earlier one
+   * rise. This reads the names of all keys, in batches. Do not call it while processes of 0.1.0
    * use these servers: they would start again with token 1.
    *
    * @returns the number of deleted counters, on the server that had the most.

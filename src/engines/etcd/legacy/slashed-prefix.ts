@@ -36,7 +36,7 @@ export async function leaveSlashedPrefix(
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
     if ((await closeIfUnused(connection, old)) || (await move(connection, old, today))) return;
   }
-  throw cannotMove(old, today, 'they keep changing. Stop the processes of 4c317ed');
+  throw cannotMove(old, today, 'they keep changing. Stop the processes of Pawl 0.1.0');
 }
 
 /** @returns false if 4c317ed has data in the old place that was not moved yet. */
@@ -74,7 +74,7 @@ async function move(connection: EtcdConnection, old: Layout, today: Layout): Pro
     throw cannotMove(
       old,
       today,
-      `"${today.keyOf(contested)}" is in use in both places. Stop the processes of 4c317ed, and wait for their TTL`,
+      `"${today.keyOf(contested)}" is in use in both places. Stop the processes of Pawl 0.1.0, and wait for their TTL`,
     );
   }
   // Records of ended sessions must not replace those of a lock in use.
@@ -104,12 +104,12 @@ async function move(connection: EtcdConnection, old: Layout, today: Layout): Pro
     throw cannotMove(
       old,
       today,
-      `${puts.length} keys are too many for one transaction. Release the locks with 4c317ed, or raise etcd's --max-txn-ops and --max-request-bytes`,
+      `${puts.length} keys are too many for one transaction. Release the locks with Pawl 0.1.0, or raise etcd's --max-txn-ops and --max-request-bytes`,
     );
   }
 }
 
 function cannotMove(old: Layout, today: Layout, why: string): EngineUnavailableError {
-  const what = `The locks that the release 4c317ed stored under "${old.entry('')}" in etcd`;
+  const what = `The locks that Pawl 0.1.0 stored under "${old.entry('')}" in etcd`;
   return new EngineUnavailableError(`${what} cannot be moved to "${today.entry('')}": ${why}.`, 'definite');
 }
