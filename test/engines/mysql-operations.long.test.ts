@@ -186,7 +186,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
         expect(await warnings(engine, 'renewed_ms')).toEqual([]);
         for (const each of [engine, await previous(copy.client, PREVIOUS)])
           expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
-        const page = readFileSync(new URL('../../docs/reference/stores.md', import.meta.url), 'utf8');
+        const page = readFileSync(new URL('../../docs/reference/early-releases.md', import.meta.url), 'utf8');
         if (kind === 'MySQL') await ask(copy.client, /`(ALTER TABLE pawl_session[^`]+)`/.exec(page)[1]);
         for (const each of [await previous(copy.client), await previous(store.client, PREVIOUS)])
           expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
