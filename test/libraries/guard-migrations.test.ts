@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { runInThisContext } from 'node:vm';
 import { PGlite } from '@electric-sql/pglite';
 import { drizzle as onPglite } from 'drizzle-orm/pglite';
 import { migrate as migratePglite } from 'drizzle-orm/pglite/migrator';
@@ -109,6 +110,26 @@ describe.for([
       await expect.poll(() => warnings).toContainEqual(expect.stringContaining(`${table} is gone`));
     },
   );
+
+  it("S7: outlasts MikroORM's schema update, with the settings of the docs", async () => {
+    const cell = CELLS.find((each) => each.library === 'MikroORM' && each.database === database);
+    const { db, client, address, pawl } = await setUp(deployment, cell.connect);
+    const generator = () => db.getPlatform().getSchemaGenerator(db.getDriver(), db);
+    // The table must fit the entity, or SQLite's update rebuilds it.
+    await generator().update({ dropTables: false });
+    const install = ['fence', 'install', '--db', address.url, '--table', 'invoice', '--enforce'];
+    execFileSync(process.execPath, ['--conditions=pawl-source', 'bin/pawl.js', ...install]);
+    expect(await generator().getUpdateSchemaSQL()).toMatch(/drop .*pawl/);
+
+    const [, settings] = readFileSync('docs/reference/libraries.md', 'utf8').match(
+      /`schemaGenerator: (.*?)`/,
+    );
+    db.config.set('schemaGenerator', runInThisContext(`(${settings})`));
+    expect(await generator().getUpdateSchemaSQL()).not.toMatch(/pawl/);
+    await generator().update();
+    await pawl.transaction('invoice:1', db, (tx) => client.write(tx, 1));
+    await expect(db.execute('UPDATE invoice SET total = 2')).rejects.toThrow('is fenced');
+  });
 
   it.runIf(database === 'Postgres')(
     "S7: is installed by Drizzle's migrator on PGlite, and changed in code",

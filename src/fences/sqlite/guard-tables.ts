@@ -33,6 +33,7 @@ export function createGuardTables(table: string): string[] {
   return [
     ...createSharedTables(table),
     `CREATE TABLE IF NOT EXISTS ${guards} (relation TEXT COLLATE NOCASE PRIMARY KEY) WITHOUT ROWID`,
-    `CREATE TABLE IF NOT EXISTS ${conflicts} (writer TEXT, unique_key INTEGER, new_rowid, reason TEXT)`,
+    // BLOB converts no value, like a column without a type, on which MikroORM fails.
+    `CREATE TABLE IF NOT EXISTS ${conflicts} (writer TEXT, unique_key INTEGER, new_rowid BLOB, reason TEXT)`,
   ];
 }
