@@ -218,8 +218,7 @@ function spare(Client: ClientClass, settings: { readonly password?: unknown }): 
     survive(client);
     try {
       await client.connect();
-      // Only the role that has logged in may signal its other connections.
-      return await use((text) => client.query(`SET LOCAL ROLE NONE; ${text}`));
+      return await use((text) => client.query(text));
     } finally {
       client.end().catch(ignore);
     }

@@ -36,9 +36,7 @@ function withPg(db: unknown): Lend {
     const pool = await (await import('../engines/postgres/connection.ts')).ownPool(db);
     try {
       const client = await pool.connect();
-      return await use((text) => client.query(`SET LOCAL ROLE NONE; ${text}`)).finally(() =>
-        client.release(true),
-      );
+      return await use((text) => client.query(text)).finally(() => client.release(true));
     } finally {
       await pool.end();
     }

@@ -31,10 +31,16 @@ describe.each([
   afterAll(() => deployment.stop());
 
   /** The invoice 2 stays locked, so a statement on it hangs. */
-  async function blocked(open, { locksInDatabase = false } = {}) {
+  async function blocked(open, { locksInDatabase = false, takesRole = false } = {}) {
     const database = await (await deployment.reserve())();
     const address = await database.address();
-    const [client, other] = [await open(address), await openDriver(address)];
+    const other = await openDriver(address);
+    if (takesRole) {
+      const place = new URL(address.url).pathname.slice(1);
+      await other.db.query(`CREATE ROLE of_${place} IN ROLE pg_read_all_data, pg_write_all_data;
+        GRANT CREATE ON DATABASE ${place} TO of_${place}; ALTER DATABASE ${place} SET role = of_${place}`);
+    }
+    const client = await open(address);
     const pawl = await connect(locksInDatabase ? address.url : memoryEngine());
     await pawl.transaction('first use', client.db, () => {});
     await other.db.query('INSERT INTO invoice VALUES (2, 0)');
@@ -95,6 +101,14 @@ describe.each([
         await client.run(tx, BLOCKED);
       });
       await Promise.all(crowd);
+    },
+  );
+
+  it.concurrent.each(name === 'Postgres' ? cells : [])(
+    'L1: the next holder writes although the connections take another role after their login: $library',
+    async ({ connect: open }) => {
+      await using scene = await blocked(open, { takesRole: true });
+      await scene.cutOff((tx) => scene.client.run(tx, BLOCKED));
     },
   );
 

@@ -310,10 +310,13 @@ async function interruption(
     await inside.rows(`SELECT ${identity('pg_backend_pid()', 'now()')} AS state`),
   );
   return {
+    // Only the role that has logged in may see and signal its other connections.
     send: (run, isFinal) =>
-      run(`SELECT concat(pg_${isFinal ? 'terminate' : 'cancel'}_backend(pid)) AS state FROM pg_stat_activity
-        WHERE ${identity('pid', 'xact_start')} = ${textValue(own ?? '')} AND query NOT ILIKE 'rollback'`),
-    onPool: (use) => use((text) => handle.rows(text)),
+      run(
+        block(`SET LOCAL ROLE NONE; PERFORM pg_${isFinal ? 'terminate' : 'cancel'}_backend(pid) FROM pg_stat_activity
+        WHERE ${identity('pid', 'xact_start')} = ${textValue(own ?? '')} AND query NOT ILIKE 'rollback';`),
+      ),
+    onPool: (use) => use((text) => handle.change(text)),
   };
 }
 
