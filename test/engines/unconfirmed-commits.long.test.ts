@@ -143,15 +143,19 @@ describe('a commit that no replica has confirmed', { timeout: 300_000 }, () => {
     await single.acquire('later', LONG);
   });
 
-  it.runIf(havePostgres())('S9: is no grant if an operator cancels its wait', async () => {
-    const { address, needReplica, cancelWaits } = await postgres();
-    const pawl = await client(address);
-    await pawl.acquire('keeps the session', LONG);
-    await needReplica(true);
-    const confirmed = successes({ acquire: pawl.acquire('free', LONG) });
-    let cancels = 0;
-    await expect.poll(async () => (cancels += (await cancelWaits()).rowCount), PATIENT).toBeGreaterThan(1);
-    expect(confirmed).toEqual([]);
-    await needReplica(false);
-  });
+  it.runIf(havePostgres())(
+    'S9: is no grant if an operator cancels its wait, even with warnings off',
+    async () => {
+      const { address, db, needReplica, cancelWaits } = await postgres();
+      await db.query('ALTER ROLE postgres SET client_min_messages = error');
+      const pawl = await client(address);
+      await pawl.acquire('keeps the session', LONG);
+      await needReplica(true);
+      const confirmed = successes({ acquire: pawl.acquire('free', LONG) });
+      let cancels = 0;
+      await expect.poll(async () => (cancels += (await cancelWaits()).rowCount), PATIENT).toBeGreaterThan(1);
+      expect(confirmed).toEqual([]);
+      await needReplica(false);
+    },
+  );
 });

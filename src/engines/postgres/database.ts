@@ -14,6 +14,9 @@ import type { ShortCall } from './short-commit.ts';
 import { SELECT_NOW, select, unseen } from './uncached.ts';
 import { keptUpBy } from './versions.ts';
 
+/** A condition that is always true. Only a warning tells that no standby has confirmed a commit, and a setting can hide warnings. */
+const SHOWS_WARNINGS = "set_config('client_min_messages', 'warning', true) <> ''";
+
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
 const RETRIES = 5;
 /** SQLSTATE codes of errors after which a retry can succeed: serialization failure and deadlock. */
@@ -74,7 +77,7 @@ export class Database {
     this.#onEither = (text, values) =>
       (kept.isFree && connections.isCold ? kept : connections).query(text, values);
     this.#connections = connections;
-    this.#shortCommit = `${SELECT_NOW} ${this.#name('short_commit')}($1, $2, $3, $4) AS answer WHERE $5 <> ''`;
+    this.#shortCommit = `${SELECT_NOW} ${this.#name('short_commit')}($1, $2, $3, $4) AS answer WHERE $5 <> '' AND ${SHOWS_WARNINGS}`;
   }
 
   /** The revision of the schema when it was last prepared. */
@@ -116,7 +119,7 @@ export class Database {
   async commit<Answer>(values: readonly unknown[], effect: 'checks' | 'deletes' | 'puts'): Promise<Answer> {
     const { text } = this.#calling('commit', values);
     const [row] = await this.#ask<{ answer: Answer }>(effect === 'checks' ? this.#onEither : this.#onPool, {
-      text: () => (effect === 'puts' ? `${text()} AND ${this.#keepsUp()}` : text()),
+      text: () => (effect === 'puts' ? `${text()} AND ${this.#keepsUp()} AND ${SHOWS_WARNINGS}` : text()),
       values,
       showsDamage: isEmpty,
     });
