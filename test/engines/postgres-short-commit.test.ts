@@ -105,6 +105,21 @@ describe.skipIf(!havePostgres())('the short commit in Postgres', () => {
     expect(await engine.list('', 10)).toHaveLength(7);
   });
 
+  it('shows its name to tracers, which copy a call without one to add a comment', async () => {
+    const { open } = await start();
+    const [pool, names] = [postgres.connect(), []];
+    pool.on('connect', (client) => {
+      const { query } = client;
+      client.query = (call, ...rest) => {
+        if (call.submit) names.push(call.name);
+        return query.call(client, call, ...rest);
+      };
+    });
+    const engine = await open(undefined, pool);
+    for (const key of 'ab') await mustCommit(engine, create([key]));
+    expect(names).toEqual([expect.stringMatching(/^pawl_/)]);
+  });
+
   it('S1: takes a new version if the key had a higher one while the commit waited', async () => {
     const { engine, admin, schema, someoneWaits } = await start();
     const other = await admin.connect();

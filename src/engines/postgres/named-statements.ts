@@ -75,17 +75,17 @@ function hasWire(client: PostgresClient): boolean {
 /** A "submittable" of `pg`, as its cursors are. It asks for no description of the rows, which saves a quarter of the driver's time. */
 class NamedCall {
   readonly rows: Promise<unknown[]>;
-  /** For tracers. */
+  /** For tracers. To add a comment, OpenTelemetry replaces a call without a name by a plain copy. */
+  readonly name: string;
   readonly text: string;
   /** The driver wraps this for its `query_timeout`. */
   callback!: (error: unknown, answer?: { rows: unknown[] }) => void;
-  readonly #name: string;
   readonly #values: readonly Parameter[];
   readonly #isPrepared: boolean;
   readonly #rows: unknown[] = [];
 
   constructor(name: string, text: string, values: readonly Parameter[], isPrepared: boolean) {
-    this.#name = name;
+    this.name = name;
     this.text = text;
     this.#values = values;
     this.#isPrepared = isPrepared;
@@ -95,7 +95,7 @@ class NamedCall {
   }
 
   submit(wire: Wire): void {
-    const name = this.#name;
+    const { name } = this;
     wire.stream.cork?.();
     if (!this.#isPrepared) {
       // An earlier call may have failed after the statement was prepared.
