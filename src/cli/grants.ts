@@ -22,13 +22,29 @@ async function inPostgres(engine: Engine): Promise<Record<string, string[]>> {
     () => true,
     () => false,
   );
+  // By default, every account may execute a new function. The division fails if default privileges have revoked that.
+  const execute = async (schema: string) =>
+    (await engine
+      .runInPostgres?.(
+        `SELECT 1 / has_function_privilege('public', oid, 'EXECUTE')::int FROM pg_proc WHERE pronamespace = to_regnamespace('${schema}')`,
+      )
+      .then(
+        () => [],
+        () => [`EXECUTE ON ALL ROUTINES IN SCHEMA ${schema}`],
+      )) ?? [];
   return {
     locks: [
       'USAGE ON SCHEMA pawl',
       `${ALL_FOUR} ON ALL TABLES IN SCHEMA pawl`,
       'USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA pawl',
+      ...(await execute('pawl')),
     ],
-    fence: ['USAGE ON SCHEMA pawl_fence', 'SELECT ON pawl_fence.meta', `${ALL_FOUR} ON pawl_fence.token`],
+    fence: [
+      'USAGE ON SCHEMA pawl_fence',
+      'SELECT ON pawl_fence.meta',
+      `${ALL_FOUR} ON pawl_fence.token`,
+      ...(await execute('pawl_fence')),
+    ],
     once: [`${ALL_FOUR} ON pawl_once${isView ? ', pawl_once.pawl_once' : ''}`],
   };
 }

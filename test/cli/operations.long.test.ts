@@ -165,6 +165,8 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
       async () => {
         const place = await newPlace();
         const [name, { address, db }] = await place.withoutRights();
+        if (kind === 'Postgres')
+          await place.run('ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC');
         const grants = (await succeeds('migrate', '--db', place.address)).match(/^GRANT .*/gm).join('\n');
         await expect(pay(db)).rejects.toThrow(/may not|denied/);
         await place.run(grants.replaceAll(' TO app;', ` TO ${name};`));
