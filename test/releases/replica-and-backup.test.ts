@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
-import { ROOT, THIRD } from './release.ts';
+import { PREVIOUS, ROOT, THIRD } from './release.ts';
 import { openWith, TODAY } from './stores.ts';
 
 describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
@@ -85,6 +85,16 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     expect(await inPostgres(source, 'TABLE orders')).toEqual([{ id: 1 }]);
     await charge(TODAY, source, 1, 4);
     expect(charges).toEqual([1, 2, 3, 4]);
+  });
+
+  it('U2: of the previous release restores after pawl migrate', async () => {
+    const { source, charges, charge } = await newPair('migrated');
+    await charge(PREVIOUS.name, source, 1);
+    const backup = tool('pg_dump', ['-Fc', source]);
+    tool(process.execPath, [join(ROOT, 'bin/pawl.js'), 'migrate', '--db', source]);
+    tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
+    await charge(TODAY, source, 1, 2);
+    expect(charges).toEqual([1, 2]);
   });
 
   it('gets the tables of a first use by the steps of the docs', async () => {

@@ -9,19 +9,19 @@ export const OWN_TRIGGER = `${TRIGGER}_truncate`;
 const BYPASS = 'pawl.bypass_guards';
 
 /**
- * A statement of PL/pgSQL that creates the functions of guards, if the account may. They get the owner of the fence, because they
+ * A statement of PL/pgSQL that creates the functions of guards, if they are missing and the account may. They get the owner of the fence, because they
  * run with their owner's rights, and use its tables.
  */
 export function createGuardCheck(schema: string): string {
   const functions = `ARRAY['${schema}.check_write()', '${schema}.note_guard(regclass)']::regprocedure[]`;
-  return `DECLARE handover text; BEGIN
+  return `IF to_regprocedure('${schema}.check_write()') IS NULL THEN DECLARE handover text; BEGIN
 ${checkWrite(schema)}
 ${noteGuard(schema)}
 FOR handover IN SELECT format('ALTER FUNCTION %s OWNER TO %s', p.oid::regprocedure, c.relowner::regrole) FROM pg_proc p, pg_class c
   WHERE p.oid = ANY (${functions}) AND c.oid = '${schema}.token'::regclass AND p.proowner <> c.relowner
 LOOP EXECUTE handover; END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
-END;`;
+END; END IF;`;
 }
 
 /**

@@ -1,23 +1,31 @@
 /**
+ * Creates `first_guard`, which runs before a guard is installed. From then on, `honour`, which checks tokens, also saves the tokens
+ * of each transaction for the guards. The first time, `first_guard` waits for all transactions that have not saved their tokens.
+ * Otherwise a new guard would not find these tokens.
+ *
+ * @param before PL/pgSQL that it runs first, with the rights of its owner
+ */
+export function firstGuard(schema: string, before = ''): string {
+  return `CREATE OR REPLACE FUNCTION ${schema}.first_guard() RETURNS void LANGUAGE plpgsql
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $first$
+BEGIN${before}
+  IF EXISTS (SELECT FROM pg_attrdef d WHERE d.adrelid = '${schema}.token'::regclass AND pg_get_expr(d.adbin, d.adrelid) = 'false') THEN
+    ALTER TABLE ${schema}.token ALTER COLUMN guarded SET DEFAULT true;
+    UPDATE ${schema}.token SET guarded = true;
+  END IF;
+END $first$;`;
+}
+
+/**
  * Creates the database functions that the guards of all releases share, and those that earlier releases need to install theirs.
  *
- * - `first_guard` runs before a guard is installed. From then on, `honour`, which checks tokens, also saves the tokens of each
- *   transaction for the guards. The first time, `first_guard` waits for all transactions that have not saved their tokens.
- *   Otherwise a new guard would not find these tokens.
  * - `outline` shortens a statement for the report.
  * - The guards of earlier releases call `lacks` before each write, and `guard` if it returned true. Those stay as they are. Today's
  *   guards call the function of `guard-check.ts`.
  */
 export function guardFunctions(schema: string): string {
   return `
-CREATE OR REPLACE FUNCTION ${schema}.first_guard() RETURNS void LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-  IF EXISTS (SELECT FROM pg_attrdef d WHERE d.adrelid = '${schema}.token'::regclass AND pg_get_expr(d.adbin, d.adrelid) = 'false') THEN
-    ALTER TABLE ${schema}.token ALTER COLUMN guarded SET DEFAULT true;
-    UPDATE ${schema}.token SET guarded = true;
-  END IF;
-END $$;
+${firstGuard(schema)}
 
 CREATE OR REPLACE FUNCTION ${schema}.lacks(of_resource text) RETURNS boolean LANGUAGE plpgsql
 SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

@@ -16,7 +16,7 @@ import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, t
 import { createGuardCheck } from './guard-check.ts';
 import { createTriggers, dropTriggers, type GuardedTable } from './guard-triggers.ts';
 import { createOldTriggers } from './legacy/guard-triggers.ts';
-import { DEFAULT_SCHEMA, isPrepared, migration, prepareSchema } from './schema.ts';
+import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
 
 /** Options of `installGuard`. */
 export interface PostgresGuardOptions extends GuardOptions {
@@ -43,11 +43,7 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
     client.query(asOneStatement([`SET LOCAL lock_timeout = ${lockTimeoutMs}`, ...statements]));
   // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
   // that lock. The next statement waits for this writer.
-  await run([
-    `PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'))`,
-    `IF to_regprocedure('${schema}.check_write()') IS NULL THEN ${createGuardCheck(schema)} END IF`,
-    `PERFORM ${schema}.first_guard()`,
-  ]);
+  await run(preparation(schema));
   const isCurrent = rowsOf(await client.query(`SELECT 1 AS may WHERE ${mayUseFunctions(schema)}`)).length > 0;
   await run(isCurrent ? replacement(schema, table, settings) : oldReplacement(schema, table, settings));
 }
@@ -58,13 +54,7 @@ export async function guardStatements(
   options: PostgresGuardOptions,
 ): Promise<string[]> {
   const { schema, table, settings } = await plan(client, options);
-  return [
-    asOneStatement([
-      migration(schema),
-      `PERFORM ${schema}.first_guard()`,
-      ...replacement(schema, table, settings),
-    ]),
-  ];
+  return [asOneStatement([setUp(schema), ...preparation(schema), ...replacement(schema, table, settings)])];
 }
 
 /**
@@ -100,6 +90,15 @@ async function plan(client: PostgresClient, options: PostgresGuardOptions) {
   const table = await findTable(client, options.table);
   checkColumns(options.table, settings, table);
   return { schema, table, settings, lockTimeoutMs };
+}
+
+function preparation(schema: string): string[] {
+  return [
+    `PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'))`,
+    // Reading a table refreshes the catalog cache of a connection that has waited for another.
+    'PERFORM FROM pg_catalog.pg_namespace LIMIT 1',
+    `${createGuardCheck(schema)}\nPERFORM ${schema}.first_guard()`,
+  ];
 }
 
 function replacement(schema: string, table: GuardedTable, settings: GuardSettings): string[] {

@@ -7,7 +7,7 @@ import { warnOfLostTokens } from '../proof.ts';
 import { firstText, unreadable } from '../sql.ts';
 import { block, textValue } from './client.ts';
 import { createGuardCheck } from './guard-check.ts';
-import { guardFunctions } from './guard-functions.ts';
+import { firstGuard, guardFunctions } from './guard-functions.ts';
 import { procedures } from './procedures.ts';
 
 export const DEFAULT_SCHEMA = 'pawl_fence';
@@ -67,7 +67,7 @@ END $rows$`;
  * out of date. Reading a table refreshes the cache, so the script does this before it looks for the schema. If nothing is left
  * to do, an exception gives the lock back, which the transaction would otherwise keep.
  */
-function setUp(schema: string): string {
+export function setUp(schema: string): string {
   const isCurrent = `coalesce(substring(${commentOf(schema)} FROM 'revision ([0-9]+)')::int, 0) >= ${REVISION}`;
   return `DO $setup$ BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
@@ -84,24 +84,26 @@ END $setup$;
 ${firstRows(schema)}`;
 }
 
-/** {@link setUp}, and the functions of guards. The fence of an earlier release gets these only when somebody asks. */
+/** {@link setUp}, and what other accounts need to install today's guards in the fence of an earlier release. */
 export function migration(schema: string): string {
-  return `${setUp(schema)};\n${addGuardCheck(schema)}`;
+  return `${setUp(schema)};\n${updateFirstGuard(schema)}`;
 }
 
-function addGuardCheck(schema: string): string {
+/** Leaves the functions of guards to the first installation. With them, `pg_restore --clean` of an older backup fails. */
+function updateFirstGuard(schema: string): string {
   return `DO $guards$ BEGIN
 IF to_regprocedure('${schema}.check_write()') IS NOT NULL THEN RETURN; END IF;
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
-${createGuardCheck(schema)}
+${firstGuard(schema, ` ${createGuardCheck(schema)}`)}
+EXCEPTION WHEN insufficient_privilege THEN NULL;
 END $guards$`;
 }
 
 /** Does what {@link migration} does. @throws as {@link prepareSchema} */
 export async function migrateSchema(client: SqlStatements, schema: string): Promise<void> {
   await prepareSchema(client, schema);
-  await client.change(opaque(addGuardCheck(schema)));
+  await client.change(opaque(updateFirstGuard(schema)));
 }
 
 /** One statement that runs `script`, and has no characters that a library replaces. */
