@@ -4,7 +4,7 @@ export const OF_THE_RECIPES = [
     defect: 'a shard that rests counts for a replica, although its lock is free',
     file: 'recipes/shards/shard-runs.ts',
     from: 'restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs);',
-    to: 'restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs) ;\n      await pause(clock, 30 * restMs, undefined);',
+    to: 'restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs) ;\n      await pause(clock, restMs, undefined);',
   },
   {
     defect: 'a function that gives the shards is not called again while it is silent',
