@@ -33,8 +33,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'the stream of a nested call runs beside the next nested call',
     file: 'leases/hold.ts',
-    from: 'return turn === undefined || isReadBySibling() ? undefined : within(clock, NEXT_TURN_MS, turn);',
-    to: 'return undefined;',
+    from: 'if (isAwake) return undefined;',
+    to: 'if (rest() === undefined) return undefined;',
   },
   {
     defect: 'a promise of waitUntil does not keep the lock',
