@@ -10,6 +10,8 @@ const SHARD = '/shard/';
 
 /** The label with the id of one call of `spread`. The leases of its shards have it too. */
 export const REPLICA_LABEL = 'pawl.replica';
+/** The label of a shard's lease that has no work, because that rests after a failure. */
+export const RESTING_LABEL = 'pawl.resting';
 const RANK_LABEL = 'pawl.rank';
 const LIST_LABEL = 'pawl.shards';
 

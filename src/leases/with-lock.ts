@@ -61,8 +61,12 @@ export async function withSeveral<T>(
     if (rest.length > 0) return withSeveral(call, rest, work, [...taken, own]);
     if (taken.length === 0) return work(own);
     // The leases of surrounding calls may have ended while this call waited for its other locks.
-    for (const each of taken) beginNested(each, call.scopes.current(requestOf(each)), call.nestedLimitMs);
-    return work(new JointLeaseSet(taken, own));
+    const holds = taken.map((each) => call.scopes.current(requestOf(each)));
+    for (const [i, each] of taken.entries()) beginNested(each, holds[i], call.nestedLimitMs);
+    const working = (async () => work(new JointLeaseSet(taken, own)))();
+    // If only the last lease is cut off, the call returns, but its work still runs under the others (H1).
+    for (const hold of holds) hold?.keepFor(Promise.allSettled([working]));
+    return working;
   };
   if (surrounding === undefined) return runUnder(call.scopes, await call.acquire(locks), call, goOn);
   return runWithin(rest.length === 0 ? call : { ...call, nestedLimitMs: undefined }, surrounding, some, goOn);

@@ -105,7 +105,8 @@ export class SimulatedClock implements Clock {
 
   setTimer(delayMs: number, fire: () => void): Timer {
     const pending = {
-      dueMs: this.#time.nowMs + Math.max(0, delayMs) / this.#rate,
+      // Waking up moves each timer by the whole time of the sleep.
+      dueMs: (this.#asleepSinceMs ?? this.#time.nowMs) + Math.max(0, delayMs) / this.#rate,
       order: this.#order++,
       fire,
     };

@@ -149,6 +149,19 @@ describe('maxHoldMs', () => {
     });
   });
 
+  it('H1: in a list that is partly nested, ends the outer lease too, although the own one ends first', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    // Time passes while code runs.
+    const [monotonicMs, passed] = [clock.monotonicMs.bind(clock), { ms: 0 }];
+    clock.monotonicMs = () => monotonicMs() + ++passed.ms;
+    const outer = pawl.withLock('x', async () => {
+      await pawl.withLock(['x', 'y'], { reentrant: true, maxHoldMs: 500 }, hang).catch(() => {});
+      await pawl.withLock('x', { reentrant: true }, () => {});
+    });
+    expect(await world.failure(outer)).toMatchObject(CUT);
+  });
+
   it('travels with an exported lease', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];

@@ -9,8 +9,10 @@ describe('the groups of spread in the overview', () => {
     const stop = new AbortController();
     onTestFinished(() => stop.abort());
     const groups = async () => (await ask(server.url, 'GET', '/v1/overview')).body.groups;
+    let isBad = false;
     const settings = { shards: ['a', 'b', 'c/replicas'], signal: stop.signal, onError() {} };
-    const work = (lease) => once(lease.finishRequested, 'abort');
+    const work = (lease, shard) =>
+      isBad && shard === 'a' ? Promise.reject(new Error('bad')) : once(lease.finishRequested, 'abort');
     const [one, other] = [await client(server.url), await client(server.url)];
     await one.acquire('other/replicas', { mode: 'shared' });
     void one.spread('g', { ...settings, owner: { text: 'one' } }, work);
@@ -23,9 +25,7 @@ describe('the groups of spread in the overview', () => {
     await expect
       .poll(groups)
       .toMatchObject([{ name: 'g', shards: 3, unowned: 0, listsDiffer: false, replicas }]);
-    // A holder that is no replica is next in line.
-    one.acquire('g/shard/a').catch(() => {});
-    await expect.poll(async () => (await one.inspect('g/shard/a')).waiting).toBe(1);
+    isBad = true;
     await one.requestFinish('g/shard/a');
     await expect.poll(groups).toMatchObject([{ unowned: 1 }]);
   });

@@ -16,7 +16,7 @@ export interface ShardSettings {
   readonly clock: Clock;
   readonly finishMs: number;
   /** Asks for the lock of a shard, without waiting. */
-  acquire(shard: string): Promise<HeldLock>;
+  acquire(shard: string, isResting: boolean): Promise<HeldLock>;
   work(lease: Lease, shard: string): unknown;
   report(error: unknown, shard: string): void;
 }
@@ -98,25 +98,40 @@ export class ShardRuns {
   async #keep(shard: string, run: Run, onAnswer: () => void): Promise<void> {
     const { clock } = this.#settings;
     for (let restMs = 0; !run.isGivenUp; ) {
-      const held = await this.#acquire(shard);
+      const held = await this.#acquire(shard, run, false);
       if (held === undefined) return;
       onAnswer();
-      const startMs = clock.monotonicMs() + restMs;
-      await this.#run(shard, run, held, restMs);
-      if (held.standing === 'lost' || held.standing === 'closed') return;
+      const startMs = clock.monotonicMs();
+      await this.#work(shard, run, held);
+      if (run.isGivenUp || held.standing === 'lost' || held.standing === 'closed') return;
       // A work that was asked to finish has not failed.
       const hasRunWell =
         held.lease.finishRequested.aborted || clock.monotonicMs() - startMs >= LONGEST_REST_MS;
       restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs);
+      if (!(await this.#rest(shard, run, restMs))) return;
     }
   }
 
+  /** Holds the lock without a work, under a label that says so. @returns whether this replica still has the shard */
+  async #rest(shard: string, run: Run, restMs: number): Promise<boolean> {
+    const held = await this.#acquire(shard, run, true);
+    if (held === undefined) return false;
+    const { finishRequested } = held.lease;
+    await pause(this.#settings.clock, restMs + randomInt(Math.ceil(restMs / 4)), finishRequested);
+    return (await held.run({ demand: 'alone' }, () => {})).gives === 'value';
+  }
+
   /** @returns `undefined` if the lock is not to be had */
-  async #acquire(shard: string): Promise<HeldLock | undefined> {
+  async #acquire(shard: string, run: Run, isResting: boolean): Promise<HeldLock | undefined> {
     const { clock, acquire, report } = this.#settings;
     try {
-      const held = await acquire(shard);
+      const held = await acquire(shard, isResting);
+      const { signal } = held.lease;
       this.#refusals.delete(shard);
+      run.held = held;
+      // So the work needs to watch only one signal.
+      signal.addEventListener('abort', () => held.askToFinish());
+      if (run.isGivenUp || signal.aborted) held.askToFinish();
       return held;
     } catch (error) {
       if (isPawlError(error) && error.code === 'PAWL_HELD') return undefined;
@@ -128,19 +143,15 @@ export class ShardRuns {
     }
   }
 
-  /** Rests, runs the work, and releases the lock. */
-  async #run(shard: string, run: Run, held: HeldLock, restMs: number): Promise<void> {
+  /** Runs the work, and releases the lock. */
+  async #work(shard: string, run: Run, held: HeldLock): Promise<void> {
     const { clock, finishMs, work, report } = this.#settings;
-    const { name, token, signal, finishRequested } = held.lease;
+    const { name, token, finishRequested } = held.lease;
     const reason = `its work has not ended within finishMs (${finishMs} ms). End it when lease.finishRequested aborts`;
     const asked = withResolvers<unknown>();
-    run.held = held;
     held.limitFinish(finishMs, reason);
     finishRequested.addEventListener('abort', asked.resolve);
-    // So the work needs to watch only one signal.
-    signal.addEventListener('abort', () => held.askToFinish());
-    if (run.isGivenUp || signal.aborted) held.askToFinish();
-    if (restMs > 0) await pause(clock, restMs + randomInt(Math.ceil(restMs / 4)), finishRequested);
+    if (finishRequested.aborted) asked.resolve(undefined);
     const running = held
       .run({ demand: 'alone' }, async (lease) => {
         if (finishRequested.aborted) return;

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import {
   isGroupName,
   REPLICA_LABEL,
+  RESTING_LABEL,
   type Replica,
   replicaLabels,
   replicasLock,
@@ -82,6 +83,7 @@ export class GroupReplica {
     locks.check({ owner, signal });
     const labels = { ...owner, [REPLICA_LABEL]: this.#id };
     const ofShards = locks.check({ ...NO_LIMITS, ttlMs, lockDelayMs, owner: labels, waitMs: 0 });
+    const ofRests = { ...ofShards, owner: { ...ofShards.owner, [RESTING_LABEL]: 'true' } };
     this.#locks = locks;
     this.#group = group;
     this.#settings = settings;
@@ -89,7 +91,8 @@ export class GroupReplica {
       clock: locks.clock,
       finishMs,
       work,
-      acquire: (shard) => locks.acquire(askedLock(shardPrefix(group) + shard, null, ofShards), ofShards),
+      acquire: (shard, isResting) =>
+        locks.acquire(askedLock(shardPrefix(group) + shard, null, ofShards), isResting ? ofRests : ofShards),
       report: (error, shard) => this.#report(error, shard),
     });
   }

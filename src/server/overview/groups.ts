@@ -1,13 +1,21 @@
-import { groupOfLock, groupOfShard, REPLICA_LABEL, replicasOf, shareOf } from '../../core/groups.ts';
+import {
+  groupOfLock,
+  groupOfShard,
+  REPLICA_LABEL,
+  RESTING_LABEL,
+  replicasOf,
+  shareOf,
+} from '../../core/groups.ts';
 import type { Survey } from '../../node/survey.ts';
 import type { GroupRow } from './answers.ts';
 
 /** Finds the groups of `spread` among the locks of a store. Those that have a shard without an owner come first. */
 export function groupsOf({ locks, complete }: Pick<Survey, 'locks' | 'complete'>): GroupRow[] {
-  /** For each group, how many shards each replica holds. */
+  /** For each group, how many shards each replica works on. */
   const held = new Map<string, Map<string, number>>();
   for (const { name, holders } of locks) {
-    const id = holders.find(({ lockDelay }) => !lockDelay)?.owner[REPLICA_LABEL];
+    const id = holders.find(({ lockDelay, owner }) => !lockDelay && owner[RESTING_LABEL] === undefined)
+      ?.owner[REPLICA_LABEL];
     const group = groupOfShard(name);
     if (id === undefined || group === undefined) continue;
     const counts = held.get(group) ?? new Map<string, number>();

@@ -8,7 +8,7 @@ import type { Works } from './works.ts';
 const NAMES = ['cache', 'cache', 'summary', 'token'];
 /** G2 and G4, with some time for the reads themselves, in ms. */
 const STORED_WITHIN_MS = 2000;
-const OPEN_WITHIN_MS = 3500;
+const OPEN_WITHIN_MS = 2500;
 
 export class FlightUsers {
   readonly #works: Works;
@@ -61,7 +61,7 @@ export class FlightUsers {
       compute: (given) => this.#compute(caller, given, above),
       singleUse: name === 'token' ? this.#singleUse(replica) : undefined,
       failOpen,
-      ttlMs: chance.pick([2000, 20_000]),
+      ttlMs: chance.pick([2000, 20_000, 20_000]),
       waitMs:
         outer !== undefined || name === 'token' || chance.happens(0.3)
           ? chance.pick([0, 500, 8000])
@@ -88,7 +88,7 @@ export class FlightUsers {
     const { stage } = this.#works;
     const { nowMs } = stage.time;
     for (const { replica, name, what, sinceMs, failOpen, computed } of this.#callers) {
-      if (replica.stopped || replica.isClosed || !replica.alive || computed !== undefined) continue;
+      if (!replica.mustServe || replica.isClosed || computed !== undefined) continue;
       const calmSinceMs = Math.max(sinceMs, replica.stalledAtMs, this.#troubledAtMs('read', replica, name));
       const isSpending =
         name === 'token' && this.#troubledAtMs('record', replica, name) >= nowMs - STORED_WITHIN_MS;

@@ -73,7 +73,7 @@ export class HoldWatcher {
     if (!replica.alive || lease === undefined) return;
     if (lease.signal.reason?.code === 'PAWL_CLOSED' && replica.mustServe && kind !== 'stream')
       this.#stage.fail(`C8: the drain of ${replica.name} has not waited for the ${kind} of ${what}`);
-    if (!['releasing', 'released'].includes(lease.state) || replica.stopped) return;
+    if (!['releasing', 'released'].includes(lease.state) || replica.stopped || wasCutOff(lease)) return;
     const isTold = kind === 'stream' ? lease.signal.aborted : lease.signal.reason?.code === 'PAWL_CLOSED';
     if (!isTold && replica.mustServe)
       this.#stage.fail(`H2: ${replica.name} released ${what} while its ${kind} runs`);

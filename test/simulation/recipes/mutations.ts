@@ -3,8 +3,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'a shard that rests counts for a replica, although its lock is free',
     file: 'recipes/shards/shard-runs.ts',
-    from: 'restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs);',
-    to: 'restMs = hasRunWell ? FIRST_REST_MS : longerRest(restMs) ;\n      await pause(clock, restMs, undefined);',
+    from: 'if (!(await this.#rest(shard, run, restMs))) return;',
+    to: 'await pause(clock, restMs, undefined);',
   },
   {
     defect: 'a function that gives the shards is not called again while it is silent',

@@ -1,5 +1,6 @@
 /** Somebody who stops and breaks locks, and checks what preemption does. */
 import { decodeLost } from '../../../src/core/records.ts';
+import { sleep } from '../../../src/runtime/clock.ts';
 import { SimulatedProcess } from '../process.ts';
 import type { Replica } from './replica.ts';
 import { LOCKS, type Works } from './works.ts';
@@ -11,6 +12,7 @@ export class Operator {
   readonly #works: Works;
   /** Until when a lock-delay must keep each lock closed. */
   readonly #closed = new Map<string, { untilMs: number; token: bigint }>();
+  readonly #grantedAtMs = new Map<string, number>();
   readonly #brokenByHand = new Set<bigint>();
 
   constructor(works: Works) {
@@ -27,13 +29,22 @@ export class Operator {
     store.commit = (write, ...rest) => {
       for (const { key, value } of write.puts) {
         if (!/^lost\/.*-broken$/.test(key)) continue;
+        const brokenAtMs = works.stage.time.nowMs;
         const { token, reason } = decodeLost(key, value);
         works.holds.broken.add(token);
         if (faults.size === 0 && /preempted/.test(reason))
-          this.process.clock.setTimer(5, () => void this.#checkBreak(key.split('/')[1]));
+          this.process.clock.setTimer(5, () => void this.#checkBreak(key.split('/')[1], brokenAtMs));
       }
       return commit(write, ...rest);
     };
+  }
+
+  /** Holds the lock of a flight for long, as a replica with a slow `compute` would. */
+  occupy(name: string): void {
+    const { clock, pawl } = this.process;
+    const { chance, calm } = this.#works.stage;
+    const work = () => Promise.race([sleep(clock, chance.from(3000, 20_000)), calm.promise]);
+    pawl.tryWithLock(name, work).catch(() => {});
   }
 
   stop(name: string): void {
@@ -59,13 +70,15 @@ export class Operator {
         this.#closed.set(name, { untilMs: stage.time.nowMs + delays.get(`${name} ${token}`) - 5, token });
     });
     replica.pawl.on('acquired', ({ name }) => {
+      this.#grantedAtMs.set(name, stage.time.nowMs);
       const closed = this.#closed.get(name);
       if (closed !== undefined && stage.time.nowMs < closed.untilMs && !this.#brokenByHand.has(closed.token))
         stage.fail(`F3: ${replica.name} got "${name}" during the lock-delay of a lease that was cut off`);
     });
   }
 
-  async #checkBreak(name: string): Promise<void> {
+  async #checkBreak(name: string, brokenAtMs: number): Promise<void> {
+    if (this.#grantedAtMs.get(name) >= brokenAtMs) return;
     const states = await Promise.all(LOCKS.map((each) => this.process.pawl.inspect(each)));
     const { holders, waiting } = states[LOCKS.indexOf(name)];
     const isDelayed = states.some((state) => state.holders.some(({ lockDelay }) => lockDelay));

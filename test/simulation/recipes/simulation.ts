@@ -116,6 +116,7 @@ class Run {
       tick: () => this.#jobs.fire(this.#replicas),
       stop: () => this.#operator.stop(anyLock()),
       break: () => this.#operator.break(anyLock()),
+      occupy: () => this.#operator.occupy(chance.pick(['cache', 'summary'])),
       list: () => shards?.changeList(),
       deploy: () => replica.stopped || this.#drain(replica, chance.pick([0, 1000, 20_000]), true),
       nothing: () => {},
@@ -131,7 +132,7 @@ class Run {
       list: 1,
       deploy: 1,
     };
-    acts[this.#stage.weigh({ ...weights, nothing: 40 })]();
+    acts[this.#stage.weigh({ ...weights, occupy: 1, nothing: 40 })]();
   }
 
   #drain(replica: Replica, drainMs: number, isReplaced: boolean): void {
