@@ -37,7 +37,8 @@ export interface PawlOptions {
   /** Gets what an operator must know: lost leases with their cause, outages and warnings. An ordinary lock gets no entry. */
   readonly log?: ((entry: ClientLogEntry) => void) | undefined;
   /** `ttlMs`, `waitMs`, `maxHoldMs` and `owner` for each call that leaves them out. */
-  readonly defaults?: Defaults | undefined;
+  // Spelled out, because the declarations of a user's program cannot name a type that the package does not export.
+  readonly defaults?: { [Option in keyof Defaults]: Defaults[Option] } | undefined;
 }
 
 export const PAWL_OPTIONS: Readonly<Record<keyof PawlOptions, 1>> = {
@@ -172,6 +173,7 @@ export class ClientLocks implements Locks {
   /** Begins the drain. The recipes hear of it first, so that they end as on their own signal. */
   drain(): void {
     this.isDraining = true;
+    this.scopes.isDraining = true;
     for (const listener of [...this.#drainListeners]) listener();
     this.keeper.drain();
   }

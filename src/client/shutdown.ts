@@ -55,12 +55,10 @@ export class Shutdown {
       const leftMs = this.#untilMs - clock.monotonicMs();
       if (leftMs <= 0) {
         const { names } = keeper;
-        const message =
-          'The drain is over, but a work still runs or a lock is still held. End each work when lease.finishRequested aborts, or raise drainMs.';
-        return log.note('warn', 'drainTimedOut', message, {
-          locks: names.slice(0, MOST_NAMES),
-          count: names.length,
-        });
+        const locks = names.slice(0, MOST_NAMES);
+        const which = locks.length === 0 ? '' : ` (${locks.map((name) => JSON.stringify(name)).join(', ')})`;
+        const message = `The drain is over, but a work still runs or a lock is still held${which}. End each work when lease.finishRequested aborts, or raise drainMs.`;
+        return log.note('warn', 'drainTimedOut', message, { locks, count: names.length });
       }
       await sleep(clock, Math.min(LOOK_EVERY_MS, leftMs));
     }

@@ -1,11 +1,15 @@
 import { type Clock, type Timer, within } from '../runtime/clock.ts';
 
 /** A body counts as unread after this time without a read, in ms. */
-const UNREAD_MS = 2000;
+export const UNREAD_MS = 2000;
+/** A source counts as silent when a read or a cancel has taken this long, in ms. */
+const SILENT_MS = 5000;
 /** How long a source gets for the read that is pending when its reader leaves, in ms. */
 const PENDING_READ_MS = 2000;
 /** How long a source then gets to clean up, in ms. */
-const CANCEL_MS = 3000;
+const CANCEL_MS = 8000;
+/** The same if that read is still pending, because the cancel of a generator waits behind it. */
+const BLOCKED_CANCEL_MS = 3000;
 
 /** Why something did not reach its end. */
 export type Failure = { readonly error: unknown } | undefined;
@@ -18,11 +22,10 @@ export interface StreamHost {
   assertHeld(): void;
   /** Runs code of the source as a part of the work that made it. */
   inside<T>(run: () => T): T;
-  /** @returns what a read must wait for, if anything */
-  beforeRead(): Promise<unknown> | undefined;
-  /** Whether {@link onUnread} would do anything. */
-  mindsUnread(): boolean;
-  onUnread(): void;
+  /** Whether {@link onStall} would do anything. */
+  mindsStall(): boolean;
+  /** The body is unread, or the source is silent. */
+  onStall(): void;
   /** The source is about to be cancelled. It may go on all the same, because nothing can stop its code. */
   onStopping(): void;
   /** @throws the loss of the lease, if the release after this stream finds one */
@@ -36,17 +39,19 @@ export class HeldStream {
   readonly #host: StreamHost;
   #body: ReadableStreamDefaultController | undefined;
   #isOpen = true;
+  #hasEnded = false;
+  #wasRead = false;
   /** Whether the reader of the body waits for a chunk. */
   #isAwaited = false;
   #pending: Promise<unknown> | undefined;
   #failure: Failure;
-  #readAtMs: number;
+  #movedAtMs: number;
   #timer: Timer | undefined;
 
   constructor(source: ReadableStream, host: StreamHost) {
     this.#source = source.getReader();
     this.#host = host;
-    this.#readAtMs = host.clock.monotonicMs();
+    this.#movedAtMs = host.clock.monotonicMs();
     this.body = new ReadableStream(
       {
         start: (controller) => {
@@ -71,6 +76,15 @@ export class HeldStream {
     return this.#isOpen;
   }
 
+  get wasRead(): boolean {
+    return this.#wasRead;
+  }
+
+  /** Whether it is the reader's move, and not the source's. */
+  get isUnread(): boolean {
+    return this.#isOpen && !this.#isAwaited;
+  }
+
   /** Stops the source. A reader of the body gets this error. */
   abort(error: unknown): void {
     if (!this.#isOpen) return;
@@ -78,14 +92,15 @@ export class HeldStream {
     void this.#stop(error);
   }
 
-  /** Tells the host once the body is unread. @param isNew whether the body has only now reached somebody who could read it */
-  watchReader(isNew = false): void {
+  /** Tells the host once the stream has stalled. @param isNew whether the time for that begins now */
+  watch(isNew = false): void {
     const { clock } = this.#host;
-    if (isNew) this.#readAtMs = clock.monotonicMs();
+    if (isNew) this.#movedAtMs = clock.monotonicMs();
     this.#timer?.cancel();
-    if (!this.#isOpen || this.#isAwaited || !this.#host.mindsUnread()) return;
-    const leftMs = Math.max(0, this.#readAtMs + UNREAD_MS - clock.monotonicMs());
-    this.#timer = clock.setTimer(leftMs, () => this.#host.onUnread(), { keepProcess: false });
+    if (this.#hasEnded || !this.#host.mindsStall()) return;
+    const untilMs = this.#movedAtMs + (this.isUnread ? UNREAD_MS : SILENT_MS);
+    const leftMs = Math.max(0, untilMs - clock.monotonicMs());
+    this.#timer = clock.setTimer(leftMs, () => this.#host.onStall(), { keepProcess: false });
   }
 
   /** A body that is attached to a stream of Node without a listener would crash the process. So an error waits for a read. */
@@ -97,10 +112,8 @@ export class HeldStream {
   async #pull(body: ReadableStreamDefaultController): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error;
     this.#isAwaited = true;
-    this.#timer?.cancel();
-    const turn = this.#host.beforeRead();
-    if (turn !== undefined) await turn;
-    if (!this.#isOpen) return;
+    this.#wasRead = true;
+    this.watch(true);
     const reading = this.#host.inside(() => this.#source.read());
     this.#pending = reading;
     const { done, value } = await reading;
@@ -114,7 +127,7 @@ export class HeldStream {
       return body.close();
     }
     this.#isAwaited = false;
-    this.watchReader(true);
+    this.watch(true);
     body.enqueue(value);
   }
 
@@ -125,17 +138,18 @@ export class HeldStream {
     const waitFor = (step: Promise<unknown>, limitMs: number) =>
       within(host.clock, limitMs, Promise.race([step, host.ended])).catch(readerHasAnError);
     this.#isOpen = false;
+    this.watch(true);
     host.onStopping();
     if (this.#pending !== undefined) await waitFor(this.#pending, PENDING_READ_MS);
-    await waitFor(
-      host.inside(() => this.#source.cancel(error)),
-      CANCEL_MS,
-    );
+    const limitMs = this.#pending === undefined ? CANCEL_MS : BLOCKED_CANCEL_MS;
+    const cancelling = host.inside(() => this.#source.cancel(error));
+    await waitFor(cancelling, limitMs);
     await this.#end({ error }).catch(readerHasAnError);
   }
 
   async #end(failure: Failure): Promise<void> {
     this.#isOpen = false;
+    this.#hasEnded = true;
     this.#timer?.cancel();
     await this.#host.onEnd(failure);
   }

@@ -1,15 +1,13 @@
 import { NotHeldError, type PawlError } from '../errors/index.ts';
 import { type Resolvers, withResolvers } from '../runtime/builtins.ts';
-import { type Clock, within } from '../runtime/clock.ts';
-import { type Failure, HeldStream } from './held-stream.ts';
+import type { Clock } from '../runtime/clock.ts';
+import { type Failure, HeldStream, UNREAD_MS } from './held-stream.ts';
 import { type HoldLimits, OF_THE_LEASE } from './hold-limit.ts';
 import { type Turn, Turns } from './turns.ts';
 
-/** How long a stream that gave up its turn waits for it again, in ms. The call that has it may be waiting for that stream. */
-const NEXT_TURN_MS = 10_000;
-
 /** What all holds of one client share. `Scopes` documents the members. */
 export interface Holds {
+  readonly isDraining: boolean;
   current(request: HeldRequest): Hold | undefined;
   countWorks(change: 1 | -1): void;
 }
@@ -25,6 +23,12 @@ export interface HeldRequest {
   askToFinish(): void;
   abortSignal(reason: PawlError): void;
   dropLimit(key: object): void;
+}
+
+interface StreamOwner {
+  readonly hold: Hold;
+  /** The stream goes on without a turn. That is for good, because the next call may be the one that reads or feeds it. */
+  giveUpTurn(): void;
 }
 
 /**
@@ -51,14 +55,17 @@ export class Hold {
   /** How many nested calls have not returned, and who waits for them. */
   #calls = 0;
   #callsReturned: Resolvers<void> | undefined;
-  /** How many parts of this hold need its turn: all but the streams that nobody reads. */
+  /** How many parts of this hold need its turn: all but the streams that gave it up. */
   #awake = 0;
   #turn: Turn | undefined;
   #turns: Turns | undefined;
+  /** Set if this nested call, or one around it, has failed. Its streams have then probably reached nobody. */
+  #thrown: Failure;
   // Only the root uses these. They concern all holds of the lease.
   #works = 0;
-  #streams: Map<HeldStream, Hold> | undefined;
+  #streams: Map<HeldStream, StreamOwner> | undefined;
   #failure: Failure;
+  #rejection: Failure;
   #hasStoppedStream = false;
 
   constructor(request: HeldRequest, outer?: Hold) {
@@ -87,8 +94,13 @@ export class Hold {
     return this.#works > Number(this.#isCalled);
   }
 
+  /** Of the root: the first promise of any hold that has rejected. */
+  get rejection(): Failure {
+    return this.#rejection;
+  }
+
   /** Begins the call. @returns resolves when it may run its work; `undefined` if it may now */
-  enter(): Promise<void> | undefined {
+  enter(waitMs = Number.POSITIVE_INFINITY): Promise<void> | undefined {
     const outer = this.#outer;
     this.#isCalled = true;
     this.#root.#countWorks(1);
@@ -97,7 +109,15 @@ export class Hold {
       outer.#nested ??= new Set();
       outer.#nested.add(this);
     }
-    return this.#wake();
+    const streams = this.#root.#streams;
+    if (streams === undefined) return this.#wake();
+    // Such a call would give up before a body counts as unread.
+    if (waitMs <= UNREAD_MS)
+      for (const [stream, { hold, giveUpTurn }] of streams)
+        if (!stream.wasRead && !hold.#isCalled && !this.#isWithin(hold)) giveUpTurn();
+    const before = this.#wake();
+    for (const stream of streams.keys()) stream.watch();
+    return before;
   }
 
   beginWork(): void {
@@ -112,15 +132,16 @@ export class Hold {
     return this.#callsReturned.promise;
   }
 
-  /** Ends the call. @param failure set if its caller gets no value, and so none of its streams */
+  /** Ends the call. @param failure set if its caller gets no value */
   leave(failure?: Failure): void {
     const outer = this.#outer;
     this.#isCalled = false;
     if (outer !== undefined && --outer.#calls === 0) outer.#callsReturned?.resolve();
-    for (const [stream, hold] of this.#root.#streams ?? []) {
+    for (const [stream, { hold }] of this.#root.#streams ?? []) {
       if (!hold.#isWithin(this)) continue;
-      if (failure === undefined) stream.watchReader(true);
-      else stream.abort(failure.error);
+      hold.#thrown ??= failure;
+      if (failure !== undefined && outer === undefined) stream.abort(failure.error);
+      else stream.watch(true);
     }
     this.#endPart();
   }
@@ -133,6 +154,7 @@ export class Hold {
     const settled = (failure: Failure) => {
       this.#promises -= 1;
       this.#root.#failure ??= failure;
+      this.#root.#rejection ??= failure;
       this.#endPart();
     };
     promise.then(
@@ -145,11 +167,16 @@ export class Hold {
   keepWhileRead(source: ReadableStream): ReadableStream {
     const [request, root] = [this.#request, this.#root];
     const { clock, holds } = request.context;
-    const mustEnd = () => !root.#isCalled && request.finishRequested.aborted;
+    const isAsked = () => !root.#isCalled && request.finishRequested.aborted;
+    // A slow download also pauses for seconds, and a drain must not end it (C8).
+    const mustEnd = (): boolean =>
+      stream.isUnread &&
+      (stream.wasRead ? isAsked() && !holds.isDraining : isAsked() || this.#thrown !== undefined);
+    const isInTheWay = () => isAwake && !this.#isCalled && this.#hasWaiters;
     // Then the source runs as a part of that call, which has the turn.
     const isReadBySibling = () => !this.#isWithin(holds.current(request) ?? root);
     let isAwake = true;
-    const rest = () => {
+    const giveUpTurn = () => {
       if (isAwake) this.#rest();
       isAwake = false;
     };
@@ -158,14 +185,11 @@ export class Hold {
       ended: request.ended,
       assertHeld: () => request.assertHeld(),
       inside: (run) => (isReadBySibling() ? run() : this.inside(run)),
-      beforeRead: () => {
-        if (isAwake) return undefined;
-        isAwake = true;
-        const turn = this.#wake();
-        return turn === undefined || isReadBySibling() ? undefined : within(clock, NEXT_TURN_MS, turn);
+      mindsStall: () => mustEnd() || isInTheWay(),
+      onStall: () => {
+        if (mustEnd()) stream.abort(this.#thrown?.error ?? request.finishRequested.reason);
+        else if (isInTheWay()) giveUpTurn();
       },
-      mindsUnread: () => mustEnd() || (isAwake && this !== root && !this.#isCalled),
-      onUnread: () => (mustEnd() ? stream.abort(request.finishRequested.reason) : rest()),
       onStopping: () => {
         root.#hasStoppedStream = true;
         root.#askIfDeserted();
@@ -174,14 +198,14 @@ export class Hold {
         root.#streams?.delete(stream);
         root.#failure ??= failure;
         this.#ownStreams -= 1;
-        rest();
+        giveUpTurn();
         root.#askIfDeserted();
         return this.#closeIfDone();
       },
     });
     this.#ownStreams += 1;
     void this.#wake();
-    root.#adopt(stream, this);
+    root.#adopt(stream, { hold: this, giveUpTurn });
     return stream.body;
   }
 
@@ -208,21 +232,27 @@ export class Hold {
     return this === this.#root ? OF_THE_LEASE : this;
   }
 
+  /** Whether a call waits for the turn of this hold, or of one around it. */
+  get #hasWaiters(): boolean {
+    const outer = this.#outer;
+    return outer !== undefined && (outer.#turns?.hasWaiters === true || outer.#hasWaiters);
+  }
+
   #isWithin(hold: Hold): boolean {
     const outer = this.#outer;
     return outer === undefined || this === hold ? this === hold : outer.#isWithin(hold);
   }
 
-  #adopt(stream: HeldStream, hold: Hold): void {
+  #adopt(stream: HeldStream, owner: StreamOwner): void {
     if (this.#streams === undefined) {
-      const streams = new Map<HeldStream, Hold>();
+      const streams = new Map<HeldStream, StreamOwner>();
       this.#streams = streams;
       this.#request.finishRequested.addEventListener('abort', () => {
-        for (const each of streams.keys()) each.watchReader();
+        for (const each of streams.keys()) each.watch();
       });
     }
-    this.#streams.set(stream, hold);
-    stream.watchReader();
+    this.#streams.set(stream, owner);
+    stream.watch();
   }
 
   /** If only sources without a reader are left, they are asked to finish while the lease is still valid. */
@@ -243,9 +273,13 @@ export class Hold {
     if (outer === undefined || this.#awake > 1) return this.#turn?.before;
     const above = outer.#wake();
     outer.#turns ??= new Turns();
-    const { before, leave } = outer.#turns.enter();
-    this.#turn = { before: above === undefined ? before : above.then(() => before), leave };
-    return this.#turn.before;
+    const turn = outer.#turns.enter();
+    const { before } = turn;
+    this.#turn = turn;
+    turn.before = (above === undefined ? before : above.then(() => before))?.then(() => {
+      turn.before = undefined;
+    });
+    return turn.before;
   }
 
   #rest(): void {

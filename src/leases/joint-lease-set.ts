@@ -1,4 +1,4 @@
-import type { Check, Checks } from '../fences/bearer.ts';
+import { type Check, type Checks, isPromise } from '../fences/bearer.ts';
 import type { Token } from '../tokens/token.ts';
 import { checksOf, LeaseSet, requestOf } from './lease.ts';
 import { holdUntilEnd } from './prolonging.ts';
@@ -51,7 +51,9 @@ export class JointLeaseSet extends LeaseSet {
   }
 
   override waitUntil(promise: PromiseLike<unknown>): { readonly released: Promise<void> } {
-    const releases = this.#parts.map((part) => part.waitUntil(promise).released);
+    // A lazy query would run once for each `then`.
+    const started = isPromise(promise) ? Promise.resolve(promise) : promise;
+    const releases = this.#parts.map((part) => part.waitUntil(started).released);
     return { released: Promise.all(releases).then(() => {}) };
   }
 

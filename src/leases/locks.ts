@@ -59,6 +59,11 @@ export class HeldLock {
     return this.#request.standing;
   }
 
+  /** Set once a limit is over. */
+  get cutOff(): PawlError | undefined {
+    return this.#request.cutOff;
+  }
+
   /** Resolves when the lease has ended: to true if the store, which still answers, says that it was taken away. */
   async wasBroken(): Promise<boolean> {
     await this.#request.ended;

@@ -63,7 +63,7 @@ export async function runToEnd<T>(
   const { standing } = request;
   if (!hold.isProlonged) {
     hold.leave();
-    return await conclude(request, settings, result);
+    return await conclude(request, settings, result, hold.rejection);
   }
   const concluded = withResolvers<Ending<T>>();
   hold.afterLast = async (failure) => {
@@ -80,11 +80,12 @@ export async function runToEnd<T>(
   return returnsNow ? { ...early, concluded: concluded.promise } : concluded.promise;
 }
 
-/** Releases the lease of a work that has ended, and applies the verdict. */
+/** Releases the lease of a work that has ended, and applies the verdict. @param rejection fails the run of a job, but not its call */
 async function conclude<T>(
   request: LockRequest,
   { demand, report }: RunSettings,
   result: WorkResult<T>,
+  rejection?: Failure,
 ): Promise<Ending<T>> {
   const workEnd = 'error' in result ? 'threw' : 'returned';
   let { standing } = request;
@@ -95,7 +96,7 @@ async function conclude<T>(
   }
   if (report !== undefined) {
     const failure = 'error' in result ? result : { error: request.signal.reason };
-    request.report = report(verdict(workEnd, standing, demand).isDone ? undefined : failure);
+    request.report = report(verdict(workEnd, standing, demand).isDone ? rejection : failure);
   }
   const explained = 'error' in result ? request.context.refusedWrites.explained(result.error) : undefined;
   if (explained !== undefined) await explained;

@@ -29,15 +29,19 @@ export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: u
 
 /** The async context of a caller, for code that runs on its behalf and may outlast it. */
 export interface CallerContext {
+  readonly frame: Frame;
   run<T>(code: () => T): T;
   /** Whether the caller is part of a work that still runs. */
   isInsideWork(): boolean;
   /** From now on, that code is no longer inside the caller's locks (H1). */
   leave(): void;
+  /** After {@link leave}: that code is inside those of the caller's locks in which one of these callers waits for it. */
+  stayWith(others: Iterable<{ readonly context: CallerContext }>): void;
 }
 
 /** Finds the calls that the present code is part of. */
 export class Scopes implements Holds {
+  isDraining = false;
   readonly #clock: Clock;
   readonly #current = new AsyncLocalStorage<Frame>();
   #works = 0;
@@ -77,7 +81,7 @@ export class Scopes implements Holds {
     hold.inside = inside;
     hold.beginWork();
     try {
-      return { value: await this.#current.run(frame, work, lease) };
+      return { value: await this.#current.run(frame, () => started(work(lease))) };
     } catch (error) {
       return { error };
     } finally {
@@ -117,14 +121,20 @@ export class Scopes implements Holds {
 
   /** Lends the context of the present code. */
   lend(): CallerContext {
-    const frame: Frame = { outer: this.#live(), work: undefined, mark: undefined, isLent: true };
+    const home = this.#live();
+    const frame: Frame = { outer: home, work: undefined, mark: undefined, isLent: true };
     const resource = new AsyncResource('pawl');
     return {
+      frame,
       run: (code) => resource.runInAsyncScope(() => this.#current.run(frame, code)),
       isInsideWork: () => isInsideWork(frame),
       leave: () => {
         frame.outer = undefined;
         frame.isLent = false;
+      },
+      stayWith: (others) => {
+        for (frame.outer = home; frame.outer !== undefined; frame.outer = frame.outer.outer)
+          for (const { context } of others) if (leadsTo(context.frame, frame.outer)) return;
       },
     };
   }
@@ -134,7 +144,7 @@ export class Scopes implements Holds {
     const frame: Frame = { outer: this.#live(), work: undefined, mark };
     this.#marks += 1;
     try {
-      return await this.#current.run(frame, code);
+      return await this.#current.run(frame, () => started(code()));
     } finally {
       frame.mark = undefined;
       this.#marks -= 1;
@@ -179,6 +189,17 @@ export class Scopes implements Holds {
     this.#keepProcess = undefined;
     if (this.#isClosed && this.#works + this.#marks === 0) disableStorage(this.#current);
   }
+}
+
+/** The query of an ORM starts in its `then`, which must run inside the frame too. */
+function started<T>(result: T): Promise<Awaited<T>> {
+  return Promise.resolve(result);
+}
+
+function leadsTo(from: Frame | undefined, to: Frame): boolean {
+  let frame = from;
+  while (frame !== undefined && frame !== to) frame = frame.outer;
+  return frame !== undefined;
 }
 
 function holdsOneOf({ lease }: Surrounding, locks: readonly { readonly name: string }[]): boolean {

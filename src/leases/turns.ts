@@ -2,7 +2,7 @@ import { withResolvers } from '../runtime/builtins.ts';
 
 export interface Turn {
   /** Resolves when all earlier turns have ended. `undefined` if there are none. */
-  readonly before: Promise<void> | undefined;
+  before: Promise<void> | undefined;
   readonly leave: () => void;
 }
 
@@ -10,6 +10,10 @@ export interface Turn {
 export class Turns {
   #last: Promise<void> | undefined;
   #taken = 0;
+
+  get hasWaiters(): boolean {
+    return this.#taken > 1;
+  }
 
   enter(): Turn {
     const before = this.#taken === 0 ? undefined : this.#last;

@@ -130,7 +130,7 @@ async function runWithin<T>(
       throw new ReentrantAcquireError(name, 'to share that lease, use the same mode and permits');
   }
   const hold = new Hold(request, outer.hold);
-  const before = hold.enter();
+  const before = hold.enter(settings.waitMs);
   let failure: Failure;
   try {
     if (before !== undefined)

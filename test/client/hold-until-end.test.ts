@@ -194,8 +194,27 @@ describe('holdUntilEnd', () => {
 
   it('H2: does not wait for ever for a cancel that hangs', async () => {
     const { world, isHeld, respond } = setup(() => new Promise(() => {}));
-    await world.settle((await respond()).body.cancel(), 3100);
+    await world.settle((await respond()).body.cancel(), 8100);
     expect(await isHeld()).toBe(false);
+  });
+
+  it('H2: a cancel may take some seconds to save', async () => {
+    const { world, isHeld, respond } = setup((world) => sleep(world.time.clock(), 7000));
+    void (await respond()).body.cancel();
+    await world.advance(6900);
+    expect(await isHeld()).toBe(true);
+  });
+
+  it.each([
+    ['waits for a slow reader', true],
+    ['ends a body that was never read', false],
+  ])('C8: a drain %s', async (_, isRead) => {
+    const { world, pawl, isHeld, work } = stepping(10, false);
+    const reader = (await pawl.withLock('x', work)).getReader();
+    if (isRead) await world.settle(reader.read());
+    void pawl.close({ drainMs: 20_000 });
+    await world.advance(10_000);
+    expect(await isHeld()).toBe(isRead);
   });
 
   it('L1: a request to finish ends a body that nobody reads, whose next read gets the error', async () => {
@@ -227,7 +246,7 @@ describe('holdUntilEnd', () => {
       await reader.cancel();
     });
     await world.settle(outer);
-    expect(seen.slice(0, 3)).toEqual(['3000 saved while held', '5000 sibling', '9000 saved while held']);
+    expect(seen.slice(0, 3)).toEqual(['3000 saved while held', '5000 sibling', '8500 saved while held']);
   });
 
   it('H1: a nested call can read the stream of a sibling, and a source can make a nested call', async () => {
@@ -241,6 +260,59 @@ describe('holdUntilEnd', () => {
     });
     expect(await world.settle(outer, 2500)).toBe('text');
   });
+
+  const words = () => ReadableStream.from(['a', 'b', 'c', 'd']);
+  it.each([
+    [
+      'feeds it',
+      5000,
+      async (nested) => {
+        const { readable, writable } = new TransformStream();
+        const read = Array.fromAsync(await nested((lease) => lease.holdUntilEnd(readable)));
+        await nested(() => words().pipeTo(writable));
+        return read;
+      },
+    ],
+    [
+      'handles each chunk',
+      2000,
+      async (nested) =>
+        Array.fromAsync(await nested((lease) => lease.holdUntilEnd(words())), (word) => nested(() => word)),
+    ],
+    [
+      'does not wait',
+      0,
+      async (nested) => {
+        const stream = await nested((lease) => lease.holdUntilEnd(words()));
+        await nested(() => {}, { waitMs: 0 });
+        return Array.fromAsync(stream);
+      },
+    ],
+  ])('H1: a stream gives up its turn to a sibling that %s, after %i ms', async (_, ms, work) => {
+    const { world, pawl } = setup();
+    const nested = (each, settings) => pawl.withLock('x', { reentrant: true, ...settings }, each);
+    const read = await world.settle(pawl.withLock('x', () => work(nested)));
+    expect([read.join(''), world.time.nowMs]).toEqual(['abcd', expect.closeTo(ms, -2)]);
+  });
+
+  it.each([true, false])(
+    'the stream of a nested call that throws ends unless it is read: %s',
+    async (isRead) => {
+      const { world, pawl, isHeld } = setup();
+      let stream: ReadableStream;
+      await pawl.withLock('x', () =>
+        pawl
+          .withLock('x', { reentrant: true }, (lease) => {
+            stream = lease.holdUntilEnd(words());
+            throw new Error('mine');
+          })
+          .catch(() => {}),
+      );
+      if (isRead) expect(await Array.fromAsync(stream)).toHaveLength(4);
+      await world.advance(2000);
+      expect(await isHeld()).toBe(false);
+    },
+  );
 
   it('refuses what it cannot watch', async () => {
     const { pawl, body, isHeld } = setup();

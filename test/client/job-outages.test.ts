@@ -60,4 +60,19 @@ describe('oncePer in an outage of the store', () => {
     faults.unreachable = false;
     expect(await world.settle(call)).toMatchObject(result);
   });
+
+  it('J2: nor if the store keeps the session of that grant longer than the client does', async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    await world.settle(pawl.withLock('warm', () => {}));
+    faults.onCall = (method) => {
+      if (method === 'commit')
+        faults.onCall = (next) => (next === 'endSession' ? { kind: 'unavailable' } : { kind: 'lost' });
+      return method === 'commit' ? { kind: 'lost' } : undefined;
+    };
+    const call = pawl.oncePer('job', 1, () => {}, { waitMs: 50_000 }).catch((error) => error);
+    await world.advance(10_500);
+    faults.onCall = undefined;
+    expect(await world.settle(call)).toMatchObject({ code: 'PAWL_OUTCOME_UNKNOWN' });
+  });
 });

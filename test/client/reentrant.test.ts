@@ -200,3 +200,25 @@ describe('reentrant calls that share a lease', () => {
     expect(await pawl.semaphore('x', 2).withPermit({}, permit(2))).toBe('in');
   });
 });
+
+describe('the context of a work', () => {
+  it('H1: a nested call that has waited for its turn can try the lock again', async () => {
+    const world = new World();
+    const { pawl } = world.process();
+    const nested = () =>
+      pawl.withLock('x', { reentrant }, () => pawl.tryWithLock('x', { reentrant }, () => {}));
+    const results = await world.settle(pawl.withLock('x', () => Promise.all([nested(), nested(), nested()])));
+    expect(results.map(({ ran }) => ran)).toEqual([true, true, true]);
+  });
+
+  it.each([
+    ['a work', (_, work) => work()],
+    ['a read', (pawl, read) => pawl.singleFlight('y', { read, compute: () => 'computed' })],
+  ])('H1: includes the lazy query that %s returns', async (_, call) => {
+    const world = new World();
+    const { pawl } = world.process();
+    // biome-ignore lint/suspicious/noThenProperty: the queries of ORMs have one
+    const query = { then: (resolve) => resolve(pawl.withLock('x', { reentrant }, () => 'nested')) };
+    expect(await world.settle(pawl.withLock('x', () => call(pawl, () => query)))).toBe('nested');
+  });
+});

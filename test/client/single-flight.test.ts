@@ -397,3 +397,34 @@ describe('singleFlight with a single-use input', () => {
     expect(spent).toHaveLength(1);
   });
 });
+
+describe('a compute that outlasts its caller', () => {
+  it.each(['waits already', 'comes later'])(
+    'H1: stays inside a lock in which another caller %s',
+    async (when) => {
+      const { world, settings } = cache();
+      const { pawl, clock } = world.process();
+      const compute = () =>
+        settings.compute().then((value) => pawl.withLock('a', { reentrant: true }, () => value));
+      const get = (signal?) => codeOf(pawl.singleFlight('x', { read: settings.read, compute, signal }));
+      const leave = new AbortController();
+      clock.setTimer(50, () => leave.abort());
+      const both = async () => {
+        const first = get(leave.signal);
+        if (when === 'comes later') await first;
+        return Promise.all([first, get()]);
+      };
+      expect(await world.settle(pawl.withLock('a', both), 200)).toEqual(['PAWL_ACQUIRE_ABORTED', 'load 1']);
+    },
+  );
+
+  it('G3: is not repeated if it obeys the signal of its maxHoldMs', async () => {
+    const world = new World();
+    const compute = vi.fn(
+      ({ signal }) =>
+        new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('stopped')))),
+    );
+    const call = world.process().pawl.singleFlight('x', { read: () => null, compute, maxHoldMs: 100 });
+    expect([await world.settle(codeOf(call)), compute.mock.calls.length]).toEqual(['PAWL_LEASE_LOST', 1]);
+  });
+});

@@ -145,3 +145,25 @@ describe('extendHold', () => {
     expect(() => lease.extendHold(100)).toThrow(expect.objectContaining(LOST));
   });
 });
+
+describe('the promise of waitUntil', () => {
+  it('J1: fails the run of a job, also if it rejects before the work returns', async () => {
+    const { world, pawl, wait } = setup();
+    const work = async (lease) => {
+      lease.waitUntil(Promise.reject(new Error('mine')));
+      await wait(10);
+    };
+    expect(await world.settle(pawl.oncePer('x', 1, work, { takeOver: true }))).toMatchObject({ ran: true });
+    expect((await pawl.inspect('x')).job.lastRun).toMatchObject({ outcome: 'failed' });
+  });
+
+  it('can be a lazy query, which runs once for a list of several leases', async () => {
+    const { world, pawl } = setup();
+    let runs = 0;
+    // biome-ignore lint/suspicious/noThenProperty: the queries of ORMs have one
+    const query = { then: (resolve) => resolve(++runs) };
+    const nested = () => pawl.withLock(['x', 'y'], { reentrant: true }, (leases) => leases.waitUntil(query));
+    await world.settle((await world.settle(pawl.withLock('x', nested))).released);
+    expect(runs).toBe(1);
+  });
+});

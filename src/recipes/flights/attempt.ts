@@ -163,6 +163,8 @@ export class Attempt {
       }
       this.dispatch('computed', made.value);
     } catch (error) {
+      // The error of the cut ends the attempt.
+      if (this.#held?.standing === 'cutOff') return;
       const hasLost = lease?.signal.aborted || (isPawlError(error) && error.code === 'PAWL_STALE_TOKEN');
       const mayRepeat = hasLost && spending === undefined && caller.deposed === undefined;
       if (mayRepeat) caller.deposed = { error };

@@ -52,6 +52,7 @@ export class Flight implements AttemptFlight, CallerFlight {
     this.#lastNumber += 1;
     const caller = new Caller(this.locks, this, this.#lastNumber, settings, checked);
     this.#callers.add(caller);
+    this.#keepNested();
     this.#schedule.want();
     return caller.result;
   }
@@ -97,6 +98,7 @@ export class Flight implements AttemptFlight, CallerFlight {
   }
 
   perform(effect: Effect, { caller: own }: Attempt, payload: unknown): void {
+    if (!this.#callers.has(own)) own.context.leave();
     if (effect === 'giveValue') this.#settle(this.#upTo(this.#lastNumber), { value: payload });
     else if (effect === 'failOwn') own.settle({ error: payload });
     else if (effect === 'failWaiting') this.#settle(this.#waiting(), { error: payload });
@@ -111,7 +113,9 @@ export class Flight implements AttemptFlight, CallerFlight {
   }
 
   onGone(caller: Caller): void {
-    if (!this.#callers.delete(caller) || this.#callers.size > 0) return;
+    if (!this.#callers.delete(caller)) return;
+    this.#keepNested();
+    if (this.#callers.size > 0) return;
     this.#schedule.stop();
     this.#attempt?.dispatch('deserted');
     this.#removeIfEmpty();
@@ -121,6 +125,12 @@ export class Flight implements AttemptFlight, CallerFlight {
   get #attempt(): Attempt | undefined {
     const phase = this.#latest?.phase;
     return phase === 'over' || phase === 'alone' ? undefined : this.#latest;
+  }
+
+  /** A `compute` whose caller has left would else wait for a lock whose work waits for that `compute` (H1). */
+  #keepNested(): void {
+    const own = this.#attempt?.caller;
+    if (own !== undefined && !this.#callers.has(own)) own.context.stayWith(this.#callers);
   }
 
   #readForAll(): void {

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { AskedLock } from '../../core/commands.ts';
 import {
   AcquireAbortedError,
@@ -10,7 +11,7 @@ import {
 } from '../../errors/index.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import type { CheckedSettings } from '../../leases/options.ts';
-import { isOutage } from '../../leases/retries.ts';
+import { isOutage, OVERTIME_MS } from '../../leases/retries.ts';
 import { pause, type Timer } from '../../runtime/clock.ts';
 
 /** How many times a call that does not wait can ask. It asks again if the client's session had ended. */
@@ -68,7 +69,10 @@ async function askPatiently(locks: Locks, lock: AskedLock, settings: CheckedSett
         });
       } catch (error) {
         if (error instanceof AcquireAbortedError && !settings.signal?.aborted) throw stillDown(lock, failure);
-        if (error instanceof TickDoneError && mayHaveBeenGranted) await refuseLostRun(locks, lock, failure);
+        if (error instanceof TickDoneError && mayHaveBeenGranted && lock.tick?.takeOver === false) {
+          if (await mayBeLost(locks, lock.name, settings, untilMs))
+            throw new OutcomeUnknownError(`the acquire of the job "${lock.name}"`, { cause: failure });
+        }
         const hasEnded = error instanceof SessionEndedError;
         const mustStop = clock.monotonicMs() >= untilMs || (locks.isDraining && !isNeeded());
         if (!(hasEnded || isOutage(error)) || mustStop) throw error;
@@ -94,13 +98,24 @@ function stillDown({ name }: AskedLock, cause: unknown): EngineUnavailableError 
 
 /**
  * Without `takeOver`, a grant marks its tick as done. If that grant was this caller's own, and never reached it, nobody has run the
- * job. "Done" would hide that.
- *
- * @throws OutcomeUnknownError
+ * job. "Done" would hide that. Such a grant looks like a run of this process until its session expires, so this waits to see.
  */
-async function refuseLostRun(locks: Locks, { name, tick }: AskedLock, cause: unknown): Promise<void> {
-  if (tick?.takeOver !== false) return;
-  const state = await locks.inspect(name).catch(() => undefined);
-  if (state !== undefined && (state.job?.running != null || state.job?.lastRun?.outcome !== 'lost')) return;
-  throw new OutcomeUnknownError(`the acquire of the job "${name}"`, { cause });
+async function mayBeLost(
+  locks: Locks,
+  name: string,
+  settings: CheckedSettings,
+  untilMs: number,
+): Promise<boolean> {
+  const { clock } = locks;
+  const expiryMs = clock.monotonicMs() + settings.ttlMs + OVERTIME_MS;
+  for (;;) {
+    const state = await locks.inspect(name).catch(() => undefined);
+    if (state === undefined) return true;
+    const { running, lastRun } = state.job ?? {};
+    if (running == null) return lastRun?.outcome === 'lost';
+    if (!isDeepStrictEqual({ ...running.owner }, { ...settings.owner }) || clock.monotonicMs() >= expiryMs)
+      return false;
+    if (clock.monotonicMs() >= untilMs || settings.signal?.aborted || locks.isDraining) return true;
+    await pause(clock, PAUSE_MS, settings.signal);
+  }
 }

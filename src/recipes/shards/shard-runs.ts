@@ -167,7 +167,8 @@ export class ShardRuns {
     await Promise.race([running, asked.promise]);
     // A lease that is lost cannot be cut off, but its work may hang all the same.
     await within(clock, finishMs + OVERTIME_MS, running);
-    if (run.isWorking || held.standing === 'cutOff') report(new LeaseLostError(name, token, reason), shard);
+    if (held.cutOff !== undefined) report(held.cutOff, shard);
+    else if (run.isWorking) report(new LeaseLostError(name, token, reason), shard);
     Object.assign(run, { held: undefined, isWorking: false });
   }
 }

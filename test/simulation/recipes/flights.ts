@@ -46,7 +46,12 @@ export class FlightUsers {
     const name = chance.pick(NAMES);
     const what = `flight ${name} #${timeline.counts.get('call')}`;
     const failOpen = chance.happens(0.4);
+    const above = chainOf(outer);
+    const isAwaitedIn = (call: Call) =>
+      [...this.#callers].some((each) => each.name === name && !each.hasLeft && each.above.includes(call));
     const caller = {
+      above,
+      isAwaitedIn,
       replica,
       name,
       what,
@@ -55,7 +60,6 @@ export class FlightUsers {
       number: ++this.#events,
       hasLeft: false,
     };
-    const above = chainOf(outer);
     const settings = {
       read: () => this.#read(replica, name),
       compute: (given) => this.#compute(caller, given, above),

@@ -10,8 +10,8 @@ export interface Call {
   readonly names: readonly string[];
   /** The calls that it was nested in when it was made. */
   readonly above: readonly Call[];
-  /** Set for a `compute`: it is nested only while its caller waits. */
-  readonly caller?: { hasLeft: boolean };
+  /** Set for a `compute`: it is nested only in calls in which a caller of its flight waits. */
+  readonly caller?: { hasLeft: boolean; isAwaitedIn(call: Call): boolean };
   /** How many of its work and its promises run. */
   running: number;
 }
@@ -28,7 +28,7 @@ export function chainOf(call: Call | undefined): Call[] {
   if (call === undefined) return [];
   const chain = [call, ...call.above];
   const cut = chain.findIndex(({ caller }) => caller?.hasLeft);
-  return cut < 0 ? chain : chain.slice(0, cut + 1);
+  return cut < 0 ? chain : chain.filter((each, i) => i <= cut || chain[cut].caller.isAwaitedIn(each));
 }
 
 /** A call that shares a lease stays nested in its owner, also after the flight between them has lost its caller. */

@@ -33,8 +33,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'the stream of a nested call runs beside the next nested call',
     file: 'leases/hold.ts',
-    from: 'if (isAwake) return undefined;',
-    to: 'if (rest() === undefined) return undefined;',
+    from: '    root.#adopt(stream, {',
+    to: '    giveUpTurn();\n    root.#adopt(stream, {',
   },
   {
     defect: 'a promise of waitUntil does not keep the lock',

@@ -8,9 +8,16 @@ export function heldStream(works: Works, call: Call): void {
   const { chance, time } = stage;
   const { replica, lease, what } = call;
   let chunks = chance.from(1, 5);
-  let [isCancelled, readSinceMs, waitedMs] = [false, 0, 0];
-  // A step that outlasts its cancel, or a read that has waited for 10 s for its turn.
-  const isExcused = () => isCancelled || waitedMs > 9900;
+  let [isCancelled, isReading, hasStalled, movedAtMs] = [false, false, false, time.nowMs];
+  const isStalled = () => time.nowMs - movedAtMs > (isReading ? 4900 : 1900);
+  const move = (reads: boolean) => {
+    hasStalled ||= isStalled();
+    [isReading, movedAtMs] = [reads, time.nowMs];
+  };
+  // A step that outlasts its cancel, or a stream that may have given up its turn.
+  let mayBePassed = false;
+  const isExcused = () => isCancelled || hasStalled || isStalled() || mayBePassed;
+  const hastyCalls = replica.hastyCalls;
   const step = async () => {
     const kind = stage.weigh({ step: 10, hangs: 0.5 });
     if (kind === 'step') return works.step(call);
@@ -21,7 +28,6 @@ export function heldStream(works: Works, call: Call): void {
   const source = new ReadableStream(
     {
       async pull(controller) {
-        waitedMs = Math.max(waitedMs, time.nowMs - readSinceMs);
         await holds.run({ call, kind: 'stream', isExcused }, step);
         if (isCancelled) return;
         if (--chunks === 0) controller.close();
@@ -41,8 +47,8 @@ export function heldStream(works: Works, call: Call): void {
     { highWaterMark: 0 },
   );
   const reader = lease.holdUntilEnd(source).getReader();
-  let isReading = false;
   reader.closed.catch(() => isReading || stage.fail(`C6: an error went into the unread body of ${what}`));
+  let wasRead = false;
   const read = async () => {
     for (let habit = ''; ; ) {
       habit = stage.weigh({ reads: 10, dawdles: 2, leaves: 1, leavesWhileReading: 2, drops: 1 });
@@ -51,9 +57,11 @@ export function heldStream(works: Works, call: Call): void {
       if (habit === 'dawdles') await replica.sleep(chance.from(100, 4000));
       if (habit === 'leavesWhileReading')
         replica.after(chance.from(0, 300), () => reader.cancel().catch(() => {}));
-      [isReading, readSinceMs] = [true, time.nowMs];
+      mayBePassed ||= !wasRead && replica.hastyCalls > hastyCalls;
+      wasRead = true;
+      move(true);
       if ((await reader.read()).done) return;
-      isReading = false;
+      move(false);
     }
   };
   replica.after(chance.from(0, 300), () => replica.call(`reader of ${what}`, read));

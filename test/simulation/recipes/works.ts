@@ -53,6 +53,7 @@ export class Works {
     const isInside = above.some(({ running, lease }) => running > 0 && lease?.held);
     const isRefused = replica.drainUntilMs !== undefined && outer === undefined;
     let hasBegun = false;
+    if (settings.reentrant && settings.waitMs <= 2000) replica.hastyCalls += 1;
     const { error } = await replica.call(what, () =>
       replica.pawl.withLock(names.length === 1 ? first : names, settings, (lease) => {
         hasBegun = true;
