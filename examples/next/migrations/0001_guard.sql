@@ -17,13 +17,13 @@ CREATE TABLE IF NOT EXISTS pawl_fence.unfenced (
 CREATE INDEX IF NOT EXISTS unfenced_path ON pawl_fence.unfenced (path);
 
 CREATE OR REPLACE FUNCTION pawl_fence.first_guard() RETURNS void LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $first$
 BEGIN
   IF EXISTS (SELECT FROM pg_attrdef d WHERE d.adrelid = 'pawl_fence.token'::regclass AND pg_get_expr(d.adbin, d.adrelid) = 'false') THEN
     ALTER TABLE pawl_fence.token ALTER COLUMN guarded SET DEFAULT true;
     UPDATE pawl_fence.token SET guarded = true;
   END IF;
-END $$;
+END $first$;
 
 CREATE OR REPLACE FUNCTION pawl_fence.lacks(of_resource text) RETURNS boolean LANGUAGE plpgsql
 SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -147,7 +147,7 @@ BEGIN
   RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
 END $$;
 
-DECLARE handover text; BEGIN
+IF to_regprocedure('pawl_fence.check_write()') IS NULL THEN DECLARE handover text; BEGIN
 CREATE OR REPLACE FUNCTION pawl_fence.check_write() RETURNS trigger LANGUAGE plpgsql
 SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET row_security = off AS $$
 DECLARE
@@ -286,7 +286,7 @@ FOR handover IN SELECT format('ALTER FUNCTION %s OWNER TO %s', p.oid::regprocedu
   WHERE p.oid = ANY (ARRAY['pawl_fence.check_write()', 'pawl_fence.note_guard(regclass)']::regprocedure[]) AND c.oid = 'pawl_fence.token'::regclass AND p.proowner <> c.relowner
 LOOP EXECUTE handover; END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
-END;
+END; END IF;
 IF EXISTS (SELECT FROM pg_trigger WHERE tgfoid = to_regproc('pawl_fence.guard')) THEN PERFORM pawl_fence.first_guard(); END IF; END IF;
 IF coalesce(substring(obj_description(to_regclass('pawl_fence.meta'), 'pg_class') FROM 'revision ([0-9]+)')::int, 0) >= 2 THEN RETURN; END IF;
 COMMENT ON TABLE pawl_fence.meta IS 'pawl format 1 revision 2';
@@ -395,11 +395,9 @@ DO $rows$ BEGIN
 BEGIN INSERT INTO pawl_fence.meta VALUES (1, 1) ON CONFLICT DO NOTHING; EXCEPTION WHEN insufficient_privilege THEN NULL; END;
 BEGIN INSERT INTO pawl_fence.token (resource, token) VALUES ('', 0) ON CONFLICT DO NOTHING; EXCEPTION WHEN insufficient_privilege THEN NULL; END;
 END $rows$;
-DO $guards$ BEGIN
-IF to_regprocedure('pawl_fence.check_write()') IS NOT NULL THEN RETURN; END IF;
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || 'pawl_fence'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
-DECLARE handover text; BEGIN
+IF to_regprocedure('pawl_fence.check_write()') IS NULL THEN DECLARE handover text; BEGIN
 CREATE OR REPLACE FUNCTION pawl_fence.check_write() RETURNS trigger LANGUAGE plpgsql
 SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET row_security = off AS $$
 DECLARE
@@ -538,8 +536,7 @@ FOR handover IN SELECT format('ALTER FUNCTION %s OWNER TO %s', p.oid::regprocedu
   WHERE p.oid = ANY (ARRAY['pawl_fence.check_write()', 'pawl_fence.note_guard(regclass)']::regprocedure[]) AND c.oid = 'pawl_fence.token'::regclass AND p.proowner <> c.relowner
 LOOP EXECUTE handover; END LOOP;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
-END;
-END $guards$;
+END; END IF;
 PERFORM pawl_fence.first_guard();
 DROP TRIGGER IF EXISTS zzz_pawl_guard ON public.event;
 DROP TRIGGER IF EXISTS zzz_pawl_guard_insert ON public.event;
