@@ -76,10 +76,12 @@ describe.skipIf(!havePostgres())('the programs of the tasks', () => {
     ]);
   });
 
-  it('a leader hands over on SIGTERM, and a candidate just ends', async () => {
+  it('a leader outlasts steps that fail and hands over on SIGTERM, and a candidate just ends', async () => {
     // With this long TTL, no lease can expire during the test. So the lock becomes free only if the leader releases it.
-    const program = recipe('tasks/leader').replace("'dispatcher',", '$& { ttlMs: 600_000 },');
-    expect(program).toContain('ttlMs');
+    const program = recipe('tasks/leader')
+      .replace("'dispatcher', {", '$& ttlMs: 600_000,')
+      .replace('// Do one short step here.', "throw new Error('The database is restarting.');");
+    expect(program).toMatch(/ttlMs.*restarting/s);
     const replicas = [1, 2, 3].map(() => start(program));
     const leaders = () => replicas.filter(({ said }) => said.includes('leading with token'));
     await until(() => leaders().length === 1);

@@ -16,14 +16,12 @@ async function book(lease, sale) {
   );
 }
 
-async function lead(lease) {
+async function follow(lease) {
   // Read through the fence too: from now on, no earlier leader can move the cursor.
   const { rows } = await lease.transaction(pool, (tx) => tx.query('SELECT last_sale FROM revenue'));
   let cursor = rows[0].last_sale;
   console.log(`leading after sale ${cursor}`);
   while (!lease.signal.aborted) {
-    // A leader that hangs in one step is cut off, and another replica leads.
-    lease.extendHold(60_000);
     const [sale] = (await pool.query('SELECT * FROM sale WHERE id > $1 ORDER BY id LIMIT 1', [cursor])).rows;
     if (sale === undefined) {
       await sleep(500);
@@ -31,11 +29,26 @@ async function lead(lease) {
       await book(lease, sale);
       cursor = sale.id;
     }
+    // A leader that hangs or keeps failing is cut off, and another replica leads.
+    lease.extendHold(60_000);
+  }
+}
+
+async function lead(lease) {
+  while (!lease.signal.aborted) {
+    try {
+      await follow(lease);
+    } catch (error) {
+      if (lease.signal.aborted) throw error;
+      // The database may be restarting. An error that left this function would end the election for this replica.
+      console.error(error.message);
+      await sleep(500);
+    }
   }
 }
 
 try {
-  await pawl.elect('bookkeeper', { ttlMs: 5000 }, lead);
+  await pawl.elect('bookkeeper', { ttlMs: 5000, maxHoldMs: 60_000 }, lead);
 } catch (error) {
   // A replica that stands by gets this error at its shutdown.
   if (!isPawlError(error, 'PAWL_ACQUIRE_ABORTED')) throw error;

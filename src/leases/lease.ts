@@ -196,7 +196,8 @@ abstract class Held implements AsyncDisposable {
 
   /**
    * Holds the lock until a promise has settled, although the work has ended. The caller of the work gets its value or its error at
-   * once. `maxHoldMs` and preemption still apply. After `acquire`, this leaves the release to Pawl, also in `await using`.
+   * once. `maxHoldMs` and preemption still apply. After `acquire`, this leaves the release to Pawl, also in `await using`, so
+   * call it last.
    *
    * If the promise rejects, Pawl warns, and the run of a job has failed.
    *
@@ -210,7 +211,9 @@ abstract class Held implements AsyncDisposable {
 
   /**
    * Moves the end of `maxHoldMs` to this time from now, or sets one. Call it after each step, so that the work is cut off only if it
-   * stops making progress. In a nested call, it lasts for that call, and the limits of the outer calls only move later.
+   * stops making progress. In a nested call, it lasts for that call, and the limits of the outer calls only move later. Pawl finds
+   * that call by the async context, so a listener of an outer emitter moves the outer limit. An open transaction of Postgres keeps
+   * the `maxIdleMs` that it began with.
    *
    * @param ms `Infinity` lifts the limit
    * @throws LeaseLostError, NotHeldError, InvalidArgumentError
@@ -224,9 +227,10 @@ abstract class Held implements AsyncDisposable {
    * the work of `withLock`: its caller gets the response at once. `await using` also leaves the release to the stream. If your run
    * goes on without a reader, or ends after its stream, use {@link waitUntil}.
    *
-   * When the last reader leaves, {@link finishRequested} aborts. The source gets 2 s for a pending read and 3 s for its cancel, and
-   * then {@link signal} aborts. After a request to finish, a body that nobody has read for 2 s ends in the same way. Without one, it
-   * keeps the lock, so set `maxHoldMs`. If the lease is lost, the source is cancelled, and the next read gives the error.
+   * When the last reader leaves, {@link finishRequested} aborts. The source gets 2 s for a pending read and 8 s for its cancel (3 s
+   * if that read is still pending), and then {@link signal} aborts. After a request to finish, a body that nobody has read for 2 s ends
+   * in the same way. Without one, it keeps the lock, so set `maxHoldMs`. If the lease is lost, the source is cancelled, and the next
+   * read gives the error. The reader sees the end only after the release.
    *
    * @returns a new response with the same status and headers, or a new stream. Use it in place of yours.
    * @throws InvalidArgumentError if somebody already reads the body

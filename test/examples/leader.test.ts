@@ -7,7 +7,7 @@ import { followReadme } from './readme.ts';
 describe.skipIf(!havePostgres())('examples/leader', () => {
   const app = new Application('examples/leader');
 
-  it('books each sale once, although leaders are killed, paused and stopped', async () => {
+  it('books each sale once, although leaders are killed, paused and stopped, and steps fail', async () => {
     const { url, rows } = await app.database();
     const spawn = (env = {}) => app.spawn({ DATABASE_URL: url, ...env });
     const revenue = () => rows('SELECT cents::int, last_sale::int FROM revenue');
@@ -27,8 +27,15 @@ describe.skipIf(!havePostgres())('examples/leader', () => {
     await steady.kill('SIGTERM');
     await rows('INSERT INTO sale (cents) VALUES (400)');
     await paused.says('booking sale 4');
+    await expect.poll(revenue).toEqual([{ cents: 1000, last_sale: 4 }]);
+
+    await rows('ALTER TABLE sale RENAME TO away');
+    await paused.says('does not exist');
+    await rows('ALTER TABLE away RENAME TO sale');
+    await rows('INSERT INTO sale (cents) VALUES (500)');
+    await paused.says('booking sale 5');
     await paused.kill('SIGTERM');
-    expect(await revenue()).toEqual([{ cents: 1000, last_sale: 4 }]);
+    expect(await revenue()).toEqual([{ cents: 1500, last_sale: 5 }]);
   });
 
   it('works as its README says', () =>
