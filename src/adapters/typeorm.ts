@@ -26,6 +26,7 @@ interface Runner {
 }
 
 interface Source {
+  readonly isInitialized?: boolean;
   readonly options: { readonly type: string };
   readonly driver: { readonly master?: unknown; readonly pool?: { promise?(): unknown } };
   readonly manager: Manager;
@@ -39,6 +40,9 @@ interface Manager {
   readonly queryRunner?: Runner;
   transaction<T>(...args: [...level: string[], body: (tx: Manager) => Promise<T>]): Promise<T>;
 }
+
+const NOT_INITIALIZED =
+  'This DataSource of TypeORM is not connected. Await its initialize() first, or pass the address of its database.';
 
 export const typeorm: Adapter<SqlHandle> = {
   name: 'TypeORM',
@@ -87,6 +91,7 @@ export const typeorm: Adapter<SqlHandle> = {
       },
       spare: pool?.spare,
       outside: (text) => statements(undefined).change(text),
+      ...(source.isInitialized === false ? { source: () => unsupported(NOT_INITIALIZED) } : {}),
       ...(pool?.source === undefined ? {} : { source: pool.source }),
     };
   },

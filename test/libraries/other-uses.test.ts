@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
 import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
-import { connect } from '../../src/index.ts';
+import { connect, createPawl } from '../../src/index.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 
 const closing = (client, close) => {
@@ -76,6 +76,17 @@ describe.skipIf(!havePostgres())('the clients of Postgres, beside lease.transact
       await expect(connect(await OPEN[name](url))).rejects.toThrow(/does not show its settings/);
     },
   );
+
+  it('a call before the initialize() of TypeORM says so, and a call after it works', async () => {
+    const db = new DataSource({ type: 'postgres', url });
+    await using pawl = createPawl(db);
+    await expect(pawl.withLock('early', () => 1)).rejects.toMatchObject({
+      code: 'PAWL_INVALID_ARGUMENT',
+      message: expect.stringContaining('Await its initialize() first'),
+    });
+    closing(await db.initialize(), () => db.destroy());
+    expect(await pawl.withLock('early', () => 1)).toBe(1);
+  });
 
   it('S2: connect works with the oldest pg, with other type parsers, and with a role that the pool sets', async () => {
     await sharesLocks(closing(new oldestPg.Pool({ connectionString: url }), (pool) => pool.end()));
