@@ -1,6 +1,7 @@
-import { createPool } from 'mysql2/promise';
+import { createConnection, createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mysqlFence } from '../../src/fences/mysql/index.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { emptyMysql } from './guarded-databases.ts';
 import { haveMariadb, MariadbServer } from './mariadb-server.ts';
 import { haveMysql, MysqlServer } from './mysql-server.ts';
@@ -32,6 +33,48 @@ describe.for([
       REFUSED,
     );
   });
+
+  /** MySQL has 16 caches of tables, so later connections run the triggers that earlier ones have loaded. */
+  async function onManyConnections(address: string, use) {
+    for (let count = 0; count < 34; count += 1) {
+      const connection = await createConnection(address);
+      await use(connection).finally(() => connection.end());
+    }
+  }
+
+  it('S7: tells the transactions of connections that share a trigger', async () => {
+    const { guard, address, totals } = await withInvoices(empty);
+    await guard();
+    const write = 'UPDATE invoice SET total = total + 1';
+    const fence = mysqlFence();
+    await onManyConnections(address, async (connection) => {
+      await connection.query('BEGIN');
+      await fence.fenced(connection, 'a', 7n);
+      await connection.query(write);
+      await connection.query('COMMIT');
+      await expect(connection.query(write)).rejects.toThrow(REFUSED);
+    });
+    expect(await totals()).toEqual([34, 34]);
+  });
+
+  it.for(['before', 'after'])(
+    'accepts fenced writes if the previous release guards another table %s',
+    async (when) => {
+      const { guard, db, address, totals } = await withInvoices(empty);
+      const { installGuard } = await PREVIOUS.load('pawl/fences/mysql');
+      if (when === 'after') await guard();
+      await installGuard(db, { table: 'customer', mode: 'enforce' });
+      if (when === 'before') await guard();
+      const fence = mysqlFence();
+      await onManyConnections(address, (connection) =>
+        fence.transaction(connection, 'a', 7n, async (tx) => {
+          for (const set of ['customer SET id = id', 'invoice SET total = total + 1', 'customer SET id = id'])
+            await tx.query(`UPDATE ${set}`);
+        }),
+      );
+      expect(await totals()).toEqual([34, 34]);
+    },
+  );
 
   it('an audit fails no write after the tables of the fence were dropped', async () => {
     const { guard, sql, as, totals } = await withInvoices(empty);

@@ -147,9 +147,11 @@ function variablesOf(fenceTable: string): { tokens: string; transaction: string;
   };
 }
 
-/** The query of MySQL for the present transaction. It fails or gives NULL without `performance_schema`. */
-export const MYSQL_TRANSACTION =
-  "SELECT MAX(EVENT_ID) FROM performance_schema.events_transactions_current WHERE THREAD_ID = PS_CURRENT_THREAD_ID() AND STATE = 'ACTIVE'";
+/** The query of MySQL for the open transaction of a thread. It fails or gives NULL without `performance_schema`. */
+export function mysqlTransaction(thread: string): string {
+  return `SELECT MAX(EVENT_ID) FROM performance_schema.events_transactions_current WHERE THREAD_ID = ${thread} AND STATE = 'ACTIVE'`;
+}
+
 const MARIADB_TRANSACTION =
   "SELECT SUM(VARIABLE_VALUE) FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START')";
 
@@ -158,13 +160,28 @@ function forgetEarlierTokens({ fenceTable, isMariadb }: Target): string {
   const { tokens, transaction } = variablesOf(fenceTable);
   const ask = isMariadb
     ? `IF @@in_transaction THEN SET present = (${MARIADB_TRANSACTION}); END IF;`
-    : `BEGIN
-    DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET present = NULL;
-    SET present = (${MYSQL_TRANSACTION});
-  END;`;
+    : askMysql(transaction);
   return `  ${ask}
   SET present = COALESCE(present, @pawl_transaction);
   IF NOT COALESCE(present = ${transaction}, FALSE) THEN SET ${tokens} = NULL, ${transaction} = present; END IF;`;
+}
+
+/**
+ * Connections share a loaded trigger, and in a `WHERE`, `PS_CURRENT_THREAD_ID()` keeps its first value. So it goes through a variable.
+ *
+ * The triggers of 0.2.0 lack that, so they mostly use `@pawl_transaction`, and all must agree on the id. If one of them has noted
+ * that UUID, it stays the id. Otherwise the server's id replaces it.
+ */
+function askMysql(noted: string): string {
+  return `BEGIN
+    DECLARE own_thread BIGINT UNSIGNED;
+    DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET present = NULL;
+    SET own_thread = PS_CURRENT_THREAD_ID();
+    SET present = (${mysqlTransaction('own_thread')});
+  END;
+  IF LENGTH(${noted}) = 36 AND ${noted} = CAST(@pawl_transaction AS BINARY) THEN SET present = NULL;
+  ELSEIF present IS NOT NULL AND @pawl_transaction IS NOT NULL THEN SET @pawl_transaction = present;
+  END IF;`;
 }
 
 /** Sets `reason` to NULL if the token of the resource `needed` is current, and otherwise to `stale token`. */

@@ -21,7 +21,7 @@ import {
   carryTrigger,
   createUnfencedTable,
   guardTriggers,
-  MYSQL_TRANSACTION,
+  mysqlTransaction,
   type Trigger,
   unfencedTable,
 } from './guard-triggers.ts';
@@ -168,7 +168,7 @@ async function checkServer(client: MysqlClient, table: string): Promise<boolean>
     ([row]) => row?.[0] !== 'YESYES',
     () => false,
   );
-  const isDenied = await client.query(MYSQL_TRANSACTION).then(
+  const isDenied = await client.query(mysqlTransaction('PS_CURRENT_THREAD_ID()')).then(
     () => false,
     () => true,
   );
