@@ -13,7 +13,7 @@ import {
 import { warnOfGuards } from '../guard-problems.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
 import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, textValue } from './client.ts';
-import { createGuardCheck } from './guard-check.ts';
+import { createGuardCheck, TRIGGER } from './guard-check.ts';
 import { createTriggers, dropTriggers, type GuardedTable } from './guard-triggers.ts';
 import { createOldTriggers } from './legacy/guard-triggers.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
@@ -153,15 +153,22 @@ function inBlock(body: string): string {
 async function findTable(client: PostgresClient, table: unknown): Promise<GuardedTable> {
   checkTable(table);
   checkText(table);
-  const [found] = rowsOf<{ name: string; kind: string; numbered: string[] }>(
+  const [found] = rowsOf<{ name: string; kind: string; numbered: string[]; guarded: string | null }>(
     await client.query(
       `SELECT format('%I.%I', n.nspname, c.relname) AS name, c.relkind::text AS kind, ARRAY(
          SELECT CASE WHEN a.attisdropped THEN '' ELSE a.attname::text END FROM pg_attribute a
-         WHERE a.attrelid = c.oid AND a.attnum > 0 ORDER BY a.attnum) AS numbered
+         WHERE a.attrelid = c.oid AND a.attnum > 0 ORDER BY a.attnum) AS numbered, (
+         SELECT a.relid::text FROM pg_partition_ancestors(c.oid) WITH ORDINALITY a (relid, depth) JOIN pg_trigger g ON g.tgrelid = a.relid
+         WHERE a.relid <> c.oid AND starts_with(g.tgname, '${TRIGGER}') AND g.tgtype & 1 = 1 ORDER BY a.depth DESC LIMIT 1) AS guarded
        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass(${textValue(table)})`,
     ),
   );
   if (found === undefined || (found.kind !== 'r' && found.kind !== 'p')) throw noSuchTable(table);
-  const { name, kind, numbered } = found;
+  const { name, kind, numbered, guarded } = found;
+  if (guarded)
+    throw new FenceUsageError(
+      table,
+      `${name} is a partition of ${guarded}, whose guard covers it. Change or remove the guard of ${guarded} instead.`,
+    );
   return { name, partitioned: kind === 'p', columns: numbered.filter(Boolean), numbered };
 }
