@@ -62,11 +62,29 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
       await expect(as('part:1', text), text).rejects.toThrow('public.part is fenced');
     expect((await guards.guardReport(db)).guards).toHaveLength(1);
     expect(warnings).toEqual([expect.stringContaining('does not see all writes to part_2')]);
+    for (const change of [guard, (options) => guards.removeGuard(db, options)])
+      await expect(change({ table: 'part_1a' })).rejects.toThrow(
+        'part_1a is a partition of part, whose guard',
+      );
     await install();
     await expect(sql('TRUNCATE part_2')).rejects.toThrow(REFUSED);
     await sql('ALTER TABLE part DETACH PARTITION part_2', 'TRUNCATE part_2');
     await (await PREVIOUS.load('pawl/fences/postgres')).removeGuard(db, { table: 'part' });
     await sql('TRUNCATE part');
+  });
+
+  it('fences and audits in a database whose encoding has no ellipsis', async () => {
+    const { sql, address, guards } = await withInvoices(emptyPostgres);
+    const name = `${new URL(address).pathname.slice(1)}_latin1`;
+    await sql(`CREATE DATABASE ${name} ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0`);
+    const pool = new Pool({ connectionString: new URL(name, address).href });
+    onTestFinished(() => pool.end());
+    await pool.query('CREATE TABLE pair (a int, b int)');
+    await guards.installGuard(pool, { table: 'pair', mode: 'audit' });
+    await postgresFence().transaction(pool, 'é', 1n, (tx) => tx.query('INSERT INTO pair VALUES (0, 0)'));
+    await pool.query('INSERT INTO pair VALUES (1, 2), (3, 4)');
+    const { unfenced } = await guards.guardReport(pool);
+    expect(unfenced.map(({ query }) => query)).toEqual(['INSERT INTO pair VALUES (?, ...), ...']);
   });
 
   it('S7: guards the tables that inherit, unless they have a guard of their own', async () => {

@@ -74,14 +74,17 @@ CREATE OR REPLACE FUNCTION pawl_fence.outline(query text) RETURNS text LANGUAGE 
 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   result text := left(query, 4000);
+  more text := '...';
 BEGIN
+  -- Other encodings may have no ellipsis.
+  IF getdatabaseencoding() = 'UTF8' THEN more := chr(8230); END IF;
   result := regexp_replace(result, '''([^'']|'''')*(''|$)', chr(63), 'g');
   result := regexp_replace(result, '([^[:alnum:]_$.])[0-9]+(\.[0-9]+){0,1}', '\1' || chr(63), 'g');
   result := regexp_replace(result, '\s+', ' ', 'g');
-  result := regexp_replace(result, '(\u003f|\$[0-9]+)( *, *(\u003f|\$[0-9]+))+', '\1, …', 'g');
-  result := regexp_replace(result, '(\([^()]*, …\))( *, *\([^()]*, …\))+', '\1, …', 'g');
+  result := regexp_replace(result, '(\u003f|\$[0-9]+)( *, *(\u003f|\$[0-9]+))+', '\1, ' || more, 'g');
+  result := regexp_replace(result, format('(\([^()]*, %1$s\))( *, *\([^()]*, %1$s\))+', replace(more, '.', '[.]')), '\1, ' || more, 'g');
   result := trim(result);
-  RETURN CASE WHEN length(result) > 300 THEN left(result, 299) || '…' ELSE result END;
+  RETURN CASE WHEN length(result) > 300 THEN left(result, 300 - length(more)) || more ELSE result END;
 END $$;
 
 -- Arguments: the mode; the resource or its pattern (empty: any resource).
