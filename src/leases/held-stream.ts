@@ -7,9 +7,7 @@ const SILENT_MS = 5000;
 /** How long a source gets for the read that is pending when its reader leaves, in ms. */
 const PENDING_READ_MS = 2000;
 /** How long a source then gets to clean up, in ms. */
-const CANCEL_MS = 8000;
-/** The same if that read is still pending, because the cancel of a generator waits behind it. */
-const BLOCKED_CANCEL_MS = 3000;
+const CANCEL_MS = 5000;
 
 /** Why something did not reach its end. */
 export type Failure = { readonly error: unknown } | undefined;
@@ -141,9 +139,8 @@ export class HeldStream {
     this.watch(true);
     host.onStopping();
     if (this.#pending !== undefined) await waitFor(this.#pending, PENDING_READ_MS);
-    const limitMs = this.#pending === undefined ? CANCEL_MS : BLOCKED_CANCEL_MS;
     const cancelling = host.inside(() => this.#source.cancel(error));
-    await waitFor(cancelling, limitMs);
+    await waitFor(cancelling, CANCEL_MS);
     await this.#end({ error }).catch(readerHasAnError);
   }
 

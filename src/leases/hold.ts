@@ -173,8 +173,11 @@ export class Hold {
       stream.isUnread &&
       (stream.wasRead ? isAsked() && !holds.isDraining : isAsked() || this.#thrown !== undefined);
     const isInTheWay = () => isAwake && !this.#isCalled && this.#hasWaiters;
-    // Then the source runs as a part of that call, which has the turn.
-    const isReadBySibling = () => !this.#isWithin(holds.current(request) ?? root);
+    // The reader may be a sibling that has the turn, or the stream of an inner lock. The source then runs as a part of that.
+    const isInsideReader = () => {
+      const reader = holds.current(request);
+      return reader === this || !this.#isWithin(reader ?? root);
+    };
     let isAwake = true;
     const giveUpTurn = () => {
       if (isAwake) this.#rest();
@@ -184,7 +187,7 @@ export class Hold {
       clock,
       ended: request.ended,
       assertHeld: () => request.assertHeld(),
-      inside: (run) => (isReadBySibling() ? run() : this.inside(run)),
+      inside: (run) => (isInsideReader() ? run() : this.inside(run)),
       mindsStall: () => mustEnd() || isInTheWay(),
       onStall: () => {
         if (mustEnd()) stream.abort(this.#thrown?.error ?? request.finishRequested.reason);

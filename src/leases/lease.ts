@@ -227,10 +227,10 @@ abstract class Held implements AsyncDisposable {
    * the work of `withLock`: its caller gets the response at once. `await using` also leaves the release to the stream. If your run
    * goes on without a reader, or ends after its stream, use {@link waitUntil}.
    *
-   * When the last reader leaves, {@link finishRequested} aborts. The source gets 2 s for a pending read and 8 s for its cancel (3 s
-   * if that read is still pending), and then {@link signal} aborts. After a request to finish, a body that nobody has read for 2 s ends
-   * in the same way. Without one, it keeps the lock, so set `maxHoldMs`. If the lease is lost, the source is cancelled, and the next
-   * read gives the error. The reader sees the end only after the release.
+   * When the last reader leaves, {@link finishRequested} aborts. The source gets 2 s for a pending read and 5 s for its cancel, and
+   * then {@link signal} aborts. After a request to finish, a body that nobody has read for 2 s ends in the same way. Without one, it
+   * keeps the lock, so set `maxHoldMs`. If the lease is lost, the source is cancelled, and the next read gives the error. The reader
+   * sees the end only after the release.
    *
    * @returns a new response with the same status and headers, or a new stream. Use it in place of yours.
    * @throws InvalidArgumentError if somebody already reads the body

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
-import { disableStorage } from '../runtime/builtins.ts';
+import { disableStorage, type Resolvers, withResolvers } from '../runtime/builtins.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type { HeldRequest, Hold, Holds } from './hold.ts';
 import { type Lease, requestOf } from './lease.ts';
@@ -23,6 +23,9 @@ interface Frame {
   mark: string | undefined;
   /** Set for a frame that only leads to the frames of a caller, until that caller leaves. */
   isLent?: boolean;
+  /** Of such a frame: the caller's frames, to which it leads again if another caller waits in them. */
+  readonly home?: Frame | undefined;
+  moved?: Resolvers<void> | undefined;
 }
 
 export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: unknown };
@@ -102,6 +105,24 @@ export class Scopes implements Holds {
     );
   }
 
+  /**
+   * For code whose caller has left, but still holds one of these locks alone. That caller may call again and wait for this code, which
+   * must then not be in the queue of the lock (H1).
+   *
+   * @returns resolves when {@link find} may give another answer
+   */
+  whenBack(locks: readonly { readonly name: string }[]): Promise<void> | undefined {
+    const isAlone = (work: Surrounding) =>
+      work.permits === null && work.lease.mode === 'exclusive' && work.lease.held && holdsOneOf(work, locks);
+    for (let frame = this.#current.getStore(); frame !== undefined; frame = frame.outer) {
+      const holder = frame.home && this.#search(isAlone, frame.home);
+      if (holder === undefined) continue;
+      frame.moved ??= withResolvers();
+      return Promise.race([frame.moved.promise, requestOf(holder.lease).ended]);
+    }
+    return undefined;
+  }
+
   /** Whether a call around the present code holds this lock until that code has ended. */
   isHolding(lock: { readonly name: string }): boolean {
     const found = this.#search((work) => work.hold.isRunning && holdsOneOf(work, [lock]) && work.lease.held);
@@ -122,7 +143,7 @@ export class Scopes implements Holds {
   /** Lends the context of the present code. */
   lend(): CallerContext {
     const home = this.#live();
-    const frame: Frame = { outer: home, work: undefined, mark: undefined, isLent: true };
+    const frame: Frame = { outer: home, work: undefined, mark: undefined, isLent: true, home };
     const resource = new AsyncResource('pawl');
     return {
       frame,
@@ -133,6 +154,8 @@ export class Scopes implements Holds {
         frame.isLent = false;
       },
       stayWith: (others) => {
+        frame.moved?.resolve();
+        frame.moved = undefined;
         for (frame.outer = home; frame.outer !== undefined; frame.outer = frame.outer.outer)
           for (const { context } of others) if (leadsTo(context.frame, frame.outer)) return;
       },
@@ -170,8 +193,8 @@ export class Scopes implements Holds {
     this.#tidyUp();
   }
 
-  #search(fits: (work: Surrounding) => boolean): Surrounding | undefined {
-    for (let frame = this.#current.getStore(); frame !== undefined; frame = frame.outer)
+  #search(fits: (work: Surrounding) => boolean, from = this.#current.getStore()): Surrounding | undefined {
+    for (let frame = from; frame !== undefined; frame = frame.outer)
       if (frame.work?.hold.isShared === true && fits(frame.work)) return frame.work;
     return undefined;
   }

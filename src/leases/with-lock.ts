@@ -35,7 +35,8 @@ export interface LockCall extends RunSettings {
 
 /** Runs `work` under one lock. A reentrant call uses the lease of a surrounding call, if there is one. */
 export async function withOne<T>(call: LockCall, lock: AskedLock, work: LeaseWork<T>): Promise<Awaited<T>> {
-  const surrounding = call.isReentrant ? call.scopes.find([lock]) : undefined;
+  const found = call.isReentrant ? surroundingOf(call, [lock]) : undefined;
+  const surrounding = found instanceof Promise ? await found : found;
   if (surrounding === undefined) return await runUnder(call.scopes, await call.acquire([lock]), call, work);
   return runWithin(call, surrounding, [lock], (lease) => work(leaseOn(lease, lock.name)));
 }
@@ -52,7 +53,8 @@ export async function withSeveral<T>(
   work: (leases: LeaseSet) => T,
   taken: readonly LeaseSet[] = [],
 ): Promise<Awaited<T>> {
-  const surrounding = call.isReentrant ? call.scopes.find(locks) : undefined;
+  const found = call.isReentrant ? surroundingOf(call, locks) : undefined;
+  const surrounding = found instanceof Promise ? await found : found;
   const names = surrounding && requestOf(surrounding.lease).names;
   const some = locks.filter(({ name }) => names?.includes(name) ?? true);
   const rest = locks.filter((lock) => !some.includes(lock));
@@ -70,6 +72,23 @@ export async function withSeveral<T>(
   };
   if (surrounding === undefined) return runUnder(call.scopes, await call.acquire(locks), call, goOn);
   return runWithin(rest.length === 0 ? call : { ...call, nestedLimitMs: undefined }, surrounding, some, goOn);
+}
+
+/** The call whose lease a reentrant call shares. A promise only if that is not decided yet. @throws as {@link waitForTurn} */
+function surroundingOf(
+  { scopes, settings, clock }: LockCall,
+  locks: readonly AskedLock[],
+): Surrounding | undefined | Promise<Surrounding | undefined> {
+  const found = scopes.find(locks);
+  const first = found === undefined && settings.preemptAfterMs === undefined && scopes.whenBack(locks);
+  if (!first) return found;
+  const decided = async () => {
+    for (let back: Promise<void> | undefined = first; back !== undefined; ) {
+      await back;
+      back = scopes.find(locks) === undefined ? scopes.whenBack(locks) : undefined;
+    }
+  };
+  return waitForTurn(decided(), locks[0]?.name ?? '', settings, clock).then(() => scopes.find(locks));
 }
 
 /**

@@ -194,16 +194,22 @@ describe('holdUntilEnd', () => {
 
   it('H2: does not wait for ever for a cancel that hangs', async () => {
     const { world, isHeld, respond } = setup(() => new Promise(() => {}));
-    await world.settle((await respond()).body.cancel(), 8100);
+    await world.settle((await respond()).body.cancel(), 5100);
     expect(await isHeld()).toBe(false);
   });
 
-  it('H2: a cancel may take some seconds to save', async () => {
-    const { world, isHeld, respond } = setup((world) => sleep(world.time.clock(), 7000));
-    void (await respond()).body.cancel();
-    await world.advance(6900);
-    expect(await isHeld()).toBe(true);
-  });
+  it.each([0, 2000])(
+    'H2: a cancel may take 5 s to save, after a read that was pending for %i ms',
+    async (ms) => {
+      const { world, isHeld, respond } = setup((world) => sleep(world.time.clock(), 5000));
+      const reader = (await respond()).body.getReader();
+      if (ms > 0) void reader.read();
+      await world.advance(0);
+      void reader.cancel();
+      await world.advance(ms + 4900);
+      expect(await isHeld()).toBe(true);
+    },
+  );
 
   it.each([
     ['waits for a slow reader', true],
@@ -259,6 +265,15 @@ describe('holdUntilEnd', () => {
       return nested(() => response.text());
     });
     expect(await world.settle(outer, 2500)).toBe('text');
+  });
+
+  it('H1: the source of a nested list can make a nested call on each of its locks', async () => {
+    const { world, pawl } = setup();
+    const nested = (each) => pawl.withLock(['x', 'y'], { reentrant: true }, each);
+    const pull = (body) => nested(() => [body.enqueue('text'), body.close()]);
+    const source = new ReadableStream({ pull }, { highWaterMark: 0 });
+    const stream = await pawl.withLock('x', () => nested((leases) => leases.holdUntilEnd(source)));
+    expect(await world.settle(Array.fromAsync(stream), 100)).toEqual(['text']);
   });
 
   const words = () => ReadableStream.from(['a', 'b', 'c', 'd']);

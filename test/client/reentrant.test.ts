@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../src/leases/lease.ts';
+import { lazyQuery } from './lazy-query.ts';
 import { type Process, World } from './world.ts';
 
 const reentrant = true;
@@ -217,8 +218,7 @@ describe('the context of a work', () => {
   ])('H1: includes the lazy query that %s returns', async (_, call) => {
     const world = new World();
     const { pawl } = world.process();
-    // biome-ignore lint/suspicious/noThenProperty: the queries of ORMs have one
-    const query = { then: (resolve) => resolve(pawl.withLock('x', { reentrant }, () => 'nested')) };
+    const query = lazyQuery(() => pawl.withLock('x', { reentrant }, () => 'nested'));
     expect(await world.settle(pawl.withLock('x', () => call(pawl, () => query)))).toBe('nested');
   });
 });

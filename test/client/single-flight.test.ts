@@ -399,7 +399,7 @@ describe('singleFlight with a single-use input', () => {
 });
 
 describe('a compute that outlasts its caller', () => {
-  it.each(['waits already', 'comes later'])(
+  it.each(['waits already', 'comes later', 'comes after a pause'])(
     'H1: stays inside a lock in which another caller %s',
     async (when) => {
       const { world, settings } = cache();
@@ -411,7 +411,8 @@ describe('a compute that outlasts its caller', () => {
       clock.setTimer(50, () => leave.abort());
       const both = async () => {
         const first = get(leave.signal);
-        if (when === 'comes later') await first;
+        if (when !== 'waits already') await first;
+        if (when === 'comes after a pause') await sleep(clock, 100);
         return Promise.all([first, get()]);
       };
       expect(await world.settle(pawl.withLock('a', both), 200)).toEqual(['PAWL_ACQUIRE_ABORTED', 'load 1']);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
+import { lazyQuery } from './lazy-query.ts';
 import { World } from './world.ts';
 
 const hang = () => new Promise(() => {});
@@ -160,8 +161,7 @@ describe('the promise of waitUntil', () => {
   it('can be a lazy query, which runs once for a list of several leases', async () => {
     const { world, pawl } = setup();
     let runs = 0;
-    // biome-ignore lint/suspicious/noThenProperty: the queries of ORMs have one
-    const query = { then: (resolve) => resolve(++runs) };
+    const query = lazyQuery(() => ++runs);
     const nested = () => pawl.withLock(['x', 'y'], { reentrant: true }, (leases) => leases.waitUntil(query));
     await world.settle((await world.settle(pawl.withLock('x', nested))).released);
     expect(runs).toBe(1);

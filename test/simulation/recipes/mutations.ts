@@ -33,8 +33,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'the stream of a nested call runs beside the next nested call',
     file: 'leases/hold.ts',
-    from: '    root.#adopt(stream, {',
-    to: '    giveUpTurn();\n    root.#adopt(stream, {',
+    from: '    return stream.body;',
+    to: '    return giveUpTurn() ?? stream.body;',
   },
   {
     defect: 'a promise of waitUntil does not keep the lock',
