@@ -80,7 +80,12 @@ export const pg: Adapter<SqlHandle> = {
     const pool = client as Pool;
     const handle = handles.get(pool) ?? {
       ...pgPool(pool),
-      ...statements(pool),
+      ...statements({
+        query(text, values) {
+          survive(pool);
+          return pool.query(text, values);
+        },
+      }),
       source: () => sourceOf(pool),
       spare: (use) => spare(pool.Client, pool.options)(use),
     };

@@ -367,3 +367,19 @@ it.each([[undefined], [null], [[]], [[{}]], [[{ state: null }]]])(
     }
   },
 );
+
+it.skipIf(!havePostgres())('once records its effect although an idle connection of pg broke', async () => {
+  const { pool, connect, name, open } = await inPostgres();
+  const effect = async () => {
+    const removed = new Promise((resolve) => pool.once('remove', resolve));
+    await connect().query(
+      'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1 AND pid <> pg_backend_pid()',
+      [name],
+    );
+    await removed;
+    return 'paid';
+  };
+  const store = open();
+  expect(await present.once(store, 'order 7', effect, { onCrash: 'refuse' })).toBe('paid');
+  expect(await pay(store, 'again')).toBe('paid');
+});
