@@ -42,3 +42,20 @@ export function isConnectionError(error: unknown): boolean {
     return ADAPTERS.some(({ ended }) => ended?.test(`${name} ${code} ${message}`));
   });
 }
+
+/** SQLSTATEs of Postgres: a wrong user or password, and no such database. */
+const REFUSED_CODE = /^(28...|3D000)$/;
+/** The same as error numbers of MySQL. */
+const REFUSED_NUMBER: ReadonlySet<number> = new Set([1044, 1045, 1049, 1698]);
+/** The same in the words of MongoDB, of `pg`, and of PgBouncer, which has one code for all errors. */
+const REFUSED_IN_WORDS = /authentication failed|^bad auth|no such (database|user)|^SASL: /i;
+
+/** Whether an error says that the server does not accept the user, the password or the database. */
+export function isRefusedLogin(error: unknown): boolean {
+  return layersOf(error).some(
+    ({ code, errno, message }) =>
+      REFUSED_CODE.test(String(code)) ||
+      REFUSED_NUMBER.has(Number(errno)) ||
+      REFUSED_IN_WORDS.test(String(message)),
+  );
+}

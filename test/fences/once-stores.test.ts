@@ -223,6 +223,26 @@ describe('an effect', () => {
     expect(error.cause).toBe(cause);
   });
 
+  it.each([
+    { code: '3D000', message: 'database "shop" does not exist' },
+    { code: '28000', message: 'role "app" does not exist' },
+    { code: '08P01', message: 'no such database: shop' },
+    { code: 'ER_BAD_DB_ERROR', errno: 1049, message: "Unknown database 'shop'" },
+    { code: 18, message: 'Authentication failed.' },
+  ])('is retryable after a refused login only if the store has answered before: $message', async (fields) => {
+    const cause = Object.assign(new Error(), fields);
+    const working = memoryOnceStore(new SimulatedTime().clock());
+    const store = { ...working };
+    const refused = () => {
+      store.begin = () => Promise.reject(cause);
+      return once(store, 'k', () => expect.unreachable(), options).catch((error) => error);
+    };
+    expect(await refused()).toMatchObject({ code: 'PAWL_STORE_UNUSABLE', retryable: false, cause });
+    store.begin = working.begin;
+    await once(store, 'other', () => 1, options);
+    expect(await refused()).toMatchObject({ code: 'PAWL_ENGINE_UNAVAILABLE', retryable: true, cause });
+  });
+
   it('starts only if the store has said so, and only if it is a function', async () => {
     const store = memoryOnceStore(new SimulatedTime().clock());
     const usage = { code: 'PAWL_FENCE_USAGE' };

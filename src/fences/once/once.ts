@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { has } from '../../adapters/adapter.ts';
-import { EngineUnavailableError, isPawlError } from '../../errors/index.ts';
+import { isRefusedLogin } from '../../adapters/errors.ts';
+import { EngineUnavailableError, isPawlError, StoreUnusableError } from '../../errors/index.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { checkResource } from '../bearer.ts';
@@ -14,6 +15,8 @@ import { UnusedRuns } from './unused-runs.ts';
 export const DEFAULT_RUN_MS = 60_000;
 
 let unusedRuns: UnusedRuns | undefined;
+/** The stores that have answered. A login that has worked may work again, as during the rotation of a password. */
+const reached = new WeakSet<OnceStore>();
 
 /** Options of `once`. */
 export interface OnceOptions {
@@ -55,8 +58,8 @@ export interface OnceRun {
  * @param effect does the work. Its result is stored as JSON, and later calls with the same key return this result. If JSON drops a
  *   part of it, as of a `Response` or a `Map`, only this call gets the result itself, and Pawl warns.
  * @returns what JSON makes of the result, also in the first call. So a `Date` comes back as a string, whatever the type says.
- * @throws EngineUnavailableError if the store failed before the effect, with the driver's error as `cause`; OnceRunningError if
- *   another call with this key is running; OnceUnfinishedError if an earlier call crashed, with
+ * @throws EngineUnavailableError if the store failed before the effect, with the driver's error as `cause`; StoreUnusableError if it
+ *   refused the first login; OnceRunningError if another call with this key is running; OnceUnfinishedError if an earlier call crashed, with
  *   `onCrash: 'refuse'`; OnceUnrecordedError if the effect happened, but the store failed or the result has no JSON;
  *   FenceUsageError if an argument is invalid; errors of the effect. After an error of the effect, the next call behaves as after a crash, unless
  *   `didNothing` returned true.
@@ -89,7 +92,9 @@ export async function runOnce<T>(
   let found: OnceState;
   try {
     found = await store.begin(key, run, { runMs, takeOver });
+    reached.add(store);
   } catch (error) {
+    if (!isPawlError(error) && !reached.has(store) && isRefusedLogin(error)) throw wrongLogin(key, error);
     // If only the answer was lost, the record would refuse an effect that never started. After a take-over, it must stay.
     if (!takeOver && !(error instanceof FenceUsageError)) void unused.forget(store, key, run, true);
     throw isPawlError(error) ? error : notStarted(key, error);
@@ -136,6 +141,11 @@ export async function runOnce<T>(
 function notStarted(key: string, cause: unknown): EngineUnavailableError {
   const message = `The store of once failed, so this call has not run "${key}" (${messageOf(cause)}). Try again.`;
   return new EngineUnavailableError(message, 'definite', { cause });
+}
+
+function wrongLogin(key: string, cause: unknown): StoreUnusableError {
+  const detail = `this call has not run "${key}" (${messageOf(cause)}). Check the user, the password and the database`;
+  return new StoreUnusableError('The store of once', detail, { cause });
 }
 
 const RETURN_JSON = 'Let the effect return plain data, such as an id, or nothing.';
