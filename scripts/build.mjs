@@ -66,10 +66,11 @@ function buildTypes() {
     writeFileSync(path, needs.map((need) => `/// <reference ${need} />\n`).join('') + text);
   }
 
-  // Declarations of CommonJS would allow a default import. A second set would make two types of each class.
+  // Declarations of CommonJS would allow a default import as a value. A second set would make two types of each class.
   for (const entry of entryPoints) {
     const declarations = posix.relative(posix.dirname(`dist/${entry}`), `dist-cjs/${entry}.js`);
-    writeFileSync(`dist/${entry}.d.ts`, `export * from '${declarations}';\n`);
+    const defaultOfTypes = `import type * as types from '${declarations}';\nexport type { types as default };\n`;
+    writeFileSync(`dist/${entry}.d.ts`, `export * from '${declarations}';\n${defaultOfTypes}`);
   }
 }
 

@@ -9,7 +9,7 @@ import { FenceUsageError } from './errors.ts';
 /** `audit` allows writes without a current token, but records them. `enforce` refuses them. */
 export type GuardMode = 'audit' | 'enforce';
 
-export interface GuardOptions {
+export interface GuardOptions<Resource = string | readonly string[]> {
   /** The table to guard. */
   readonly table: string;
   /**
@@ -18,7 +18,7 @@ export interface GuardOptions {
    *
    * With a list, a token of any of them is enough. Their locks do not exclude each other.
    */
-  readonly resource?: string | readonly string[];
+  readonly resource?: Resource;
   /** `audit` records writes without a current token. `enforce` refuses them. */
   readonly mode: GuardMode;
   /** Lets new rows pass without a token. This is safe if a late insert does no harm. Default: `false`. */

@@ -123,13 +123,26 @@ await pawl.close();`;
     expect(run(program)).toMatch(/at Pawl\.withLock .*pawl\/dist\/chunks\/client\.js/);
   });
 
-  it('has one type of each class for both kinds of modules, and no default export for an ES module', () => {
+  it('has one type of each class for both kinds of modules, and only types in the default export of an ES module', () => {
     const files = {
       'required.cts': `import pawl = require('pawl');\nexport declare const lease: pawl.Lease;`,
       'imported.mts': `import { connect, type Lease } from 'pawl';
 import { lease } from './required.cjs';
-// @ts-expect-error
 import pawl from 'pawl';
+import type Types from 'pawl';
+import * as all from 'pawl';
+import { installGuard, type PostgresGuardOptions } from 'pawl/fences/postgres';
+import type { MysqlGuardOptions } from 'pawl/fences/mysql';
+import type { SqliteGuardOptions } from 'pawl/fences/sqlite';
+// @ts-expect-error
+pawl.connect;
+// @ts-expect-error
+all.default;
+export const named: Types.Lease & pawl.Lease = lease;
+export declare const connecting: typeof Types.connect;
+declare const guard: PostgresGuardOptions | MysqlGuardOptions | SqliteGuardOptions;
+export const resource: string | undefined = guard.resource;
+await installGuard(null!, { table: 'a', mode: 'audit', resource: ['a', 'b'] });
 export const same: Lease = lease;
 export const inferred = await (await connect('x')).acquire('x');`,
     };

@@ -28,8 +28,8 @@ import {
 import { tableStatements } from './table.ts';
 import { notedTable, noteGuard, vanishedGuards } from './vanished-guards.ts';
 
-/** Options of `installGuard`. */
-export interface MysqlGuardOptions extends GuardOptions {
+/** Options of `installGuard`. For several resources, `Resource` is `string[]`. */
+export interface MysqlGuardOptions<Resource = string> extends GuardOptions<Resource> {
   /** The table where the fence stores its tokens. Default: `pawl_fence`. */
   readonly fenceTable?: string;
   /**
@@ -54,7 +54,10 @@ const NOT_ALLOWED = [1044, 1142, 1227, 1419];
  * @param client a pool of `mysql2/promise`, or a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column, or the account lacks a right; FenceBusyError after `lockTimeoutMs`
  */
-export async function installGuard(client: MysqlClient, options: MysqlGuardOptions): Promise<void> {
+export async function installGuard(
+  client: MysqlClient,
+  options: MysqlGuardOptions<string | readonly string[]>,
+): Promise<void> {
   const { table, fenceTable, lockTimeoutMs } = checked(options);
   await changingGuards(client, table, lockTimeoutMs, async (connection) => {
     const { wanted, outdated, present, noting } = await plan(connection, options);
@@ -67,7 +70,10 @@ export async function installGuard(client: MysqlClient, options: MysqlGuardOptio
 }
 
 /** The statements of {@link installGuard}, with those that create the fence. This only reads the database. */
-export async function guardStatements(client: MysqlClient, options: MysqlGuardOptions): Promise<string[]> {
+export async function guardStatements(
+  client: MysqlClient,
+  options: MysqlGuardOptions<string | readonly string[]>,
+): Promise<string[]> {
   const { fenceTable } = checked(options);
   const { wanted, outdated, noting } = await plan(client, options);
   const creates = wanted.flatMap(({ name, create }) => [drop(name), create]);
@@ -111,7 +117,7 @@ export async function removeGuard(
   });
 }
 
-function checked(options: MysqlGuardOptions) {
+function checked(options: MysqlGuardOptions<string | readonly string[]>) {
   const { table, fenceTable = DEFAULT_TABLE, lockTimeoutMs = LOCK_TIMEOUT_MS } = options;
   checkFenceOptions(table, options, { ...GUARD_OPTIONS, fenceTable: 1, lockTimeoutMs: 1 });
   checkGuardedFence(fenceTable);
@@ -122,7 +128,7 @@ function checked(options: MysqlGuardOptions) {
 /** Compares the triggers that the guard needs with those that the database has. */
 async function plan(
   client: MysqlClient,
-  options: MysqlGuardOptions,
+  options: MysqlGuardOptions<string | readonly string[]>,
 ): Promise<{ wanted: Trigger[]; outdated: string[]; present: string[]; noting: string[] }> {
   const { table, fenceTable = DEFAULT_TABLE } = options;
   const settings = settingsOf(options);

@@ -18,8 +18,8 @@ import { createTriggers, dropTriggers, type GuardedTable } from './guard-trigger
 import { createOldTriggers } from './legacy/guard-triggers.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
 
-/** Options of `installGuard`. */
-export interface PostgresGuardOptions extends GuardOptions {
+/** Options of `installGuard`. For several resources, `Resource` is `string[]`. */
+export interface PostgresGuardOptions<Resource = string> extends GuardOptions<Resource> {
   /** The schema where the fence stores its tokens. Default: `pawl_fence`. */
   readonly schema?: string;
   /**
@@ -36,7 +36,10 @@ export interface PostgresGuardOptions extends GuardOptions {
  * @param client a pool, or a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column; FenceVersionError if a newer version of Pawl created the schema
  */
-export async function installGuard(client: PostgresClient, options: PostgresGuardOptions): Promise<void> {
+export async function installGuard(
+  client: PostgresClient,
+  options: PostgresGuardOptions<string | readonly string[]>,
+): Promise<void> {
   const { schema, table, settings, lockTimeoutMs } = await plan(client, options);
   await prepareSchema(postgresHandle(schema, client), schema);
   const run = (statements: readonly string[]) =>
@@ -51,7 +54,7 @@ export async function installGuard(client: PostgresClient, options: PostgresGuar
 /** What {@link installGuard} does, and the creation of the fence, as one statement. This only reads the database. */
 export async function guardStatements(
   client: PostgresClient,
-  options: PostgresGuardOptions,
+  options: PostgresGuardOptions<string | readonly string[]>,
 ): Promise<string[]> {
   const { schema, table, settings } = await plan(client, options);
   return [asOneStatement([setUp(schema), ...preparation(schema), ...replacement(schema, table, settings)])];
@@ -80,7 +83,7 @@ export async function removeGuard(
   );
 }
 
-async function plan(client: PostgresClient, options: PostgresGuardOptions) {
+async function plan(client: PostgresClient, options: PostgresGuardOptions<string | readonly string[]>) {
   const { schema = DEFAULT_SCHEMA, lockTimeoutMs = 5000 } = options;
   checkFenceOptions(options.table, options, { ...GUARD_OPTIONS, schema: 1, lockTimeoutMs: 1 });
   checkSchema(schema);

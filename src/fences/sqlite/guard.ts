@@ -18,8 +18,8 @@ import { findTable } from './guarded-table.ts';
 import { upgradeGuards } from './legacy/guards.ts';
 import { vanishedGuards } from './vanished-guards.ts';
 
-/** Options of `installGuard`. */
-export interface SqliteGuardOptions extends GuardOptions {
+/** Options of `installGuard`. For several resources, `Resource` is `string[]`. */
+export interface SqliteGuardOptions<Resource = string> extends GuardOptions<Resource> {
   /** The table where the fence stores its tokens. Default: `pawl_fence`. */
   readonly fenceTable?: string;
 }
@@ -31,7 +31,10 @@ export interface SqliteGuardOptions extends GuardOptions {
  * @param db a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column
  */
-export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): void {
+export function installGuard(
+  db: SqliteDatabase,
+  options: SqliteGuardOptions<string | readonly string[]>,
+): void {
   const { table, fenceTable = DEFAULT_TABLE } = options;
   const statements = guardStatements(db, options);
   inOneStep(db, table, () => {
@@ -42,7 +45,10 @@ export function installGuard(db: SqliteDatabase, options: SqliteGuardOptions): v
 }
 
 /** The statements of {@link installGuard}, with the one that creates the fence. This only reads the database. */
-export function guardStatements(db: SqliteDatabase, options: SqliteGuardOptions): string[] {
+export function guardStatements(
+  db: SqliteDatabase,
+  options: SqliteGuardOptions<string | readonly string[]>,
+): string[] {
   const { fenceTable = DEFAULT_TABLE } = options;
   checkFenceOptions(options.table, options, { ...GUARD_OPTIONS, fenceTable: 1 });
   checkFenceTable(fenceTable);
