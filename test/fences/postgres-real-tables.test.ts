@@ -139,6 +139,19 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     expect(await invoices.sql(owners)).toHaveLength(1);
   });
 
+  it('S7: refuses writes after the previous release has remade the fence, and the report says what to do', async () => {
+    const { guard, sql, as, guards, db } = await withInvoices(emptyPostgres);
+    const warnings = guardWarnings();
+    await guard({ resource: 'ledger' });
+    await sql('DROP TABLE pawl_fence.unfenced');
+    await (await PREVIOUS.load('pawl/fences/postgres')).postgresFence().migrate(db);
+    await expect(sql('DELETE FROM invoice')).rejects.toThrow(REFUSED);
+    await guards.guardReport(db);
+    expect(warnings).toEqual([expect.stringMatching(/an earlier release.*install again/)]);
+    await guard({ resource: 'ledger' });
+    await as('ledger', 'DELETE FROM invoice');
+  });
+
   it('S7: survives a dump and its restore, and is still missed when it is disabled', async () => {
     const { guard, sql, address } = await withInvoices(emptyPostgres);
     await guard({ resource: ['invoice:{id}', 'nightly'] });

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
+import { installGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
 import { PREVIOUS, ROOT, THIRD } from './release.ts';
@@ -94,6 +95,24 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     tool(process.execPath, [join(ROOT, 'bin/pawl.js'), 'migrate', '--db', source]);
     tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
     await charge(TODAY, source, 1, 2);
+    expect(charges).toEqual([1, 2]);
+  });
+
+  it('U2: of the previous release restores over a new guard, and over a first use', async () => {
+    const { source, replica, charges, charge } = await newPair('guarded');
+    await charge(PREVIOUS.name, source, 1);
+    const backup = tool('pg_dump', ['-Fc', source]);
+    const pool = new Pool({ connectionString: source });
+    await installGuard(pool, { table: 'orders', mode: 'enforce', resource: ['a', 'b'] }).finally(() =>
+      pool.end(),
+    );
+    await inPostgres(replica, 'CREATE TABLE orders (id int PRIMARY KEY)');
+    await charge(TODAY, replica, 2);
+    for (const address of [source, replica]) {
+      tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', address], backup);
+      await charge(TODAY, address, 1);
+      expect(await inPostgres(address, 'TABLE orders')).toEqual([{ id: 1 }]);
+    }
     expect(charges).toEqual([1, 2]);
   });
 

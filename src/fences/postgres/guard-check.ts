@@ -9,33 +9,14 @@ export const OWN_TRIGGER = `${TRIGGER}_truncate`;
 const BYPASS = 'pawl.bypass_guards';
 
 /**
- * A statement of PL/pgSQL that creates the functions of guards, if they are missing and the account may. They get the owner of the fence, because they
- * run with their owner's rights, and use its tables.
- */
-export function createGuardCheck(schema: string): string {
-  const functions = `ARRAY['${schema}.check_write()', '${schema}.note_guard(regclass)']::regprocedure[]`;
-  return `IF to_regprocedure('${schema}.check_write()') IS NULL THEN DECLARE handover text; BEGIN
-${checkWrite(schema)}
-${noteGuard(schema)}
-FOR handover IN SELECT format('ALTER FUNCTION %s OWNER TO %s', p.oid::regprocedure, c.relowner::regrole) FROM pg_proc p, pg_class c
-  WHERE p.oid = ANY (${functions}) AND c.oid = '${schema}.token'::regclass AND p.proowner <> c.relowner
-LOOP EXECUTE handover; END LOOP;
-EXCEPTION WHEN insufficient_privilege THEN NULL;
-END; END IF;`;
-}
-
-/**
- * The function of a guard's triggers. Its arguments are the mode, whether inserts pass, the table's columns at the installation,
- * and the patterns.
+ * A block of PL/pgSQL for the triggers of a guard. Their arguments are the mode, the patterns as one text for the report of earlier
+ * releases, whether inserts pass, the table's columns at the installation, and the patterns.
  *
  * It runs after each row, so it sees only rows that a statement has really written. The triggers have no `WHEN`, which would need
- * the writer's right to execute a function, and would keep a migration from changing the columns. The settings for the planner
- * keep a plan for few tokens from reading them all when there are many.
+ * the writer's right to execute a function, and would keep a migration from changing the columns.
  */
-function checkWrite(schema: string): string {
-  return `CREATE OR REPLACE FUNCTION ${schema}.check_write() RETURNS trigger LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET row_security = off AS $$
-DECLARE
+export function checkWrite(schema: string): string {
+  return `DECLARE
   carried text := coalesce(current_setting('${schema}.tokens', true), '');
   own text := concat(chr(30), txid_current(), ' ');
   is_allowed boolean; is_old boolean; is_empty boolean;
@@ -52,11 +33,11 @@ BEGIN
     seen := concat(chr(30), TG_RELID, ' ', TG_OP, chr(30));
     IF strpos(recorded, seen) > 0 THEN RETURN NULL; END IF;
   END IF;
-  IF TG_NARGS = 3 THEN ${carriedResources('names')} END IF;
-  FOREACH is_old IN ARRAY CASE WHEN TG_OP = 'UPDATE' AND TG_NARGS > 3 THEN ARRAY[true, false] ELSE ARRAY[TG_OP = 'DELETE'] END LOOP
+  IF TG_NARGS = 4 THEN ${carriedResources('names')} END IF;
+  FOREACH is_old IN ARRAY CASE WHEN TG_OP = 'UPDATE' AND TG_NARGS > 4 THEN ARRAY[true, false] ELSE ARRAY[TG_OP = 'DELETE'] END LOOP
     is_allowed := false;
     wanted := '{}';
-    FOREACH pattern IN ARRAY CASE WHEN TG_NARGS = 3 THEN ARRAY[''] ELSE TG_ARGV[3:] END LOOP
+    FOREACH pattern IN ARRAY CASE WHEN TG_NARGS = 4 THEN ARRAY[''] ELSE TG_ARGV[4:] END LOOP
       IF pattern <> '' THEN ${namesOfRow()}
       END IF;
       FOREACH needed IN ARRAY names LOOP
@@ -79,7 +60,7 @@ ${findGuardedTable()}
   END IF;
 ${record(schema)}
   RETURN NULL;
-END $$;`;
+END;`;
 }
 
 function carriedResources(variable: string): string {
@@ -102,7 +83,7 @@ function namesOfRow(): string {
           IF NOT FOUND THEN
             SELECT a.attname, a.atttypid INTO column_name, column_type FROM pg_attribute a
               WHERE a.attrelid = coalesce(pg_partition_root(TG_RELID)::oid, TG_RELID) AND NOT a.attisdropped
-                AND a.attnum = array_position(TG_ARGV[2]::text[], parts[i]) AND a.attname::text <> ALL (TG_ARGV[2]::text[]);
+                AND a.attnum = array_position(TG_ARGV[3]::text[], parts[i]) AND a.attname::text <> ALL (TG_ARGV[3]::text[]);
           END IF;
           IF NOT FOUND THEN value := NULL;
           ELSIF is_old THEN EXECUTE format('SELECT ($1).%I::text', column_name) INTO value USING OLD;
@@ -150,14 +131,14 @@ function findGuardedTable(): string {
 
 function refuse(schema: string): string {
   return `
-    needed := array_to_string(CASE WHEN cardinality(wanted) = 0 THEN TG_ARGV[3:] ELSE wanted END, '" or "');
+    needed := array_to_string(CASE WHEN cardinality(wanted) = 0 THEN TG_ARGV[4:] ELSE wanted END, '" or "');
     RAISE EXCEPTION USING ERRCODE = CASE reason WHEN 'stale token' THEN '${STALE}' ELSE '${MISSING}' END,
       SCHEMA = guarded_schema, TABLE = guarded_table,
       MESSAGE = format('%s is fenced and refused this %s: its transaction carries %s%s.', relation, TG_OP,
           CASE reason WHEN 'no token' THEN 'no token' WHEN 'stale token' THEN 'a stale token' ELSE 'only the token of another resource' END,
-          CASE WHEN TG_NARGS > 3 THEN format(' where it needs that of "%s"', needed) END)
+          CASE WHEN TG_NARGS > 4 THEN format(' where it needs that of "%s"', needed) END)
         || CASE WHEN reason = 'stale token' THEN ' Stop, and acquire the lock again.'
-             WHEN TG_NARGS = 3 OR cardinality(wanted) > 0
+             WHEN TG_NARGS = 4 OR cardinality(wanted) > 0
                THEN ' To fix it, acquire the lock and write through the tx of lease.transaction, or call lease.fence(tx) first'
                  || format(' (from other languages: CALL ${schema}.honour(%L, TOKEN)).', coalesce(wanted[1], 'RESOURCE'))
              WHEN TG_OP = 'TRUNCATE' THEN ' No token is that of all rows: delete them one by one, or first run SET LOCAL ${BYPASS} = on.'
@@ -189,27 +170,4 @@ function record(schema: string): string {
   EXCEPTION WHEN OTHERS THEN
     RAISE WARNING 'pawl could not record an unfenced write to %: %', relation, SQLERRM;
   END;`;
-}
-
-/**
- * Notes whether a table has a guard, in the comment of `check_write`: one line for each, with the schema, a tab and the name. Unlike
- * a table, a comment needs no grant, is in no publication, and survives `TRUNCATE`.
- */
-function noteGuard(schema: string): string {
-  return `CREATE OR REPLACE FUNCTION ${schema}.note_guard(relation regclass) RETURNS void LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  line text := (SELECT concat(n.nspname, chr(9), c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = relation);
-  lines text[];
-BEGIN
-  PERFORM pg_advisory_xact_lock(hashtext('pawl guards ' || '${schema}'));
-  lines := array_remove(coalesce(${notedGuards(schema)}, '{}'), line);
-  IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgname = '${OWN_TRIGGER}') THEN lines := lines || line; END IF;
-  EXECUTE format('COMMENT ON FUNCTION ${schema}.check_write() IS %L', array_to_string(lines, chr(10)));
-END $$;`;
-}
-
-/** An SQL expression for the lines of {@link noteGuard}. */
-export function notedGuards(schema: string): string {
-  return `string_to_array(obj_description(to_regprocedure('${schema}.check_write()'), 'pg_proc'), chr(10))`;
 }

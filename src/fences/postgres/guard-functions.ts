@@ -1,27 +1,84 @@
+import { literal } from './client.ts';
+import { checkWrite, OWN_TRIGGER } from './guard-check.ts';
+import { oldCheck } from './legacy/guard-check.ts';
+
+/** An SQL condition: the functions of the fence know today's guards. */
+export function hasCurrentGuard(schema: string): string {
+  return `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE oid = to_regprocedure('${schema}.guard()') AND strpos(prosrc, 'TG_NARGS') > 0)`;
+}
+
 /**
- * Creates `first_guard`, which runs before a guard is installed. From then on, `honour`, which checks tokens, also saves the tokens
- * of each transaction for the guards. The first time, `first_guard` waits for all transactions that have not saved their tokens.
- * Otherwise a new guard would not find these tokens.
- *
- * @param before PL/pgSQL that it runs first, with the rights of its owner
+ * A statement of PL/pgSQL that teaches today's guards to the fence of an earlier release, if the account may. It adds no function,
+ * because `pg_restore --clean` of an older backup could then not drop the schema.
  */
-export function firstGuard(schema: string, before = ''): string {
+export function updateGuard(schema: string): string {
+  return `IF NOT ${hasCurrentGuard(schema)} THEN BEGIN
+${firstGuard(schema)}
+${guard(schema)}
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END; END IF`;
+}
+
+/** The function of all triggers. The settings for the planner keep a plan for few tokens from reading them all when there are many. */
+function guard(schema: string): string {
+  return `CREATE OR REPLACE FUNCTION ${schema}.guard() RETURNS trigger LANGUAGE plpgsql
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET jit = off SET row_security = off AS $$
+BEGIN IF TG_NARGS > 2 THEN
+${checkWrite(schema)}
+ELSE
+${oldCheck(schema)}
+END IF; END $$;`;
+}
+
+/**
+ * Creates `first_guard`, which does for an installation what only the owner of the fence may do.
+ *
+ * It runs before a guard is installed. From then on, `honour`, which checks tokens, also saves the tokens of each transaction for
+ * the guards. The first time, `first_guard` waits for all transactions that have not saved their tokens. Otherwise a new guard
+ * would not find these tokens.
+ *
+ * Called by {@link noteGuard}, it only keeps the list of guarded tables. A parameter would make it a new function.
+ */
+function firstGuard(schema: string): string {
   return `CREATE OR REPLACE FUNCTION ${schema}.first_guard() RETURNS void LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $first$
-BEGIN${before}
-  IF EXISTS (SELECT FROM pg_attrdef d WHERE d.adrelid = '${schema}.token'::regclass AND pg_get_expr(d.adbin, d.adrelid) = 'false') THEN
+SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  relation oid := nullif(current_setting('${schema}.noted', true), '')::oid;
+  line text := (SELECT concat(n.nspname, chr(9), c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = relation);
+  lines text[];
+BEGIN
+  IF relation IS NOT NULL THEN
+    PERFORM pg_advisory_xact_lock(hashtext('pawl guards ' || '${schema}'));
+    lines := array_remove(coalesce(${notedGuards(schema)}, '{}'), line);
+    IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgname = '${OWN_TRIGGER}') THEN lines := lines || line; END IF;
+    EXECUTE format('COMMENT ON FUNCTION ${schema}.guard() IS %L', array_to_string(lines, chr(10)));
+  ELSIF EXISTS (SELECT FROM pg_attrdef d WHERE d.adrelid = '${schema}.token'::regclass AND pg_get_expr(d.adbin, d.adrelid) = 'false') THEN
     ALTER TABLE ${schema}.token ALTER COLUMN guarded SET DEFAULT true;
     UPDATE ${schema}.token SET guarded = true;
   END IF;
-END $first$;`;
+END $$;`;
+}
+
+/**
+ * Statements of PL/pgSQL that note whether a table has a guard, in the comment of `guard`: one line for each, with the schema, a
+ * tab and the name. Unlike a table, a comment needs no grant, is in no publication, and survives `TRUNCATE`.
+ */
+export function noteGuard(schema: string, table: string): string {
+  return `PERFORM set_config('${schema}.noted', ${literal(table)}::regclass::oid::text, true);
+PERFORM ${schema}.first_guard();
+PERFORM set_config('${schema}.noted', '', true)`;
+}
+
+/** An SQL expression for the lines of {@link noteGuard}. */
+export function notedGuards(schema: string): string {
+  return `string_to_array(obj_description(to_regprocedure('${schema}.guard()'), 'pg_proc'), chr(10))`;
 }
 
 /**
  * Creates the database functions that the guards of all releases share, and those that earlier releases need to install theirs.
  *
  * - `outline` shortens a statement for the report.
- * - The guards of earlier releases call `lacks` before each write, and `guard` if it returned true. Those stay as they are. Today's
- *   guards call the function of `guard-check.ts`.
+ * - The guards of earlier releases call `lacks` before each write, and `guard` if it returned true.
  */
 export function guardFunctions(schema: string): string {
   return `
@@ -89,67 +146,6 @@ BEGIN
   RETURN CASE WHEN length(result) > 300 THEN left(result, 300 - length(more)) || more ELSE result END;
 END $$;
 
--- Arguments: the mode; the resource or its pattern (empty: any resource).
-CREATE OR REPLACE FUNCTION ${schema}.guard() RETURNS trigger LANGUAGE plpgsql
-SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  relation text := format('%I.%I', TG_TABLE_SCHEMA, TG_TABLE_NAME);
-  needed text := TG_ARGV[1];
-  carried text[];
-  reason text;
-  statement text;
-  recorded text;
-  outlined text;
-  way text;
-BEGIN
-  IF TG_LEVEL = 'ROW' THEN
-    IF TG_OP <> 'INSERT' THEN needed := ${schema}.resource_of(TG_ARGV[1], to_jsonb(OLD)); END IF;
-    IF TG_OP = 'INSERT' OR (TG_OP = 'UPDATE' AND NOT ${schema}.lacks(needed)) THEN
-      needed := ${schema}.resource_of(TG_ARGV[1], to_jsonb(NEW));
-    END IF;
-  END IF;
-  carried := ARRAY(SELECT ${schema}.carried_resources(current_setting('${schema}.tokens', true)));
-  reason := CASE WHEN cardinality(carried) = 0 THEN 'no token'
-    WHEN needed <> '' AND needed <> ALL (carried) THEN 'token of another resource' ELSE 'stale token' END;
-  IF TG_ARGV[0] = 'enforce' THEN
-    RAISE EXCEPTION USING ERRCODE = CASE reason WHEN 'stale token' THEN 'PW001' ELSE 'PW002' END,
-      SCHEMA = TG_TABLE_SCHEMA, TABLE = TG_TABLE_NAME,
-      MESSAGE = format('%s is fenced and refused this %s: its transaction carries %s%s.', relation, TG_OP,
-          CASE reason WHEN 'no token' THEN 'no token' WHEN 'stale token' THEN 'a stale token' ELSE 'only the token of another resource' END,
-          CASE WHEN needed = '' THEN '' ELSE format(' where it needs that of "%s"', needed) END)
-        || CASE WHEN reason = 'stale token' THEN ' Stop, and acquire the lock again.'
-             WHEN TG_OP = 'TRUNCATE' AND needed LIKE '%{%}%' THEN ' No token is that of all rows: delete them one by one, or remove the guard first.'
-             WHEN needed = TG_ARGV[1] AND needed LIKE '%{%}%' THEN ' No token is for this row: one of its values contains the text between two columns of that name.'
-               || ' Install the guard with another text there.'
-             ELSE ' To fix it, acquire the lock and write through the tx of lease.transaction, or call lease.fence(tx) first'
-               || format(' (from other languages: CALL ${schema}.honour(%L, TOKEN)).', CASE needed WHEN '' THEN 'RESOURCE' ELSE needed END) END,
-      HINT = format('To let such writes pass and only record them: pawl fence install --table %s --audit', relation);
-  END IF;
-  statement := concat(txid_current(), ' ', statement_timestamp());
-  recorded := current_setting('${schema}.recorded', true);
-  IF recorded IS NULL OR NOT starts_with(recorded, statement) THEN recorded := statement; END IF;
-  way := concat(chr(30), relation, ' ', TG_OP, ' ', reason, chr(30));
-  IF strpos(recorded, way) > 0 THEN
-    IF TG_LEVEL = 'STATEMENT' THEN RETURN NULL; END IF;
-    RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
-  END IF;
-  PERFORM set_config('${schema}.recorded', recorded || way, true);
-  BEGIN
-    outlined := ${schema}.outline(current_query());
-    way := md5(concat_ws(chr(1), relation, TG_OP, reason, current_setting('application_name'), session_user, outlined));
-    IF current_setting('transaction_isolation') = 'read committed' THEN
-      UPDATE ${schema}.unfenced u SET count = u.count + 1, last_at = clock_timestamp()
-        WHERE u.id = (SELECT o.id FROM ${schema}.unfenced o WHERE o.path = way LIMIT 1 FOR UPDATE SKIP LOCKED);
-    END IF;
-    IF current_setting('transaction_isolation') <> 'read committed' OR NOT FOUND THEN
-      INSERT INTO ${schema}.unfenced (path, relation, operation, reason, application, role, query, count, first_at, last_at) VALUES
-        (way, relation, TG_OP, reason, current_setting('application_name'), session_user, outlined, 1, clock_timestamp(), clock_timestamp());
-    END IF;
-  EXCEPTION WHEN OTHERS THEN
-    RAISE WARNING 'pawl could not record an unfenced write to %: %', relation, SQLERRM;
-  END;
-  IF TG_LEVEL = 'STATEMENT' THEN RETURN NULL; END IF;
-  RETURN CASE TG_OP WHEN 'DELETE' THEN OLD ELSE NEW END;
-END $$;
+${guard(schema)}
 `;
 }

@@ -10,6 +10,7 @@ import { type Inspection, missingColumns, outdated, reportAndWarn } from '../gua
 import { checkFenceOptions } from '../unknown-option.ts';
 import { checkSchema, type PostgresClient, postgresHandle, textValue } from './client.ts';
 import { OWN_TRIGGER } from './guard-check.ts';
+import { hasCurrentGuard } from './guard-functions.ts';
 import { partsWithout, readSettings } from './guard-triggers.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema } from './schema.ts';
 import { vanishedGuards } from './vanished-guards.ts';
@@ -51,7 +52,10 @@ export async function inspectGuards(client: PostgresClient, schema = DEFAULT_SCH
     report: { guards: guards.map(({ name, settings }) => guardState(name, settings)), unfenced },
     problems: [
       ...(await vanishedGuards(handle, schema)),
-      ...guards.flatMap(({ name, settings, columns, parts }) => [
+      ...guards.flatMap(({ name, settings, columns, parts, misread }) => [
+        ...(misread
+          ? [outdated(name, 'judges good writes as late, since an earlier release has made its function')]
+          : []),
         ...missingColumns(name, settings, columns),
         ...(parts.length === 0 ? [] : [outdated(name, `does not see all writes to ${parts.join(', ')}`)]),
       ]),
@@ -72,14 +76,21 @@ export async function guardOf(
 
 /** It reads the triggers for statements, which the guards of all releases have, and which Postgres does not copy to partitions. */
 async function guardsOf(client: PostgresClient, schema: string, condition = 'true') {
-  const isNew = `t.tgfoid = to_regprocedure('${schema}.check_write()') AND t.tgname = '${OWN_TRIGGER}'`;
-  const rows = rowsOf<{ name: string; arguments: string; columns: string[]; parts: string[] }>(
+  const isNew = `t.tgnargs > 2 AND t.tgname = '${OWN_TRIGGER}'`;
+  const rows = rowsOf<{
+    name: string;
+    arguments: string;
+    columns: string[];
+    parts: string[];
+    misread: boolean;
+  }>(
     await client.query(
       `SELECT DISTINCT ON (1) format('%I.%I', n.nspname, c.relname) AS name, encode(t.tgargs, 'hex') AS arguments,
          ARRAY(SELECT a.attname::text FROM pg_attribute a WHERE a.attrelid = c.oid) AS columns,
-         CASE WHEN ${isNew} THEN ${partsWithout('t')} ELSE '{}' END AS parts
+         CASE WHEN ${isNew} THEN ${partsWithout('t')} ELSE '{}' END AS parts,
+         ${isNew} AND NOT ${hasCurrentGuard(schema)} AS misread
        FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-       WHERE (${isNew} OR t.tgfoid = to_regprocedure('${schema}.guard()') AND t.tgtype & 1 = 0) AND ${condition}
+       WHERE t.tgfoid = to_regprocedure('${schema}.guard()') AND (${isNew} OR t.tgnargs <= 2 AND t.tgtype & 1 = 0) AND ${condition}
        ORDER BY 1, t.tgnargs DESC`,
     ),
   );

@@ -29,17 +29,14 @@ export function createTriggers(schema: string, table: GuardedTable, settings: Gu
   const { mode, resources, allowInsert } = settings;
   const columns = columnsOf(resources).length === 0 ? [] : table.numbered;
   const array = `{${columns.map((name) => `"${name.replace(/["\\]/g, '\\$&')}"`).join(',')}}`;
-  const values = [mode, allowInsert ? 'allow-insert' : '', array, ...resources];
-  const action = `EXECUTE FUNCTION ${schema}.check_write(${values.map(literal).join(', ')})`;
+  const values = [mode, resources.join(' or '), allowInsert ? 'allow-insert' : '', array, ...resources];
+  const action = `EXECUTE FUNCTION ${schema}.guard(${values.map(literal).join(', ')})`;
   const afterWrites = `AFTER ${allowInsert ? '' : 'INSERT OR '}UPDATE OR DELETE`;
   const onPart = (head: string, level: string) =>
     `EXECUTE 'CREATE TRIGGER ${head} ON ' || part.name || ${literal(` FOR EACH ${level} ${action}`)};`;
   return [
     `CREATE TRIGGER ${TRIGGER} ${afterWrites} ON ${table.name} FOR EACH ROW ${action}`,
     `CREATE TRIGGER ${OWN_TRIGGER} BEFORE TRUNCATE ON ${table.name} FOR EACH STATEMENT ${action}`,
-    // This never runs. The report of earlier releases finds a guard by this function.
-    `CREATE TRIGGER ${TRIGGER}_delete BEFORE DELETE ON ${table.name} FOR EACH STATEMENT WHEN (false)
-  EXECUTE FUNCTION ${schema}.guard(${literal(mode)}, ${literal(resources.join(' or '))})`,
     forEachPart(
       table.name,
       `${onPart(`${BELOW_TRUNCATE} BEFORE TRUNCATE`, 'STATEMENT')}
@@ -62,8 +59,8 @@ export function dropTriggers(table: string): string[] {
 
 /** Reads the arguments of a trigger, in hexadecimal digits. Postgres ends each with a NUL. Earlier releases have two. */
 export function readSettings(digits: string): GuardSettings {
-  const [mode, ...rest] = Buffer.from(digits, 'hex').toString('utf8').split('\0').slice(0, -1);
-  const [inserts, , ...resources] = rest.length > 1 ? rest : ['', '', ...rest.filter(Boolean)];
+  const [mode, only = '', ...rest] = Buffer.from(digits, 'hex').toString('utf8').split('\0').slice(0, -1);
+  const [inserts, , ...resources] = rest.length > 0 ? rest : ['', '', ...[only].filter(Boolean)];
   return { mode: mode as GuardSettings['mode'], resources, allowInsert: inserts !== '' };
 }
 

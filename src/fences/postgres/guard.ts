@@ -12,8 +12,9 @@ import {
 } from '../guard.ts';
 import { warnOfGuards } from '../guard-problems.ts';
 import { checkFenceOptions } from '../unknown-option.ts';
-import { checkSchema, checkText, literal, type PostgresClient, postgresHandle, textValue } from './client.ts';
-import { createGuardCheck, TRIGGER } from './guard-check.ts';
+import { checkSchema, checkText, type PostgresClient, postgresHandle, textValue } from './client.ts';
+import { TRIGGER } from './guard-check.ts';
+import { hasCurrentGuard, noteGuard, updateGuard } from './guard-functions.ts';
 import { createTriggers, dropTriggers, type GuardedTable } from './guard-triggers.ts';
 import { createOldTriggers } from './legacy/guard-triggers.ts';
 import { DEFAULT_SCHEMA, isPrepared, prepareSchema, setUp } from './schema.ts';
@@ -47,7 +48,7 @@ export async function installGuard(
   // This needs a transaction of its own, because it locks the table of tokens. A writer of the guarded table may be waiting for
   // that lock. The next statement waits for this writer.
   await run(preparation(schema));
-  const isCurrent = rowsOf(await client.query(`SELECT 1 AS may WHERE ${mayUseFunctions(schema)}`)).length > 0;
+  const isCurrent = rowsOf(await client.query(`SELECT 1 AS may WHERE ${hasCurrentGuard(schema)}`)).length > 0;
   await run(isCurrent ? replacement(schema, table, settings) : oldReplacement(schema, table, settings));
 }
 
@@ -78,7 +79,7 @@ export async function removeGuard(
     asOneStatement([
       ...dropTriggers(name),
       `DELETE FROM ${schema}.unfenced WHERE relation = ${textValue(name)}`,
-      `IF ${mayUseFunctions(schema)} THEN ${note(schema, name)}; END IF`,
+      `IF ${hasCurrentGuard(schema)} AND has_function_privilege('${schema}.first_guard()', 'EXECUTE') THEN ${noteGuard(schema, name)}; END IF`,
     ]),
   );
 }
@@ -100,12 +101,17 @@ function preparation(schema: string): string[] {
     `PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'))`,
     // Reading a table refreshes the catalog cache of a connection that has waited for another.
     'PERFORM FROM pg_catalog.pg_namespace LIMIT 1',
-    `${createGuardCheck(schema)}\nPERFORM ${schema}.first_guard()`,
+    updateGuard(schema),
+    `PERFORM ${schema}.first_guard()`,
   ];
 }
 
 function replacement(schema: string, table: GuardedTable, settings: GuardSettings): string[] {
-  return [...dropTriggers(table.name), ...createTriggers(schema, table, settings), note(schema, table.name)];
+  return [
+    ...dropTriggers(table.name),
+    ...createTriggers(schema, table, settings),
+    noteGuard(schema, table.name),
+  ];
 }
 
 /** @throws FenceUsageError if the guard of 0.2.0 cannot do what the settings say */
@@ -114,27 +120,13 @@ function oldReplacement(
   table: GuardedTable,
   { mode, resources, allowInsert }: GuardSettings,
 ): string[] {
-  const advice = `Run pawl migrate as the owner of the schema ${schema}, grant this account EXECUTE on its functions, and install the guard again.`;
+  const advice = `Run pawl migrate as the owner of the schema ${schema}, and install the guard again.`;
   if (allowInsert || resources.length > 1)
-    throw new FenceUsageError(
-      table.name,
-      `The account may not create or use the functions of this guard. ${advice}`,
-    );
+    throw new FenceUsageError(table.name, `The account may not update the fence for this guard. ${advice}`);
   warnOfGuards([
     `${table.name} gets a guard of Pawl 0.2, which also refuses some good writes and migrations. ${advice}`,
   ]);
   return [...dropTriggers(table.name), ...createOldTriggers(schema, table, mode, resources[0])];
-}
-
-function note(schema: string, table: string): string {
-  return `PERFORM ${schema}.note_guard(${literal(table)}::regclass)`;
-}
-
-/** An SQL condition. It is NULL if the functions do not exist. */
-function mayUseFunctions(schema: string): string {
-  return ['check_write()', 'note_guard(regclass)']
-    .map((name) => `has_function_privilege(to_regprocedure('${schema}.${name}'), 'EXECUTE')`)
-    .join(' AND ');
 }
 
 /**

@@ -6,8 +6,7 @@ import { checkFormat, FORMAT, formatComment } from '../format.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { firstText, unreadable } from '../sql.ts';
 import { block, textValue } from './client.ts';
-import { createGuardCheck } from './guard-check.ts';
-import { firstGuard, guardFunctions } from './guard-functions.ts';
+import { guardFunctions, hasCurrentGuard, updateGuard } from './guard-functions.ts';
 import { procedures } from './procedures.ts';
 
 export const DEFAULT_SCHEMA = 'pawl_fence';
@@ -38,7 +37,6 @@ CREATE TABLE IF NOT EXISTS ${schema}.unfenced (
 ) WITH (fillfactor = 70);
 CREATE INDEX IF NOT EXISTS unfenced_path ON ${schema}.unfenced (path);
 ${guardFunctions(schema)}
-${createGuardCheck(schema)}
 IF EXISTS (SELECT FROM pg_trigger WHERE tgfoid = to_regproc('${schema}.guard')) THEN PERFORM ${schema}.first_guard(); END IF;`;
 }
 
@@ -86,24 +84,22 @@ ${firstRows(schema)}`;
 
 /** {@link setUp}, and what other accounts need to install today's guards in the fence of an earlier release. */
 export function migration(schema: string): string {
-  return `${setUp(schema)};\n${updateFirstGuard(schema)}`;
+  return `${setUp(schema)};\n${guardMigration(schema)}`;
 }
 
-/** Leaves the functions of guards to the first installation. With them, `pg_restore --clean` of an older backup fails. */
-function updateFirstGuard(schema: string): string {
+function guardMigration(schema: string): string {
   return `DO $guards$ BEGIN
-IF to_regprocedure('${schema}.check_write()') IS NOT NULL THEN RETURN; END IF;
+IF ${hasCurrentGuard(schema)} THEN RETURN; END IF;
 PERFORM pg_advisory_xact_lock(hashtext('pawl fence ' || '${schema}'));
 PERFORM FROM pg_catalog.pg_namespace LIMIT 1;
-${firstGuard(schema, ` ${createGuardCheck(schema)}`)}
-EXCEPTION WHEN insufficient_privilege THEN NULL;
+${updateGuard(schema)};
 END $guards$`;
 }
 
 /** Does what {@link migration} does. @throws as {@link prepareSchema} */
 export async function migrateSchema(client: SqlStatements, schema: string): Promise<void> {
   await prepareSchema(client, schema);
-  await client.change(opaque(updateFirstGuard(schema)));
+  await client.change(opaque(guardMigration(schema)));
 }
 
 /** One statement that runs `script`, and has no characters that a library replaces. */

@@ -1,7 +1,8 @@
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { vanished } from '../guard-problems.ts';
 import { textsOf } from '../sql.ts';
-import { notedGuards, TRIGGER } from './guard-check.ts';
+import { TRIGGER } from './guard-check.ts';
+import { notedGuards } from './guard-functions.ts';
 
 /** The bit of `pg_trigger.tgtype` for UPDATE. The guards of all releases have such a trigger. */
 const ON_UPDATE = 16;

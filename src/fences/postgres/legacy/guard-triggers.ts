@@ -4,7 +4,7 @@ import { literal } from '../client.ts';
 import { TRIGGER } from '../guard-check.ts';
 import type { GuardedTable } from '../guard-triggers.ts';
 
-/** The triggers of 0.2.0, for an account that owns its table, but may not add functions to a fence of that release. */
+/** The triggers of 0.2.0, for an account that owns its table, but may not update the functions of a fence of that release. */
 export function createOldTriggers(
   schema: string,
   table: GuardedTable,
