@@ -9,6 +9,9 @@ const PENDING_READ_MS = 2000;
 /** How long a source then gets to clean up, in ms. */
 const CANCEL_MS = 5000;
 
+/** The bodies of all held streams. */
+const bodies = new WeakSet<ReadableStream>();
+
 /** Why something did not reach its end. */
 export type Failure = { readonly error: unknown } | undefined;
 
@@ -35,6 +38,8 @@ export class HeldStream {
   readonly body: ReadableStream;
   readonly #source: ReadableStreamDefaultReader;
   readonly #host: StreamHost;
+  /** Whether another lease holds the source too. That one waits for the pending read, so the times of both must not add up. */
+  readonly #isHeldTwice: boolean;
   #body: ReadableStreamDefaultController | undefined;
   #isOpen = true;
   #hasEnded = false;
@@ -49,6 +54,7 @@ export class HeldStream {
   constructor(source: ReadableStream, host: StreamHost) {
     this.#source = source.getReader();
     this.#host = host;
+    this.#isHeldTwice = bodies.has(source);
     this.#movedAtMs = host.clock.monotonicMs();
     this.body = new ReadableStream(
       {
@@ -60,6 +66,7 @@ export class HeldStream {
       },
       { highWaterMark: 0 },
     );
+    bodies.add(this.body);
     host.ended.then(() => host.assertHeld()).catch((error) => this.abort(error));
     // A source can fail while nobody reads.
     this.#source.closed.catch((error) => {
@@ -138,9 +145,9 @@ export class HeldStream {
     this.#isOpen = false;
     this.watch(true);
     host.onStopping();
-    if (this.#pending !== undefined) await waitFor(this.#pending, PENDING_READ_MS);
+    if (this.#pending !== undefined && !this.#isHeldTwice) await waitFor(this.#pending, PENDING_READ_MS);
     const cancelling = host.inside(() => this.#source.cancel(error));
-    await waitFor(cancelling, CANCEL_MS);
+    await waitFor(cancelling, CANCEL_MS + (this.#isHeldTwice ? PENDING_READ_MS : 0));
     await this.#end({ error }).catch(readerHasAnError);
   }
 

@@ -113,7 +113,10 @@ export class Scopes implements Holds {
    */
   whenBack(locks: readonly { readonly name: string }[]): Promise<void> | undefined {
     const isAlone = (work: Surrounding) =>
-      work.permits === null && work.lease.mode === 'exclusive' && work.lease.held && holdsOneOf(work, locks);
+      (work.permits ?? 1) === 1 &&
+      work.lease.mode === 'exclusive' &&
+      work.lease.held &&
+      holdsOneOf(work, locks);
     for (let frame = this.#current.getStore(); frame !== undefined; frame = frame.outer) {
       const holder = frame.home && this.#search(isAlone, frame.home);
       if (holder === undefined) continue;

@@ -276,6 +276,22 @@ describe('holdUntilEnd', () => {
     expect(await world.settle(Array.fromAsync(stream), 100)).toEqual(['text']);
   });
 
+  it('H2: a cancel has as long under three leases as under one', async () => {
+    const { world, pawl, other, body } = setup((world) => sleep(world.time.clock(), 5000));
+    const list = () =>
+      pawl.withLock(['x', 'y', 'z'], { reentrant: true }, (leases) => leases.holdUntilEnd(body));
+    const reader = (await pawl.withLock('x', () => pawl.withLock('y', list))).getReader();
+    const holders = () =>
+      Promise.all([...'xyz'].map(async (name) => (await other.inspect(name)).holders.length));
+    void reader.read();
+    await world.advance(0);
+    void reader.cancel();
+    await world.advance(6900);
+    expect(await holders()).toEqual([1, 1, 1]);
+    await world.advance(200);
+    expect(await holders()).toEqual([0, 0, 0]);
+  });
+
   const words = () => ReadableStream.from(['a', 'b', 'c', 'd']);
   it.each([
     [

@@ -419,6 +419,19 @@ describe('a compute that outlasts its caller', () => {
     },
   );
 
+  it('H1: also stays inside the only permit of a semaphore', async () => {
+    const { world, settings } = cache();
+    const { pawl, clock } = world.process();
+    const semaphore = pawl.semaphore('a', 1);
+    const compute = () =>
+      settings.compute().then((value) => semaphore.withPermit({ reentrant: true }, () => value));
+    const get = (signal?) => codeOf(pawl.singleFlight('x', { read: () => null, compute, signal }));
+    const leave = new AbortController();
+    clock.setTimer(50, () => leave.abort());
+    const retry = () => get(leave.signal).then(() => sleep(clock, 100).then(() => get()));
+    expect(await world.settle(semaphore.withPermit(retry), 200)).toBe('load 1');
+  });
+
   it('G3: is not repeated if it obeys the signal of its maxHoldMs', async () => {
     const world = new World();
     const compute = vi.fn(
