@@ -11,7 +11,7 @@ import { memoryEngine } from 'pawl/engines/memory';
 import { guardReport, installGuard } from 'pawl/fences/postgres';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CELLS } from './cells.ts';
-import { mariadb } from './databases/mysql.ts';
+import { newMariadb } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { sqlite } from './databases/sqlite.ts';
 import { setUp, warningsOf } from './set-up.ts';
@@ -74,7 +74,7 @@ const TOOLS = {
 
 describe.for([
   ['Postgres', postgres],
-  ['MySQL', mariadb],
+  ['MySQL', newMariadb()],
   ['SQLite', sqlite],
 ])('the printed guard for %s', ([database, deployment]) => {
   if (!deployment.have()) return it.skip('has no server', () => {});

@@ -11,7 +11,7 @@ import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { CELLS, LACKS_OF_DATABASE } from './cells.ts';
 import { BUSY_TIMEOUT_MS, byHand, READ, statements } from './clients/sql.ts';
-import { mariadb, newMysql } from './databases/mysql.ts';
+import { newMariadb, newMysql } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { sqlite } from './databases/sqlite.ts';
 
@@ -89,7 +89,7 @@ const STALE_WRITES =
 describe.for([
   ['Postgres', postgres],
   ['MySQL', newMysql()],
-  ['MariaDB', mariadb],
+  ['MariaDB', newMariadb()],
   ['SQLite', sqlite],
 ])('a guard in %s', ([database, deployment]) => {
   if (!deployment.have()) return it.skip('has no server', ignore);

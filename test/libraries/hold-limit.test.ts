@@ -6,7 +6,7 @@ import { connect } from '../../src/index.ts';
 import { CELLS } from './cells.ts';
 import { mysql2, pgPool } from './clients/drivers.ts';
 import { statements, writing } from './clients/sql.ts';
-import { mariadb, newMysql } from './databases/mysql.ts';
+import { newMariadb, newMysql } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 
 /** More than the default size of each library's pool. */
@@ -24,7 +24,7 @@ const oneConnection = {
 describe.each([
   ['Postgres', postgres, pgPool],
   ['MySQL', newMysql(), mysql2],
-  ['MariaDB', mariadb, mysql2],
+  ['MariaDB', newMariadb(), mysql2],
 ])('maxHoldMs on %s', { timeout: 120_000 }, (name, deployment, openDriver) => {
   if (!deployment.have()) return it.skip('needs the server');
   beforeAll(() => deployment.start(), 600_000);

@@ -1,5 +1,5 @@
-import { mariadb, newMysql } from './databases/mysql.ts';
+import { newMariadb, newMysql } from './databases/mysql.ts';
 import { runCells } from './run-cells.ts';
 
 runCells('MySQL', newMysql());
-runCells('MariaDB', mariadb);
+runCells('MariaDB', newMariadb());

@@ -17,7 +17,7 @@ import { kysely } from './clients/kysely.ts';
 import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma } from './clients/prisma.ts';
 import { typeorm } from './clients/typeorm.ts';
-import { mariadb } from './databases/mysql.ts';
+import { newMariadb } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { setUp, warningsOf } from './set-up.ts';
 
@@ -172,6 +172,8 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
     expect(await database.value()).toBe(2);
   });
 });
+
+const mariadb = newMariadb();
 
 describe.skipIf(!mariadb.have())('on MariaDB', () => {
   beforeAll(() => mariadb.start(), 600_000);

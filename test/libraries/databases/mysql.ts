@@ -54,4 +54,4 @@ const LEAN = [
 
 /** A server cannot start again, so each test file makes its own. */
 export const newMysql = () => deployment(haveMysql, new MysqlServer(LEAN));
-export const mariadb = deployment(haveMariadb, new MariadbServer());
+export const newMariadb = () => deployment(haveMariadb, new MariadbServer());
