@@ -32,7 +32,8 @@ export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: u
 
 /** The async context of a caller, for code that runs on its behalf and may outlast it. */
 export interface CallerContext {
-  readonly frame: Frame;
+  /** Whether the caller is inside the call with this frame. */
+  isIn(frame: object): boolean;
   run<T>(code: () => T): T;
   /** Whether the caller is part of a work that still runs. */
   isInsideWork(): boolean;
@@ -149,7 +150,7 @@ export class Scopes implements Holds {
     const frame: Frame = { outer: home, work: undefined, mark: undefined, isLent: true, home };
     const resource = new AsyncResource('pawl');
     return {
-      frame,
+      isIn: (other) => leadsTo(frame, other),
       run: (code) => resource.runInAsyncScope(() => this.#current.run(frame, code)),
       isInsideWork: () => isInsideWork(frame),
       leave: () => {
@@ -160,7 +161,7 @@ export class Scopes implements Holds {
         frame.moved?.resolve();
         frame.moved = undefined;
         for (frame.outer = home; frame.outer !== undefined; frame.outer = frame.outer.outer)
-          for (const { context } of others) if (leadsTo(context.frame, frame.outer)) return;
+          for (const { context } of others) if (context.isIn(frame.outer)) return;
       },
     };
   }
@@ -222,7 +223,7 @@ function started<T>(result: T): Promise<Awaited<T>> {
   return Promise.resolve(result);
 }
 
-function leadsTo(from: Frame | undefined, to: Frame): boolean {
+function leadsTo(from: Frame | undefined, to: object): boolean {
   let frame = from;
   while (frame !== undefined && frame !== to) frame = frame.outer;
   return frame !== undefined;
