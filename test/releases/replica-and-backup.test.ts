@@ -1,14 +1,15 @@
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgresEngine } from '../../src/engines/postgres/index.ts';
 import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { installGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres, PostgresServer } from '../engines/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
-import { PREVIOUS, ROOT, THIRD } from './release.ts';
+import { PREVIOUS, RELEASES, ROOT, THIRD } from './release.ts';
 import { openWith, TODAY } from './stores.ts';
 
 describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
@@ -115,6 +116,35 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     }
     expect(charges).toEqual([1, 2]);
   });
+
+  it.each(RELEASES.slice(0, 2).flatMap(({ name }) => ['running', 'new'].map((program) => [name, program])))(
+    'U2, S1: of %s restores over an upgraded store, and the tokens of a %s program go on rising',
+    async (maker, program) => {
+      const { source, charges, charge } = await newPair(`over_${maker}_${program}`);
+      await charge(maker, source, 1);
+      const backup = tool('pg_dump', ['-Fc', source]);
+      await charge(TODAY, source, 1, 2);
+      const pool = new Pool({ connectionString: source });
+      onTestFinished(() => pool.end());
+      const engine = await postgresEngine({ pool });
+      onTestFinished(() => engine.close());
+      // A write without conditions takes the general way, whose function the backup replaces.
+      const put = { puts: [{ key: 'a', value: '1' }], conditions: [], deletes: [], alive: [], messages: [] };
+      const write = async (on) => (await on.commit([put]))[0].version;
+      const before = await write(engine);
+      if (program === 'new') await engine.close();
+
+      // The schemas have objects that the backup does not know.
+      const { stderr } = spawnSync('pg_restore', ['--clean', '--if-exists', '-d', source], { input: backup });
+      for (const error of `${stderr}`.match(/ERROR: .*/g)) expect(error).toMatch(/schema "?pawl/);
+      expect(await inPostgres(source, 'TABLE orders')).toEqual([{ id: 1 }]);
+      const next = program === 'new' ? await postgresEngine({ pool }) : engine;
+      onTestFinished(() => next.close());
+      expect(await write(next)).toBeGreaterThan(before);
+      await charge(TODAY, source, 1, 3);
+      expect(charges).toEqual([1, 2, 3]);
+    },
+  );
 
   it('gets the tables of a first use by the steps of the docs', async () => {
     const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair('first_use');

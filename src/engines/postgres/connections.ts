@@ -1,3 +1,4 @@
+import { onCancelledWait, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { messageOf } from '../failures.ts';
 import { LastAnswer } from '../last-answer.ts';
@@ -94,8 +95,7 @@ export class Connections {
     const { rows } = await (isFrequent
       ? this.#named.query(client, text, values as Parameter[])
       : client.query(text, values));
-    if (this.#unconfirmed.delete(client))
-      throw new Error('the wait for its synchronous standby was cancelled');
+    if (this.#unconfirmed.delete(client)) throw new Error(WAIT_CANCELLED);
     return rows;
   }
 
@@ -133,7 +133,7 @@ export class Connections {
 
   #meet(client: PostgresClient): void {
     this.#known.set(client, { generation: this.#generation, lastAnswer: new LastAnswer(this.#clock) });
-    client.on('notice', ({ routine }) => routine === 'SyncRepWaitForLSN' && this.#unconfirmed.add(client));
+    onCancelledWait(client, () => this.#unconfirmed.add(client));
   }
 
   #isCurrent(client: PostgresClient): boolean {

@@ -1,3 +1,4 @@
+import { SHOWS_WARNINGS } from '../../adapters/pg-standby.ts';
 import { type Clock, sleep } from '../../runtime/clock.ts';
 import { unavailable } from '../failures.ts';
 import { StoreClock, type TimedAnswer } from '../store-clock.ts';
@@ -12,10 +13,7 @@ import { prepareSchema } from './preparation.ts';
 import { FORMAT } from './schema.ts';
 import type { ShortCall } from './short-commit.ts';
 import { SELECT_NOW, select, unseen } from './uncached.ts';
-import { keptUpBy } from './versions.ts';
-
-/** A condition that is always true. Only a warning tells that no standby has confirmed a commit, and a setting can hide warnings. */
-const SHOWS_WARNINGS = "set_config('client_min_messages', 'warning', true) <> ''";
+import { hasKeepUp, keptUpBy } from './versions.ts';
 
 /** The maximum number of retries of a statement that Postgres rolled back because of another transaction. */
 const RETRIES = 5;
@@ -261,7 +259,7 @@ export class Database {
   /** A condition that makes sure that the next version keeps up with the clock. A restore can bring older functions back. */
   #keepsUp(): string {
     return this.#revision >= 2
-      ? `(SELECT ${this.#name('revision')}() >= 2)`
+      ? `(SELECT ${hasKeepUp(`pg_get_functiondef('${this.#name('commit')}'::regproc)`)})`
       : keptUpBy(this.#name('raise'), this.#schema);
   }
 

@@ -12,8 +12,8 @@ export const INSUFFICIENT_PRIVILEGE = '42501';
 /** SQLSTATE codes that mean: the server stopped, or the connection broke, while the statement ran. */
 const CUT_OFF = /^(57P0[12]|08)/;
 
-/** SQLSTATE codes that mean: a table, the schema, a function, a primary key or the row of `meta` is missing. */
-const DAMAGE = new Set(['42P01', '3F000', '42883', '42P10', '23502']);
+/** SQLSTATE codes that mean: a table, a column, the schema, a function, a primary key or the row of `meta` is missing. */
+const DAMAGE = new Set(['42P01', '3F000', '42703', '42883', '42P10', '23502']);
 /** Codes of a login that Postgres or TLS refuses. */
 const REFUSED_LOGIN = /^(28...|3D000|42501)$|CERT|^UNABLE_TO_VERIFY/;
 /** The same in the words of `pg`, and of PgBouncer, which has one code for all errors. */

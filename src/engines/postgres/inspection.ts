@@ -2,6 +2,7 @@ import { StoreVersionError } from '../../errors/index.ts';
 import type { Query } from './connection.ts';
 import { functionName } from './functions.ts';
 import { select } from './uncached.ts';
+import { hasKeepUp } from './versions.ts';
 
 /** What a schema has of a store. */
 export interface Inspection {
@@ -27,6 +28,7 @@ interface Catalog {
   readonly has_sequence: boolean;
   readonly has_revision: boolean | null;
   readonly may_revise: boolean | null;
+  readonly keeps_up: boolean | null;
   readonly is_first: boolean;
   readonly tables: number;
   readonly keys: number;
@@ -45,7 +47,7 @@ export async function inspect(query: Query, schema: string, known: number): Prom
      FROM to_regnamespace($1) AS place,
        LATERAL (SELECT ARRAY[to_regclass($1 || '.meta'), to_regclass($1 || '.entry'), to_regclass($1 || '.session')]::oid[] AS tables) AS named,
        LATERAL (
-         SELECT max(split_part(proname, '_', 2)::int) AS format,
+         SELECT max(split_part(proname, '_', 2)::int) AS format, bool_and(${hasKeepUp('prosrc')}) AS keeps_up,
            bool_and(pg_has_role(proowner, 'USAGE')) AND has_schema_privilege(place, 'CREATE') AS may_revise
          FROM pg_proc WHERE pronamespace = place AND proname ~ '^pawl_[0-9]{1,9}_commit$'
        ) AS commits`,
@@ -58,7 +60,7 @@ export async function inspect(query: Query, schema: string, known: number): Prom
   return {
     hasSchema: catalog.has_schema,
     format,
-    revision: row?.revision ?? 0,
+    revision: Math.min(row?.revision ?? 0, catalog.keeps_up ? Number.POSITIVE_INFINITY : 1),
     hasTables: catalog.tables === 3,
     lacksKeys: catalog.keys < catalog.tables,
     hasObjects: catalog.keys === 3 && catalog.has_sequence && catalog.format === known,

@@ -4,7 +4,7 @@ import { REVISION, revise } from './revisions.ts';
 
 /**
  * The steps that upgrade Pawl's tables. Step n changes format n into format n + 1. An old store runs the missing ones, and a
- * new one gets their result from {@link missingTables}. Never change a published step.
+ * new one gets their result from {@link missingTables}. Never change the result of a published step.
  *
  * Text is stored as UTF-8 bytes. Postgres' own text type cannot contain a NUL character, and its order depends on the collation.
  */
@@ -17,11 +17,11 @@ CREATE INDEX session_expiry ON ${schema}.session (expires_at);
 INSERT INTO ${schema}.meta VALUES (1, 1, 0);`,
 
   // Versions now come from a sequence. `due_ms` is the time at which a live session expires. For an ended session, it is the time
-  // at which another engine must remove its locks.
+  // at which another engine must remove its locks. The sequence exists if an old backup was restored over an upgraded store.
   (schema) => `
 LOCK TABLE ${schema}.meta, ${schema}.entry, ${schema}.session;
 DROP FUNCTION IF EXISTS ${schema}.commit(jsonb), ${schema}.finish(text[]);
-CREATE SEQUENCE ${schema}.version;
+CREATE SEQUENCE IF NOT EXISTS ${schema}.version;
 SELECT setval('${schema}.version', greatest(version, 1), version > 0) FROM ${schema}.meta;
 ALTER TABLE ${schema}.meta DROP COLUMN version, ADD COLUMN written_by timestamptz NOT NULL DEFAULT pg_postmaster_start_time(), ADD COLUMN correction_ms bigint NOT NULL DEFAULT 0;
 ALTER TABLE ${schema}.session ADD COLUMN due_ms bigint NOT NULL DEFAULT 0, ADD COLUMN ended boolean NOT NULL DEFAULT false;

@@ -42,6 +42,14 @@ export function keepUp(schema: string): string {
   END IF;`;
 }
 
+/**
+ * A condition: the function `commit`, given by an SQL expression for its text, has {@link keepUp}. The revision cannot tell: a
+ * restore of e9f8702 brings the old `commit` back, and leaves the function `revision`. Later versions must pass this test too.
+ */
+export function hasKeepUp(definition: string): string {
+  return `strpos(${definition}, '${CAUGHT_UP}') > 0`;
+}
+
 /** A condition that is true, and does the work of {@link keepUp} with `raise`, the full name of the function that raises versions. */
 export function keptUpBy(raise: string, schema: string): string {
   return `(SELECT CASE WHEN ${lags(schema, LAG_WITH_TABLE_LOCK_MS)} THEN ${raise}(${CLOCK_VERSION}) <> '' ELSE true END)`;

@@ -1,0 +1,49 @@
+import { has } from './adapter.ts';
+import type { SqlHandle } from './sql.ts';
+
+/*
+ * If somebody cancels a commit's wait for a synchronous standby, Postgres reports success, with a warning. No query can find that
+ * out afterwards, and only `pg` shows the warning.
+ */
+
+/** An SQL condition that is always true. It undoes a setting that hides warnings. */
+export const SHOWS_WARNINGS = "set_config('client_min_messages', 'warning', true) <> ''";
+
+export const WAIT_CANCELLED = 'the wait for its synchronous standby was cancelled';
+
+interface Client {
+  on(event: 'notice', listener: (notice: { routine?: string | undefined }) => void): unknown;
+}
+
+interface Pool {
+  on(event: 'acquire', listener: (client: Client) => void): unknown;
+}
+
+export function onCancelledWait(client: Client, listener: () => void): void {
+  client.on('notice', ({ routine }) => routine === 'SyncRepWaitForLSN' && listener());
+}
+
+/** The handle of a library that shows its pool, which may be one of `pg`. */
+export interface OnPool extends SqlHandle {
+  driverPool?(): unknown;
+}
+
+const counts = new WeakMap<object, { cancels: number }>();
+
+/** How many waits were cancelled on the connections of a client since the first call. Always 0 if its driver does not tell. */
+export function cancelledWaits(handle: OnPool): number {
+  const driver = handle.driverPool?.() ?? handle.owner;
+  if (!has<Client & Pool>(driver, 'on', 'connect')) return 0;
+  if (!counts.has(driver)) {
+    const count = { cancels: 0 };
+    counts.set(driver, count);
+    const known = new WeakSet<Client>();
+    const listen = (client: Client) => {
+      if (!known.has(client)) onCancelledWait(client, () => count.cancels++);
+      known.add(client);
+    };
+    if ('totalCount' in driver) driver.on('acquire', listen);
+    else listen(driver);
+  }
+  return counts.get(driver)?.cancels ?? 0;
+}
