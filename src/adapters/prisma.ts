@@ -1,5 +1,6 @@
 import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, has, unsupported } from './adapter.ts';
+import type { OnPool } from './pg-standby.ts';
 import {
   dialectNamed,
   INSTALL_GUARD,
@@ -76,7 +77,7 @@ const MOVED =
   'An extension of Prisma has moved a query into a transaction of its own, where the fence cannot protect it. Pass the client ' +
   'without this extension. For row-level security, call set_config on tx as the first step of the work.';
 
-export const prisma: Adapter<SqlHandle> = {
+export const prisma: Adapter<OnPool> = {
   name: 'Prisma',
   ended: /\b(P1001|P1017|P2028|ConnectionClosed|SocketTimeout|4500[19]|45013)\b/,
   version: { of: (client) => (client as Client)._clientVersion, newestMajor: 7 },
@@ -110,6 +111,7 @@ export const prisma: Adapter<SqlHandle> = {
       dialect,
       spare: adapter?.externalPool ? external?.spare : spareOf(adapter),
       owner: client._engineConfig,
+      driverPool: () => adapter?.externalPool,
       inTransaction,
       ...statements(client, dialect),
       transaction(body, guard) {

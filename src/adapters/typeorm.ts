@@ -1,4 +1,5 @@
 import { type Adapter, has, unsupported } from './adapter.ts';
+import type { OnPool } from './pg-standby.ts';
 import {
   dialectNamed,
   numbered,
@@ -44,7 +45,7 @@ interface Manager {
 const NOT_INITIALIZED =
   'This DataSource of TypeORM is not connected. Await its initialize() first, or pass the address of its database.';
 
-export const typeorm: Adapter<SqlHandle> = {
+export const typeorm: Adapter<OnPool> = {
   name: 'TypeORM',
   ended: /query runner (was )?already released/i,
   unwrap: (error) => error.driverError,
@@ -90,6 +91,7 @@ export const typeorm: Adapter<SqlHandle> = {
         });
       },
       spare: pool?.spare,
+      driverPool: () => source.driver.master,
       outside: (text) => statements(undefined).change(text),
       ...(source.isInitialized === false ? { source: () => unsupported(NOT_INITIALIZED) } : {}),
       ...(pool?.source === undefined ? {} : { source: pool.source }),

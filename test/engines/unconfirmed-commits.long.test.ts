@@ -4,6 +4,7 @@ import { createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveMongodb } from '../fences/mongodb-server.ts';
 import { PATIENT } from './expired-session-checks.ts';
@@ -156,6 +157,34 @@ describe('a commit that no replica has confirmed', { timeout: 300_000 }, () => {
       await expect.poll(async () => (cancels += (await cancelWaits()).rowCount), PATIENT).toBeGreaterThan(1);
       expect(confirmed).toEqual([]);
       await needReplica(false);
+    },
+  );
+
+  it.runIf(havePostgres()).each(['Pool', 'Client'])(
+    'starts no effect of once, and confirms no result, if an operator cancels its wait: %s',
+    async (kind) => {
+      const { address, db, needReplica, cancelWaits } = await postgres();
+      await db.query('ALTER ROLE postgres SET client_min_messages = error');
+      const own = new pg[kind]({ connectionString: address }).on('error', () => {});
+      onTestFinished(() => own.end());
+      if (kind === 'Client') await own.connect();
+      const store = postgresOnceStore(own);
+      const effects = [];
+      const pay = (key, effect = () => effects.push(key)) => once(store, key, effect, { onCrash: 'refuse' });
+      await pay('first');
+      const operator = setInterval(() => cancelWaits().catch(() => {}), 500);
+      onTestFinished(() => clearInterval(operator));
+
+      await expect(pay('under way', () => needReplica(true))).rejects.toMatchObject({
+        code: 'PAWL_ONCE_UNRECORDED',
+      });
+      await expect(pay('second')).rejects.toMatchObject({
+        code: 'PAWL_ENGINE_UNAVAILABLE',
+        message: expect.stringContaining('standby'),
+      });
+      expect(effects).toEqual(['first']);
+      await needReplica(false);
+      await expect.poll(() => pay('second').catch(() => {}), PATIENT).toBe(2);
     },
   );
 });

@@ -139,6 +139,33 @@ describe.skipIf(!havePostgres())('the clients of Postgres, beside lease.transact
     await expect(fence.raise(db, text, 5n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN', highest: 6n });
   });
 
+  it.each(['Drizzle', 'TypeORM', 'Prisma'])(
+    'once starts no effect through %s if the wait for a standby is cancelled',
+    async (name) => {
+      const { PrismaClient } = await import('./generated/postgresql/client.ts');
+      const db =
+        name === 'Prisma' ? new PrismaClient({ adapter: new PrismaPg(poolOf(url)) }) : await OPEN[name](url);
+      const store = postgresOnceStore(db, { table: `standby_${name}` });
+      let key = 0;
+      const attempt = () =>
+        once(store, `${++key}`, () => 'ran', { onCrash: 'refuse' }).catch(({ code }) => code);
+      expect(await attempt()).toBe('ran');
+      const needs = async (standby) => {
+        await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${standby}'`);
+        await admin.query('SELECT pg_reload_conf()');
+      };
+      const cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+      const operator = setInterval(() => admin.query(cancel), 100);
+      try {
+        await needs('absent');
+        await expect.poll(attempt, { timeout: 10_000 }).toBe('PAWL_ENGINE_UNAVAILABLE');
+      } finally {
+        await needs('');
+        clearInterval(operator);
+      }
+    },
+  );
+
   it('S7: a transaction of Drizzle inside the work of a pool is refused, and commits nothing', async () => {
     const work = postgresFence().transaction(admin, 'nested', 1n, async (tx) => {
       await tx.query("INSERT INTO note VALUES ('nested')");

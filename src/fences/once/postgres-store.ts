@@ -1,5 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
+import { cancelledWaits, SHOWS_WARNINGS, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import { preparingOnce } from '../../collections/caches.ts';
 import { FenceUsageError } from '../errors.ts';
@@ -65,12 +66,16 @@ export function postgresOnceStore(
   /** Runs a statement inside one that always has an answer: `summary` of the statement's rows, and the id of the marker. */
   const ask = async <T>(text: string, values: unknown[], summary: string): Promise<[T, string | null]> => {
     const whole = `WITH found AS (${text})
-      SELECT concat('${ANSWER}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY})) AS state`;
+      SELECT concat('${ANSWER}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
     for (let tries = 1; ; tries += 1) {
       const prepared = prepare;
       try {
         await prepared();
-        return JSON.parse(answerIn(table, await client.rows(whole, values)));
+        const cancelsBefore = cancelledWaits(client);
+        const answer = await client.rows(whole, values);
+        // A pool does not tell which of its connections had the statement.
+        if (cancelledWaits(client) !== cancelsBefore) throw new Error(WAIT_CANCELLED);
+        return JSON.parse(answerIn(table, answer));
       } catch (error) {
         const { code, message } = databaseError(error);
         if (code === NOT_ALLOWED) throw lacksRights(table, message, error);
