@@ -111,6 +111,25 @@ describe.for([
     expect(warnings).toEqual([expect.stringContaining(`${table} is gone`)]);
   });
 
+  it('U3: lease.fence does not warn of a guard that the previous release has replaced', async () => {
+    const { guard, sql, db } = await withInvoices(empty);
+    const [table, warnings] = [`replaced_in_${name}`.toLowerCase(), guardWarnings()];
+    await sql(`CREATE TABLE ${table} (id INT)`);
+    await guard({ table });
+    await (await PREVIOUS.load('pawl/fences/mysql')).installGuard(db, { table, mode: 'enforce' });
+    await db.query('SET sql_safe_updates = 1');
+    for (const change of [() => {}, guard]) {
+      await change();
+      const tx = await db.getConnection();
+      await tx.beginTransaction();
+      await mysqlFence().fenced(tx, 'a', 1n);
+      await tx.rollback();
+      tx.release();
+    }
+    expect(warnings).toEqual([]);
+    await expect(sql(`INSERT INTO ${table} VALUES (1)`)).rejects.toThrow(REFUSED);
+  });
+
   it('an account that cannot see triggers gets no warning', async () => {
     const { guard, sql, address } = await withInvoices(empty);
     const warnings = guardWarnings();

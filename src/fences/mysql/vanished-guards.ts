@@ -17,11 +17,29 @@ export function notedTable(fenceTable: string): string {
   return `${fenceTable}$guards`;
 }
 
-/** The statements that add a guard to the list. @param own one of its triggers @param carry the trigger on the fence's table */
+/** The end of a query for Pawl's triggers. @param table an SQL expression for the bytes of the table's name */
+function fromTriggers(table: string): string {
+  return `FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()
+    AND CAST(EVENT_OBJECT_TABLE AS BINARY) = ${table} AND LEFT(TRIGGER_NAME, 11) = 'pawl_guard_'`;
+}
+
+function hasTrigger(table: string): string {
+  return `EXISTS (SELECT 1 ${fromTriggers(table)})`;
+}
+
+/**
+ * The statements that add a guard to the list, and correct the entries of guards that 0.2.0 has replaced.
+ *
+ * @param own one of its triggers
+ * @param carry the trigger on the fence's table
+ */
 export function noteGuard(fenceTable: string, table: string, own: string, carry: string): string[] {
   const noted = notedTable(fenceTable);
   return [
     `CREATE TABLE IF NOT EXISTS ${noted} (relation VARBINARY(256) PRIMARY KEY, own_trigger VARBINARY(64) NOT NULL, fence_trigger VARBINARY(64) NOT NULL) ENGINE = InnoDB`,
+    // `sql_safe_updates` demands a condition on the key.
+    `UPDATE ${noted} g SET own_trigger = COALESCE((SELECT MAX(CAST(TRIGGER_NAME AS BINARY)) ${fromTriggers('g.relation')}), own_trigger)
+  WHERE relation > ''`,
     `REPLACE INTO ${noted} VALUES (X'${hex(table)}', X'${hex(own)}', X'${hex(carry)}')`,
   ];
 }
@@ -31,10 +49,6 @@ export async function vanishedGuards(client: SqlStatements, fenceTable: string):
   // Some libraries log each failed statement, so a database without guards must not cause one.
   const isNoted = `SELECT 'yes' AS found FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = '${notedTable(fenceTable)}'`;
   if ((await client.rows(isNoted)).length === 0) return [];
-  const hasTrigger = (
-    table: string,
-  ) => `EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE()
-    AND CAST(EVENT_OBJECT_TABLE AS BINARY) = ${table} AND LEFT(TRIGGER_NAME, 11) = 'pawl_guard_')`;
   const fence = `CAST(IF(@@lower_case_table_names = 1, LOWER('${fenceTable}'), '${fenceTable}') AS BINARY)`;
   const rows = await client
     .rows(`SELECT HEX(g.relation) AS name FROM ${notedTable(fenceTable)} g WHERE ${hasTrigger(fence)} AND NOT ${hasTrigger('g.relation')}
@@ -70,8 +84,11 @@ export async function vanishedGuardsBeforeReads(
     if (definition !== '' && (on === undefined || on.replaceAll('``', '`') === table)) continue;
     // Libraries replace these characters, even in quotes.
     if (/[?:$]/.test(table) || !(await definitionOf(carry))) continue;
-    if (await client.rows(`SHOW CREATE TABLE ${identifier(table)}`).catch(unlessUnknown))
-      problems.push(vanished(table));
+    if (!(await client.rows(`SHOW CREATE TABLE ${identifier(table)}`).catch(unlessUnknown))) continue;
+    // 0.2.0 replaces a guard by triggers with other names, and leaves the list. Only MariaDB can look for them without fixing the
+    // snapshot. On MySQL, 0.2.0 also replaces `carry`, and the installation that brings it back corrects the list.
+    const isReplaced = `SELECT 'yes' AS found FROM DUAL WHERE FALSE /*M! OR ${hasTrigger(`X'${hex(table)}'`)} */`;
+    if ((await client.rows(isReplaced)).length === 0) problems.push(vanished(table));
   }
   return problems;
 }
