@@ -69,6 +69,8 @@ export function guardState(table: string, { mode, resources, allowInsert }: Guar
 
 /** The settings as the triggers of MySQL and SQLite store them. Earlier releases know only `mode` and `resource`. */
 export interface StoredSettings {
+  /** 1 adds `resources`, `allowInsert` and the list of guarded tables. */
+  readonly revision?: number;
   readonly mode: GuardMode;
   readonly resource?: string | undefined;
   readonly resources?: readonly string[];
@@ -76,7 +78,7 @@ export interface StoredSettings {
 }
 
 export function toStored(settings: GuardSettings): StoredSettings {
-  return { ...settings, resource: settings.resources.join(' or ') || undefined };
+  return { revision: 1, ...settings, resource: settings.resources.join(' or ') || undefined };
 }
 
 export function fromStored({

@@ -39,6 +39,13 @@ describe('guards on real tables in SQLite', () => {
     expect(messages).toEqual([expect.stringContaining('lost is gone')]);
   });
 
+  it('U3: the settings that 0.2.0 does not know come with a revision, in the same format', async () => {
+    const { guard, db } = await withInvoices(emptySqlite);
+    await guard({ allowInsert: true });
+    const { sql } = db.prepare("SELECT sql FROM sqlite_master WHERE type = 'trigger'").get();
+    expect(sql).toContain('/*pawl {"format":2,"revision":1,');
+  });
+
   it('an audit records the row that REPLACE deletes', async () => {
     const { guard, sql, guards, db } = await withInvoices(emptySqlite);
     await guard({ mode: 'audit', allowInsert: true });

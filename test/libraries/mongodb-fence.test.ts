@@ -9,7 +9,7 @@ import { documentedPrograms, runProgram } from '../engines/server-tools.ts';
 import { fencedValue } from '../fences/fenced-value.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../fences/mongodb-server.ts';
 import { expectReportedRefusal } from '../fences/reported-refusal.ts';
-import { THIRD } from '../releases/release.ts';
+import { PREVIOUS, THIRD } from '../releases/release.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -238,7 +238,7 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     await tokens.drop();
     for (const token of [2n, 3n]) await fence.transaction(client, 'a', token, add(1));
     expect([await total(), warnings()]).toEqual([3, ['PAWL_FENCE_TOKENS_GONE']]);
-    expect(await tokens.findOne({ _id: '' })).toMatchObject({ layout: '1.1' });
+    expect(await tokens.findOne({ _id: '' })).toMatchObject({ layout: '1.2' });
   });
 
   it('S7, U3: a connection with another database has one fence for all calls, and for 811f433e', async () => {
@@ -256,6 +256,27 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
       await other(++token);
       await expect(fence.transaction(tenant, 'a', token - 1n, () => {})).rejects.toThrow(stale);
     }
+  });
+
+  it('U3, S7: raises the revision of the previous release, whose later token is no copy', async () => {
+    const [options, tenant] = [{ collection: 'revised' }, mongoose.connection.useDb('tenant')];
+    const shared = mongoose.connection.db.collection('revised');
+    const layout = async () => (await shared.findOne({ _id: '' })).layout;
+    const previous = await PREVIOUS.load('pawl/fences/mongodb');
+    await previous.mongodbFence(options).migrate(tenant);
+    expect(await layout()).toBe('1.1');
+    await using pawl = await connect(memoryEngine());
+    const lease = await pawl.acquire('a');
+    const today = mongodbFence(options);
+    await today.raise(tenant, 'a', lease);
+    expect(await shared.findOne({ _id: 'a' })).toHaveProperty('copied');
+
+    await previous.mongodbFence(options).raise(mongoose.connection, 'a', lease.token + 1n);
+    expect(await layout()).toBe('1.2');
+    await expect(today.raise(tenant, 'a', lease)).rejects.toThrow(stale);
+    await shared.updateOne({ _id: '' }, { $set: { layout: '1.10' } });
+    await mongodbFence(options).migrate(tenant);
+    expect(await layout()).toBe('1.10');
   });
 
   it('U1, S7: tenants with the same resource do not refuse each other, but a later holder is still refused', async () => {

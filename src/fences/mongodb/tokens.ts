@@ -7,7 +7,7 @@ import {
 import { type TransactionId, transactionOf } from '../../adapters/mongodb-abort.ts';
 import type { Token } from '../../tokens/token.ts';
 import { type Claim, refusal } from '../bearer.ts';
-import { checkLayout, LAYOUT, unreadableState } from '../layout.ts';
+import { checkLayout, FORMAT, unreadableState } from '../layout.ts';
 import { noProof } from '../proof.ts';
 import { parseSortable, sortable } from '../sortable-token.ts';
 
@@ -19,6 +19,9 @@ import { parseSortable, sortable } from '../sortable-token.ts';
  * The document with the empty `_id` has `layout`, and the `floor` of `forget`.
  */
 
+/** Revision 2 adds `copied`. Earlier releases leave it when they raise the token, which then counts as no copy. */
+const LAYOUT = `${FORMAT}.2`;
+const EARLIER_LAYOUT = `${FORMAT}.1`;
 const SHARED = '';
 const TOKEN = '^\\d{19}$';
 
@@ -53,11 +56,13 @@ export class Tokens {
     this.#name = name;
   }
 
-  /** Creates the collection and its shared document, unless they exist. */
+  /** Creates the collection and its shared document, unless they exist. Raises an earlier revision. */
   async create(): Promise<void> {
     const update = { $setOnInsert: { layout: LAYOUT } };
     const written = await this.#collection.updateOne({ _id: SHARED }, update, { upsert: true, ...DURABLY });
     if (!hasWritten(this.#name, written)) throw noProof(this.#name, 'MongoDB');
+    const earlier = { _id: SHARED, layout: EARLIER_LAYOUT };
+    await this.#collection.updateOne(earlier, { $set: { layout: LAYOUT } }, DURABLY);
   }
 
   /** @throws FenceVersionError, FenceUsageError */
