@@ -1,4 +1,7 @@
 import type { Lease, Pawl } from 'pawl';
+import * as mysql from 'pawl/fences/mysql';
+import * as postgres from 'pawl/fences/postgres';
+import * as sqlite from 'pawl/fences/sqlite';
 
 /** Never runs. Wrappers and stubs of `withLock` that were written for 811f433e or for 0.2.0 must compile. */
 export function wrappers(pawl: Pawl, held: Lease, untyped: ReturnType<typeof JSON.parse>): unknown[] {
@@ -19,5 +22,18 @@ export function wrappers(pawl: Pawl, held: Lease, untyped: ReturnType<typeof JSO
     pawl.withLock(5, {}, () => {}),
     // @ts-expect-error
     pawl.withLock('a', { ttl: 1 }, () => {}),
+  ];
+}
+
+/** Never runs. The options of `installGuard`, as 0.2.0 showed them, have one resource. A call can pass a list. */
+export function guards(db: never, either: string | string[]): unknown[] {
+  const options = { table: 'a', mode: 'audit' } as const;
+  return [
+    (given: Parameters<typeof postgres.installGuard>[1]) => given.resource?.trim(),
+    (given: Parameters<typeof mysql.installGuard>[1]) => given.resource?.trim(),
+    (given: Parameters<typeof sqlite.installGuard>[1]) => given.resource?.trim(),
+    postgres.installGuard(db, { ...options, resource: either }),
+    mysql.installGuard(db, { ...options, resource: either }),
+    sqlite.installGuard(db, { ...options, resource: ['a', 'b'] }),
   ];
 }

@@ -54,6 +54,12 @@ const NOT_ALLOWED = [1044, 1142, 1227, 1419];
  * @param client a pool of `mysql2/promise`, or a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column, or the account lacks a right; FenceBusyError after `lockTimeoutMs`
  */
+export function installGuard(
+  client: MysqlClient,
+  options: MysqlGuardOptions<string | readonly string[]>,
+): Promise<void>;
+// `Parameters` takes the last overload, which must stay that of 0.2.0.
+export function installGuard(client: MysqlClient, options: MysqlGuardOptions): Promise<void>;
 export async function installGuard(
   client: MysqlClient,
   options: MysqlGuardOptions<string | readonly string[]>,

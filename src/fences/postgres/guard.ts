@@ -37,6 +37,12 @@ export interface PostgresGuardOptions<Resource = string> extends GuardOptions<Re
  * @param client a pool, or a connection without an open transaction
  * @throws FenceUsageError if there is no such table or column; FenceVersionError if a newer version of Pawl created the schema
  */
+export function installGuard(
+  client: PostgresClient,
+  options: PostgresGuardOptions<string | readonly string[]>,
+): Promise<void>;
+// `Parameters` takes the last overload, which must stay that of 0.2.0.
+export function installGuard(client: PostgresClient, options: PostgresGuardOptions): Promise<void>;
 export async function installGuard(
   client: PostgresClient,
   options: PostgresGuardOptions<string | readonly string[]>,
