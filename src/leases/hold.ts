@@ -74,6 +74,11 @@ export class Hold {
     this.#root = outer === undefined ? this : outer.#root;
   }
 
+  /** Whether it shares the lease of a surrounding call. */
+  get isNested(): boolean {
+    return this.#outer !== undefined;
+  }
+
   /** Whether the work or one of its promises runs. Its code must not wait for the lock then, because the lock waits for it. */
   get isRunning(): boolean {
     return this.#isWorking || this.#promises > 0;

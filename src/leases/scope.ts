@@ -32,8 +32,8 @@ export type WorkResult<T> = { readonly value: Awaited<T> } | { readonly error: u
 
 /** The async context of a caller, for code that runs on its behalf and may outlast it. */
 export interface CallerContext {
-  /** Whether the caller is inside the call with this frame. */
-  isIn(frame: object): boolean;
+  /** The frame in which the caller waits inside this one, if it does: the same, or that of a reentrant call in it. */
+  placeIn(frame: Frame): Frame | undefined;
   run<T>(code: () => T): T;
   /** Whether the caller is part of a work that still runs. */
   isInsideWork(): boolean;
@@ -150,7 +150,7 @@ export class Scopes implements Holds {
     const frame: Frame = { outer: home, work: undefined, mark: undefined, isLent: true, home };
     const resource = new AsyncResource('pawl');
     return {
-      isIn: (other) => leadsTo(frame, other),
+      placeIn: (other) => placeIn(other, frame),
       run: (code) => resource.runInAsyncScope(() => this.#current.run(frame, code)),
       isInsideWork: () => isInsideWork(frame),
       leave: () => {
@@ -160,8 +160,7 @@ export class Scopes implements Holds {
       stayWith: (others) => {
         frame.moved?.resolve();
         frame.moved = undefined;
-        for (frame.outer = home; frame.outer !== undefined; frame.outer = frame.outer.outer)
-          for (const { context } of others) if (context.isIn(frame.outer)) return;
+        frame.outer = whereAwaited(home, others);
       },
     };
   }
@@ -223,10 +222,27 @@ function started<T>(result: T): Promise<Awaited<T>> {
   return Promise.resolve(result);
 }
 
-function leadsTo(from: Frame | undefined, to: object): boolean {
-  let frame = from;
-  while (frame !== undefined && frame !== to) frame = frame.outer;
-  return frame !== undefined;
+/** The innermost of the frames from `home` outwards in which one of these callers waits. */
+function whereAwaited(
+  home: Frame | undefined,
+  callers: Iterable<{ readonly context: CallerContext }>,
+): Frame | undefined {
+  for (let frame = home; frame !== undefined; frame = frame.outer)
+    for (const { context } of callers) {
+      const place = context.placeIn(frame);
+      if (place !== undefined) return place;
+    }
+  return undefined;
+}
+
+/** A reentrant call has the turn in its lease while it waits. Code that it waits for must run inside it, and not after it. */
+function placeIn(outer: Frame, from: Frame): Frame | undefined {
+  let reentrant: Frame | undefined;
+  for (let frame: Frame | undefined = from; frame !== undefined; frame = frame.outer) {
+    if (frame === outer) return reentrant ?? outer;
+    reentrant = frame.work?.hold.isNested === true ? (reentrant ?? frame) : undefined;
+  }
+  return undefined;
 }
 
 function holdsOneOf({ lease }: Surrounding, locks: readonly { readonly name: string }[]): boolean {

@@ -419,6 +419,22 @@ describe('a compute that outlasts its caller', () => {
     },
   );
 
+  it.each([0, 100])(
+    'H1: runs inside a retry after %i ms that is a reentrant call of its own',
+    async (gapMs) => {
+      const { world, settings } = cache();
+      const { pawl, clock } = world.process();
+      const nested = (work) => pawl.withLock('a', { reentrant: true }, work);
+      const compute = () => settings.compute().then((value) => nested(() => value));
+      const get = (signal?) =>
+        codeOf(nested(() => pawl.singleFlight('x', { read: () => null, compute, signal })));
+      const leave = new AbortController();
+      clock.setTimer(50, () => leave.abort());
+      const retry = () => get(leave.signal).then(() => sleep(clock, gapMs).then(() => get()));
+      expect(await world.settle(pawl.withLock('a', retry), 200)).toBe('load 1');
+    },
+  );
+
   it('H1: also stays inside the only permit of a semaphore', async () => {
     const { world, settings } = cache();
     const { pawl, clock } = world.process();

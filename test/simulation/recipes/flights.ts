@@ -47,6 +47,7 @@ export class FlightUsers {
     const what = `flight ${name} #${timeline.counts.get('call')}`;
     const failOpen = chance.happens(0.4);
     const above = chainOf(outer);
+    for (const call of above) call.flights = new Set(call.flights).add(name);
     const isAwaitedIn = (call: Call) =>
       [...this.#callers].some((each) => each.name === name && !each.hasLeft && each.above.includes(call));
     const caller = {

@@ -11,7 +11,9 @@ export interface Call {
   /** The calls that it was nested in when it was made. */
   readonly above: readonly Call[];
   /** Set for a `compute`: it is nested only in calls in which a caller of its flight waits. */
-  readonly caller?: { hasLeft: boolean; isAwaitedIn(call: Call): boolean };
+  readonly caller?: { name: string; hasLeft: boolean; isAwaitedIn(call: Call): boolean };
+  /** The flights that it has waited for. */
+  flights?: Set<string>;
   /** How many of its work and its promises run. */
   running: number;
 }
@@ -33,7 +35,9 @@ export function chainOf(call: Call | undefined): Call[] {
 
 /** A call that shares a lease stays nested in its owner, also after the flight between them has lost its caller. */
 function isNestedIn(inner: Call, outer: Call): boolean {
-  return inner.above.some((each) => each === outer || (each.caller === undefined && isNestedIn(each, outer)));
+  const leadsTo = (call: Call) =>
+    call.caller === undefined ? isNestedIn(call, outer) : outer.flights?.has(call.caller.name);
+  return inner.above.some((each) => each === outer || leadsTo(each));
 }
 
 export function wasCutOff(lease): boolean {
