@@ -9,8 +9,8 @@ const PENDING_READ_MS = 2000;
 /** How long a source then gets to clean up, in ms. */
 const CANCEL_MS = 5000;
 
-/** The bodies of all held streams. */
-const bodies = new WeakSet<ReadableStream>();
+/** All held streams, by their bodies. */
+const byBody = new WeakMap<ReadableStream, HeldStream>();
 
 /** Why something did not reach its end. */
 export type Failure = { readonly error: unknown } | undefined;
@@ -40,6 +40,8 @@ export class HeldStream {
   readonly #host: StreamHost;
   /** Whether another lease holds the source too. That one waits for the pending read, so the times of both must not add up. */
   readonly #isHeldTwice: boolean;
+  /** The stream of another lease, whose source is this body. */
+  #outer: HeldStream | undefined;
   #body: ReadableStreamDefaultController | undefined;
   #isOpen = true;
   #hasEnded = false;
@@ -54,7 +56,9 @@ export class HeldStream {
   constructor(source: ReadableStream, host: StreamHost) {
     this.#source = source.getReader();
     this.#host = host;
-    this.#isHeldTwice = bodies.has(source);
+    const inner = byBody.get(source);
+    if (inner !== undefined) inner.#outer = this;
+    this.#isHeldTwice = inner !== undefined;
     this.#movedAtMs = host.clock.monotonicMs();
     this.body = new ReadableStream(
       {
@@ -66,7 +70,7 @@ export class HeldStream {
       },
       { highWaterMark: 0 },
     );
-    bodies.add(this.body);
+    byBody.set(this.body, this);
     host.ended.then(() => host.assertHeld()).catch((error) => this.abort(error));
     // A source can fail while nobody reads.
     this.#source.closed.catch((error) => {
@@ -93,8 +97,12 @@ export class HeldStream {
   /** Stops the source. A reader of the body gets this error. */
   abort(error: unknown): void {
     if (!this.#isOpen) return;
-    this.#tell(error);
-    void this.#stop(error);
+    // The other lease would stay held until a read. Its stream cancels this one.
+    if (this.#outer?.isOpen === true) this.#outer.abort(error);
+    else {
+      this.#tell(error);
+      void this.#stop(error);
+    }
   }
 
   /** Tells the host once the stream has stalled. @param isNew whether the time for that begins now */

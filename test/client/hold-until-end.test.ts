@@ -44,6 +44,22 @@ describe('holdUntilEnd', () => {
     expect(await world.settle(read)).toMatchObject(['one two', { ran: true }]);
   });
 
+  it.each(['x', 'y'])(
+    'H2: ends an unread stream under both leases of a list if %s is broken',
+    async (name) => {
+      const { world, pawl, other, body, cancelled } = setup();
+      const stream = await pawl.withLock('x', () =>
+        pawl.withLock(['x', 'y'], { reentrant: true }, (leases) => leases.holdUntilEnd(body)),
+      );
+      const holders = async () =>
+        (await Array.fromAsync(other.list())).flatMap(({ holders }) => holders).length;
+      await other.breakLock(name, { token: (await other.inspect(name)).holders[0].token, reason: 'test' });
+      await world.advance(500);
+      expect([cancelled.length, await holders()]).toEqual([1, 0]);
+      await expect(stream.getReader().read()).rejects.toMatchObject({ code: 'PAWL_LEASE_LOST' });
+    },
+  );
+
   it('releases if the source fails, also while nobody reads', async () => {
     const { source, isHeld, respond } = setup();
     const response = await respond();
