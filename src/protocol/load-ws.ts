@@ -13,7 +13,7 @@ export function loadWs(): Promise<typeof import('ws')> {
  * So this function defines `require` while `ws` loads.
  */
 async function load(): Promise<typeof import('ws')> {
-  const scope = globalThis as { require?: NodeJS.Require };
+  const scope = globalThis as { require?: unknown };
   if (scope.require !== undefined) return import('ws');
   scope.require = requireFrom(process.execPath);
   try {

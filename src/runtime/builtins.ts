@@ -45,8 +45,14 @@ export function disableStorage(storage: { disable(): void }): void {
   }
 }
 
+/** The declarations of the main entry point reach this file, and must compile without the types of Node. */
+interface Require {
+  (id: string): unknown;
+  resolve(id: string): string;
+}
+
 /** `createRequire`, hidden from bundlers. webpack would try to bundle all that the result might load, and fail or warn. */
-export function requireFrom(file: string): NodeJS.Require {
+export function requireFrom(file: string): Require {
   return process.getBuiltinModule('node:module').createRequire(file);
 }
 

@@ -39,7 +39,7 @@ function loadBetterSqlite(path: string): BetterSqlite {
   // In a CommonJS bundle, `url` is undefined.
   const from = import.meta.url ?? join(process.cwd(), 'package.json');
   try {
-    return requireFrom(from)('better-sqlite3');
+    return requireFrom(from)('better-sqlite3') as BetterSqlite;
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw cause;
     const detail = `Node ${process.versions.node} has no node:sqlite. Use Node 22.13 or newer, or install a driver with: ${INSTALL}`;
