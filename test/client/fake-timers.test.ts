@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,19 +11,28 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 // Jest replaces all of these. Vitest leaves the last one alone, unless it is asked.
 const toFake = ['setTimeout', 'clearTimeout', 'setImmediate', 'Date', 'performance', 'queueMicrotask'];
-beforeEach(() => void vi.useFakeTimers({ toFake }));
-afterEach(() => void vi.useRealTimers());
+// Test files share a process. What an earlier one has left running must not add to the fake timers.
+const inTest = new AsyncLocalStorage();
+beforeEach(() => {
+  const real = setTimeout;
+  vi.useFakeTimers({ toFake });
+  const fake = setTimeout;
+  vi.stubGlobal('setTimeout', (...given) => (inTest.getStore() ? fake : real)(...given));
+});
+afterEach(() => void vi.unstubAllGlobals().useRealTimers());
 
 describe.each([
   ['memory', () => memoryEngine()],
   ['SQLite', () => join(folder, 'locks.db')],
 ])('with fake timers, a client on %s', (_name, where) => {
-  it('takes a free lock, hands it to a waiter and closes, while no time passes', async () => {
-    const pawl = await connect(where());
-    const queued = new Promise((resolve) => pawl.on('queued', resolve));
-    const both = [pawl.withLock('x', () => queued.then(() => 1)), pawl.withLock('x', () => 2)];
-    expect(await Promise.all(both)).toEqual([1, 2]);
-    await pawl.close();
-    expect(vi.getTimerCount()).toBe(0);
-  });
+  it('takes a free lock, hands it to a waiter and closes, while no time passes', () =>
+    inTest.run(true, async () => {
+      const pawl = await connect(where());
+      const queued = new Promise((resolve) => pawl.on('queued', resolve));
+      const both = [pawl.withLock('x', () => queued.then(() => 1)), pawl.withLock('x', () => 2)];
+      expect(vi.getTimerCount()).toBeGreaterThan(0);
+      expect(await Promise.all(both)).toEqual([1, 2]);
+      await pawl.close();
+      expect(vi.getTimerCount()).toBe(0);
+    }));
 });
