@@ -47,7 +47,8 @@ export class FlightUsers {
     const what = `flight ${name} #${timeline.counts.get('call')}`;
     const failOpen = chance.happens(0.4);
     const above = chainOf(outer);
-    for (const call of above) call.flights = new Set(call.flights).add(name);
+    const waiter = { name, leftAtMs: Number.POSITIVE_INFINITY };
+    for (const call of above) call.waiters = [...(call.waiters ?? []), waiter];
     const isAwaitedIn = (call: Call) =>
       [...this.#callers].some((each) => each.name === name && !each.hasLeft && each.above.includes(call));
     const caller = {
@@ -80,6 +81,7 @@ export class FlightUsers {
     const { value, error } = await replica.call(what, () => replica.pawl.singleFlight(name, settings));
     this.#callers.delete(caller);
     caller.hasLeft = true;
+    waiter.leftAtMs = time.nowMs;
     if (value?.read < caller.number) stage.fail(`G1: ${what} got a read that began before its call`);
     // The user signs in again.
     if (error?.code === 'PAWL_ONCE_UNFINISHED' && this.#spent.has(error.resource)) this.#input += 1;

@@ -12,8 +12,9 @@ export interface Call {
   readonly above: readonly Call[];
   /** Set for a `compute`: it is nested only in calls in which a caller of its flight waits. */
   readonly caller?: { name: string; hasLeft: boolean; isAwaitedIn(call: Call): boolean };
-  /** The flights that it has waited for. */
-  flights?: Set<string>;
+  /** The callers of flights that it has waited for. */
+  waiters?: { readonly name: string; leftAtMs: number }[];
+  readonly askedAtMs?: number;
   /** How many of its work and its promises run. */
   running: number;
 }
@@ -35,8 +36,11 @@ export function chainOf(call: Call | undefined): Call[] {
 
 /** A call that shares a lease stays nested in its owner, also after the flight between them has lost its caller. */
 function isNestedIn(inner: Call, outer: Call): boolean {
+  // The nested call of a `compute` may have waited for a caller to come back.
+  const isAwaited = (flight: string) =>
+    outer.waiters?.some(({ name, leftAtMs }) => name === flight && leftAtMs >= inner.askedAtMs);
   const leadsTo = (call: Call) =>
-    call.caller === undefined ? isNestedIn(call, outer) : outer.flights?.has(call.caller.name);
+    call.caller === undefined ? isNestedIn(call, outer) : isAwaited(call.caller.name);
   return inner.above.some((each) => each === outer || leadsTo(each));
 }
 

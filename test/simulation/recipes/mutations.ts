@@ -56,9 +56,9 @@ export const OF_THE_RECIPES = [
   },
   {
     defect: 'a flight stays inside the locks of a caller that has left',
-    file: 'recipes/flights/caller.ts',
-    from: 'this.context.leave();',
-    to: '',
+    file: 'leases/scope.ts',
+    from: 'whereAwaited(home, others);',
+    to: 'home;',
   },
   {
     defect: 'the caller whose compute runs gets what another has read',

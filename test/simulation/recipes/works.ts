@@ -52,6 +52,7 @@ export class Works {
     const what = `withLock ${names} #${timeline.counts.get('call')}${outer ? ` in ${outer.what.split(' in ')[0]}` : ''}`;
     const isInside = above.some(({ running, lease }) => running > 0 && lease?.held);
     const isRefused = replica.drainUntilMs !== undefined && outer === undefined;
+    const askedAtMs = this.stage.time.nowMs;
     let hasBegun = false;
     if (settings.reentrant && settings.waitMs <= 2000) replica.hastyCalls += 1;
     const { error } = await replica.call(what, () =>
@@ -59,7 +60,7 @@ export class Works {
         hasBegun = true;
         if (settings.lockDelayMs && outer === undefined && names.length === 1)
           this.delays.set(`${first} ${lease.token}`, settings.lockDelayMs);
-        return this.work({ replica, what, lease, names, above, running: 0 });
+        return this.work({ replica, what, lease, names, above, askedAtMs, running: 0 });
       }),
     );
     if (hasBegun && isRefused) this.stage.fail(`C8: ${replica.name} let ${what} in during its drain`);
@@ -111,11 +112,20 @@ export class Works {
       locksAtOnce: () => Promise.all([this.lock(replica, call), this.lock(replica, call)]),
       forgets: () => void this.lock(replica, call),
       flies: () => this.fly(replica, call),
+      fliesAndGoesOn: () => this.fly(replica, call).then(() => replica.sleep(chance.from(500, 4000))),
       writes: () => this.#transaction(call),
       extends: () => lease.extendHold(chance.from(200, 3000)),
     };
     const weights = { quick: 6, obeys: 2, ignores: 2, hangs: 0.3, throws: 1 };
-    const nested = { locks: 3 * nests, locksAtOnce: nests, forgets: nests / 2, flies: 2 * nests };
+    // A `compute` that has lost its caller is rare, so it calls Pawl more often.
+    const locks = call.caller?.hasLeft && above.length > 0 ? 30 : 3;
+    const nested = {
+      locks: locks * nests,
+      locksAtOnce: nests,
+      forgets: nests / 2,
+      flies: nests,
+      fliesAndGoesOn: 2 * nests,
+    };
     await steps[stage.weigh({ ...weights, ...nested, writes: 1.5 * onLease, extends: onLease / 2 })]();
   }
 
