@@ -55,11 +55,13 @@ describe.runIf(process.platform === 'linux')('on simulated Windows', () => {
   });
 
   it('a second Ctrl-C kills a command that ignores the first', async () => {
-    script('System32/taskkill.exe', TASKKILL);
+    const killing = bench.path('killing');
+    script('System32/taskkill.exe', `touch "${killing}"\n${TASKKILL}`);
     const command = `process.on('SIGINT', () => console.log('ignored')); setInterval(() => {}, 99); console.log('ready')`;
     const run = onWindows(PAWL, 'run', 'x', '--', process.execPath, '-e', command);
     await run.prints('ready');
-    const press = setInterval(() => run.child.kill('SIGINT'), 100);
+    // Two signals can merge into one, so keep pressing until pawl reacts. A later press could kill pawl itself as it exits.
+    const press = setInterval(() => existsSync(killing) || run.child.kill('SIGINT'), 100);
     run.child.once('exit', () => clearInterval(press));
     expect((await run.ended).code).toBe(137);
   });

@@ -43,8 +43,10 @@ describe.skipIf(!havePostgres())('the log of a process on Postgres says why it l
     onTestFinished(() => server.stop());
     await server.start();
     const url = `postgres://postgres@127.0.0.1:${server.port}/postgres`;
-    const { child, lines, exitCode } = startLogging([CHILD, 'holdMany'], { DATABASE_URL: url });
     const pawl = await client(url);
+    // The child keeps trying this lock. If it held it when the database stops, it would lose one lease more than we expect.
+    await pawl.acquire('y', { ttlMs: 300_000 });
+    const { child, lines, exitCode } = startLogging([CHILD, 'holdMany'], { DATABASE_URL: url });
     const wait = { timeout: 120_000, interval: 200 };
     await expect.poll(async () => (await pawl.inspect('x999')).holders, wait).toHaveLength(1);
     expect(lines).toEqual([]);
