@@ -73,7 +73,7 @@ describe.skipIf(!haveRedis())('Pawl’s Redlock alongside the npm package redloc
     const extended = await held.extend(TTL_MS);
     expect(await tryPawl(name)).toBeNull();
     await extended.release();
-    await (await tryPawl(name))?.release();
+    await (await tryPawl(name)).release();
   });
 
   it('S2: a lock of Pawl blocks the package until Pawl releases it', async () => {
@@ -94,7 +94,7 @@ describe.skipIf(!haveRedis())('Pawl’s Redlock alongside the npm package redloc
     await both.release();
     const lease = await pawl.acquire(other, { ttlMs: TTL_MS });
     expect(await tryPackage(one, other)).toBeNull();
-    await (await tryPawl(one))?.release();
+    await (await tryPawl(one)).release();
     await lease.release();
   });
 
@@ -128,7 +128,7 @@ describe.skipIf(!haveRedis())('Pawl’s Redlock alongside the npm package redloc
       expect(await contender(name)).toBeNull();
       // The refused client had set its key on the first server. It must have deleted this key again.
       expect(await first?.exists(name)).toBe(0);
-      await held?.release();
+      await held.release();
     }
   });
 
@@ -140,7 +140,7 @@ describe.skipIf(!haveRedis())('Pawl’s Redlock alongside the npm package redloc
       expect(lease.token).toBeGreaterThan(last);
       last = lease.token;
       await lease.release();
-      await (await tryPackage(name))?.release();
+      await (await tryPackage(name)).release();
     }
   });
 
@@ -149,8 +149,8 @@ describe.skipIf(!haveRedis())('Pawl’s Redlock alongside the npm package redloc
     const name = newName();
     const held = await tryPackage(name);
     expect(await tryPawl(name)).toBeNull();
-    await held?.release();
-    await (await tryPawl(name))?.release();
+    await held.release();
+    await (await tryPawl(name)).release();
     await useClients(connect());
   });
 });
