@@ -154,7 +154,7 @@ function spareOf(adapter: DriverAdapter | undefined): WithConnection | undefined
   return async (use) => {
     const pool = await adapter.connect();
     const run = (sql: string) => pool.executeRaw({ sql, args: [], argTypes: [] });
-    // The first statement opens the connection, so that `use` decides as late as possible what to send.
+    // Connecting takes time, so do it before calling `use`. Otherwise, its statement could be outdated when it is sent.
     return run('SELECT 1')
       .then(() => use(run))
       .finally(() => pool.dispose());

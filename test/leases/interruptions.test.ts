@@ -164,7 +164,7 @@ describe('an export', () => {
     expect((await one.pawl.inspect('x')).holders).toEqual([]);
   });
 
-  it('C1: fails as lost for a process that resumes it too slowly, and leaves the lock available', async () => {
+  it('C1: resume throws PAWL_LEASE_LOST if the store responds after the TTL, and the lock becomes free', async () => {
     const world = new World();
     const [one, other] = [world.process(), world.process()];
     const lease = await one.pawl.acquire('x', { ttlMs: 600 });

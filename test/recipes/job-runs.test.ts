@@ -90,7 +90,7 @@ describe('the status of a job shows', () => {
     expect(world.store.list('job/', 1)).toEqual([]);
   });
 
-  it('a run that was reset while it ran', async () => {
+  it('a run as succeeded, even if resetJob was called during it', async () => {
     const { world, a, b, job } = setUp();
     const every = { everyMs: 60_000 };
     await world.settle(a.pawl.oncePer('job', every, () => b.pawl.resetJob('job'), { takeOver: true }));

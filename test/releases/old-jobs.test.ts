@@ -110,7 +110,7 @@ async function oldServer() {
 }
 
 it.skipIf(!haveProgram('python3'))(
-  'U3: with a server of 0.1.0 (e9f8702), the Python client runs ticks, but its every option asks for an upgrade',
+  'U3: with a server of 0.1.0 (e9f8702), the Python client runs ticks, but passing every= asks for an upgrade',
   async () => {
     const program = `import pawl
 with pawl.Client().acquire("job", tick=1, overdue_after=60): print("ran")

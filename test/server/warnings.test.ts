@@ -26,7 +26,7 @@ it('groups lost leases into one warning per process, but keeps holders without l
   ]);
 });
 
-it('a rejected write also covers the locks lost at the same time in a warning, but not a later lease', () => {
+it('a warning about lost locks shows a rejected write, unless the holder has since lost a newer lease', () => {
   const refused = lost('x', A, { refusedAtMs: 20 });
   expect(warningsOf([lost('y', A, { atMs: 11 }), refused])).toMatchObject([{ trouble: { refusedAtMs: 20 } }]);
   const later = lost('y', A, { sinceMs: 30, atMs: 40 });

@@ -173,7 +173,7 @@ describe('the simulation’s history check', () => {
     expect(refused).toEqual(['lock "a"']);
   });
 
-  it('S6: lets the leftover grant of a failed acquire explain rejections until it is removed', async () => {
+  it('S6: accepts a "lock is held" error only while the grant of a failed acquire is still in the store', async () => {
     const refuse = (isGone: boolean) =>
       observe(async (scene) => {
         const first = scene.seen.asked('first', ['a'], { waits: true });

@@ -55,8 +55,8 @@ function columnsOf({ entry, session, message, meta }: Tables): Record<string, st
 }
 
 /**
- * The connections of the engines whose tables have worked. If such a table is damaged later, an operator can repair it while the
- * program runs, so that remains an outage.
+ * The engines that have already used their tables. On first use, a missing column suggests that the table isn't Pawl's, which is a
+ * setup error. Later, we report it as an outage instead, so that calls keep retrying while an operator repairs the table.
  */
 const inUse = new WeakSet<Connections>();
 

@@ -190,7 +190,8 @@ export class Sessions {
   /**
    * Runs statements that may end sessions. See `store-clock.ts`.
    *
-   * @param script gets the SQL that is true for a session that is due, unless the clock may have jumped forward.
+   * @param script builds the statements from an SQL condition for "this session has expired". The condition is false if the
+   *   server's clock may have jumped forward, so that a jump doesn't end healthy sessions.
    * @param mustRepeat whether the results are useless if the clock may have jumped.
    */
   #withClockCheck(

@@ -209,7 +209,7 @@ export class Database {
     return this.#run(this.#onPool, { text: () => text, values });
   }
 
-  /** Runs statements that are not about the store. */
+  /** Runs SQL for another layer, such as a fence, on the engine's pool. */
   script(text: string): Promise<unknown> {
     return this.#retrying(() => this.#onPool(text, [])).catch(throwPawlError);
   }

@@ -29,7 +29,7 @@ const MAX_ATTEMPTS = 100;
 /** The number of attempts for a write before Pawl begins to pause between them. */
 const IMMEDIATE_RETRIES = 3;
 /** Error codes that do not report why a write failed. A read must find out the reason. */
-const EXPECTED: ReadonlySet<number> = new Set([CODE.noNode, CODE.nodeExists, CODE.badVersion]);
+const CONFLICT_CODES: ReadonlySet<number> = new Set([CODE.noNode, CODE.nodeExists, CODE.badVersion]);
 
 interface Task {
   readonly write: ConditionalWrite;
@@ -155,7 +155,7 @@ export class Commits {
         return;
       }
       const purpose = transaction.purposes[rejection.index];
-      if (!EXPECTED.has(rejection.code)) throw errorForCode(rejection.code);
+      if (!CONFLICT_CODES.has(rejection.code)) throw errorForCode(rejection.code);
       if (purpose?.kind === 'entry') folders.forget(purpose.path);
     } catch (error) {
       fail(task, error);

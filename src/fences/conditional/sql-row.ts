@@ -138,7 +138,7 @@ function committingRunner(name: string, handle: SqlHandle | SyncSqliteHandle): S
 
 /** An always-true condition whose side effect makes a Postgres write durable. */
 const AND_DURABLY = ` AND concat(${DURABLY}) IS NOT NULL`;
-/** The runners of {@link pgRunner}. */
+/** The runners that {@link pgRunner} created. Only these are known to reach Postgres, so only they get {@link AND_DURABLY}. */
 const postgresRunners = new WeakSet<SqlRunner>();
 
 function checkName(resource: string, name: string, form: RegExp): void {

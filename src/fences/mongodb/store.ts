@@ -213,10 +213,10 @@ export async function checkTokens(
 ): Promise<void> {
   for (const store of stores) await store.create();
   // If the transaction already has a snapshot, a write from outside would conflict with it.
-  const announces = isUnused(session);
-  if (announces)
+  const canStoreTokenFirst = isUnused(session);
+  if (canStoreTokenFirst)
     for (const store of stores)
       for (const resourceClaim of claims) await store.announce(resourceClaim, session);
   for (const store of stores)
-    for (const resourceClaim of claims) await store.hold(resourceClaim, session, announces);
+    for (const resourceClaim of claims) await store.hold(resourceClaim, session, canStoreTokenFirst);
 }

@@ -73,7 +73,10 @@ EXCEPTION WHEN insufficient_privilege THEN NULL;
 END; END IF;`;
 }
 
-/** PL/pgSQL that adds the records of a second table to the others. If it cannot, the next start tries again. */
+/**
+ * If an early release has created a table where the view belongs, this PL/pgSQL moves its records into the backing table and
+ * restores the view. If that fails, the next start tries again.
+ */
 function mergeTables(): string {
   return `IF ${CAN_MERGE} THEN DECLARE patience text = current_setting('lock_timeout'); BEGIN
   PERFORM set_config('lock_timeout', '2s', true);

@@ -56,7 +56,7 @@ const MISSING_OBJECT_CODES = new Set(['3F000', '42P01', '42883']);
 const DROPPED = 'dropped';
 /** A transaction-local setting that counts the locks from {@link markOf}, with one character for each. */
 const MARKS = 'pawl.marks';
-const MAX_MARKS = 32;
+const MAX_ADVISORY_LOCKS = 32;
 
 /**
  * The resources whose last commit got no response, and so may still be running. Transactions with the same token share
@@ -328,12 +328,12 @@ function markOf(id: string): string {
 }
 
 /**
- * Takes the lock from {@link markOf}. We only do this for the first {@link MAX_MARKS} calls in a transaction, because
+ * Takes the lock from {@link markOf}. We only do this for the first {@link MAX_ADVISORY_LOCKS} calls in a transaction, because
  * the server's lock table is small, and a transaction that fences many resources could fill it.
  */
 function takeMarkLock(id: string): string {
   const marks = `concat(current_setting('${MARKS}', true))`;
-  return `IF length(${marks}) < ${MAX_MARKS} THEN PERFORM set_config('${MARKS}', concat(${marks}, 'x'), true), pg_advisory_xact_lock(${markOf(id)}); END IF;`;
+  return `IF length(${marks}) < ${MAX_ADVISORY_LOCKS} THEN PERFORM set_config('${MARKS}', concat(${marks}, 'x'), true), pg_advisory_xact_lock(${markOf(id)}); END IF;`;
 }
 
 async function isOpen(client: SqlStatements, { id, check }: FenceCall): Promise<boolean> {

@@ -218,7 +218,7 @@ export function openRedisFence(client: RedisClient, options: RedisFenceOptions):
   const forget = async (below: Token): Promise<number> => {
     checkToken(prefix, below);
     if (redis.isCluster || /cluster_enabled:1/.test(String(await redis.send(['INFO', 'cluster'])))) {
-      throw inCluster(prefix);
+      throw clusterCleanupError(prefix);
     }
     await open(prefix);
     const raised = String(await runScript(redis, RAISE_LOWEST, [fullPrefix], [`${below}`]));
@@ -270,7 +270,7 @@ function clusterRejection(
   return new FenceBusyError(resource, message, { cause });
 }
 
-function inCluster(prefix: string): FenceUsageError {
+function clusterCleanupError(prefix: string): FenceUsageError {
   return new FenceUsageError(
     prefix,
     'In a Redis cluster, a fence cannot remove old entries, since no script can read a key that all resources share. Nothing was removed.',

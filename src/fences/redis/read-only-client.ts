@@ -54,10 +54,11 @@ export class ReadOnlyClient {
     let hasEnded = false;
     const approvals: Promise<void>[] = [];
     const send: Send = (commands, method, isBatch = false) => {
-      const plain = router && commands.some(readsData) ? () => readFresh(router, isBatch, method) : method;
+      const sendUnchecked =
+        router && commands.some(readsData) ? () => readFresh(router, isBatch, method) : method;
       const call = () => {
-        if (!commands.some(({ isScript }) => isScript)) return plain();
-        const response = throwIfScriptWrote(resource, plain());
+        if (!commands.some(({ isScript }) => isScript)) return sendUnchecked();
+        const response = throwIfScriptWrote(resource, sendUnchecked());
         const rejection = response.then(ignore, (error) =>
           error instanceof FenceUsageError ? Promise.reject(error) : undefined,
         );
@@ -68,7 +69,7 @@ export class ReadOnlyClient {
       const tolerated = commands.filter(({ isTolerated }) => isTolerated);
       if (tolerated.length > 0) {
         approvals.push(this.#warnOfWrites(tolerated));
-        if (tolerated.length === commands.length) return plain();
+        if (tolerated.length === commands.length) return sendUnchecked();
       }
       const unknown = commands.filter((command) => !command.isTolerated && !isKnownRead(command));
       if (!hasEnded && unknown.length === 0) return call();

@@ -76,7 +76,10 @@ export function atomically<T>(db: SqliteDatabase, callback: () => T): T {
   }
 }
 
-/** The level of `PRAGMA synchronous` at which a commit survives a power loss, in every mode of the journal. */
+/**
+ * The level of `PRAGMA synchronous` at which a commit waits for the disk. In the journal mode DELETE, it doesn't flush the removal
+ * of the journal, so a power loss right after the commit can still undo it unless the application has set EXTRA.
+ */
 const FULL = 2;
 
 /** Runs `write` outside a transaction, so that its commit waits for the disk. */
