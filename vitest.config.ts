@@ -61,7 +61,7 @@ export default defineConfig({
         test: {
           name: 'minified',
           include: [...CELLS, ...MINIFIED],
-          setupFiles: 'test/libraries/minify.ts',
+          setupFiles: ['test/libraries/minify.ts'],
           ...WITH_LIBRARIES,
         },
       },
