@@ -100,6 +100,13 @@ describe('pawl run', () => {
     expect((await bench.run('run', 'x', '--wait', '0', '--', 'true')).code).toBe(0);
   });
 
+  it('suggests env if the command starts with a variable assignment', async () => {
+    expect(await bench.run('run', 'x', '--', 'MODE=fast', 'true')).toMatchObject({
+      code: 127,
+      stderr: expect.stringContaining('env NAME=VALUE COMMAND'),
+    });
+  });
+
   it('exits with 75 and names the holder if the lock is still held when --wait runs out', async () => {
     const holder = bench.start(['run', 'x', '--ttl', '1m', '--', 'sh', '-c', 'echo ready; sleep 60']);
     await holder.prints('ready');
