@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe } from 'vitest';
+import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { World } from './world.ts';
 
 /** These test files take long if their clients use a server. */
@@ -32,6 +33,8 @@ export function testOverAServer({ long }: { readonly long: boolean }): void {
   beforeAll(() => {
     World.node = 'remote';
   });
+  // These tests assert warnings that a process emits only once, and only the short project resets them by itself.
+  beforeEach(resetWarnings);
   afterAll(() => {
     World.node = 'local';
   });
