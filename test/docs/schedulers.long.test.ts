@@ -137,12 +137,15 @@ describe('the schedulers of the docs', { timeout: 600_000 }, () => {
       const program = example('bullmq')
         .replace("host: 'localhost', port: 6379", `host: '127.0.0.1', port: ${redis.port}`)
         .replace("'*/2 * * * * *' });", `'2-59/4 * * * * *' }, { name: 'nightly-report' });\n${second}`)
+        // Only one instance registers the schedules. BullMQ computes the next job from the caller's clock, so an instance that
+        // starts just as a job is due could add that job a second time.
+        .replaceAll(/^await .*upsertJobScheduler/gm, "if (process.env.SKEW_MS === '0') $&")
         // BullMQ reports it if another worker has taken a job meanwhile.
         .replace(
           /^\);$/m,
           ").on('error', (error) => /Lock mismatch|Missing lock/.test(error.message) || console.error(error));",
         );
-      expect(program).toMatch(/127\.0\.0\.1.*2-59.*'other'.*Lock mismatch/s);
+      expect(program).toMatch(/127\.0\.0\.1.*SKEW_MS.*2-59.*SKEW_MS.*'other'.*Lock mismatch/s);
       compile(cwd, program);
       await expectEachTickOnce(cwd, 4);
     },
