@@ -40,7 +40,8 @@ export function httpResource(
 ): Versioned<Representation | undefined, Representation, string | undefined> {
   const name = String(url);
   checkFenceOptions(name, options, { fetch: 1, headers: 1 });
-  const { fetch = globalThis.fetch, headers = {} } = options;
+  const { fetch = globalThis.fetch } = options;
+  const headers = options.headers ?? {};
   let hasReadDamagedText = false;
   return {
     name,
@@ -102,7 +103,11 @@ function withoutCompression(headers: Readonly<Record<string, string>>): Readonly
 /** Decodes a body like `response.text()`, and also reports whether that has replaced any bytes. */
 async function readText(response: Response): Promise<{ body: string; isDamaged: boolean }> {
   // An application's own `fetch`, such as a stub in its tests, may provide only `text`, or decode the body its own way.
-  if (response.arrayBuffer === undefined || Object.hasOwn(response, 'text'))
+  const overridesText =
+    response instanceof Response
+      ? response.text !== Response.prototype.text
+      : Object.hasOwn(response, 'text');
+  if (response.arrayBuffer === undefined || overridesText)
     return { body: await response.text(), isDamaged: false };
   const bytes = await response.arrayBuffer();
   try {
