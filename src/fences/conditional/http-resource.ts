@@ -100,14 +100,18 @@ function withoutCompression(headers: Readonly<Record<string, string>>): Readonly
   return { 'accept-encoding': 'identity', ...userHeaders };
 }
 
+/** Whether the application has replaced `text`, on the response itself or in a subclass of any library's `Response`. */
+function overridesText(response: Response): boolean {
+  let definitions = 0;
+  for (let object: object | null = response; object !== null; object = Object.getPrototypeOf(object))
+    if (Object.hasOwn(object, 'text')) definitions += 1;
+  return definitions > 1 || Object.hasOwn(response, 'text');
+}
+
 /** Decodes a body like `response.text()`, and also reports whether that has replaced any bytes. */
 async function readText(response: Response): Promise<{ body: string; isDamaged: boolean }> {
   // An application's own `fetch`, such as a stub in its tests, may provide only `text`, or decode the body its own way.
-  const overridesText =
-    response instanceof Response
-      ? response.text !== Response.prototype.text
-      : Object.hasOwn(response, 'text');
-  if (response.arrayBuffer === undefined || overridesText)
+  if (response.arrayBuffer === undefined || overridesText(response))
     return { body: await response.text(), isDamaged: false };
   const bytes = await response.arrayBuffer();
   try {
