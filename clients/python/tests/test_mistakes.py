@@ -1,6 +1,5 @@
 """Typical mistakes get an error that says what to do."""
 
-import asyncio
 import unittest
 
 import pawl
@@ -23,13 +22,10 @@ class MistakesTest(unittest.TestCase):
         for url in ("postgres://db/app", "redis://cache", "locks.db"):
             self.assertRaisesRegex(pawl.InvalidArgumentError, "pawl serve", pawl.Client, url)
 
-    def test_s6_async_with_releases_the_lock_and_points_to_a_thread(self) -> None:
-        async def enter() -> None:
-            async with self.client.acquire("async"):
-                self.fail("The block must not run.")
-
-        self.assertRaisesRegex(TypeError, "asyncio.to_thread", asyncio.run, enter())
-        self.assertEqual([], self.server.holders("async"))
+    def test_u1_a_lease_does_not_look_like_an_async_context_manager(self) -> None:
+        # An `__aenter__` could explain `async with`, but helpers that accept both kinds of context manager would call it.
+        with self.client.acquire("async") as lease:
+            self.assertFalse(hasattr(lease, "__aenter__"))
 
     def test_c5_errors_use_the_names_of_the_python_arguments(self) -> None:
         with self.client.acquire("waitMs"):
