@@ -31,6 +31,12 @@ const perQuery = (open, run) => async (address) => ({ ...(await open(address)), 
 const kyselyWithSignal = perQuery(kysely, async (tx, text) =>
   (await import('kysely')).sql.raw(text).execute(tx, { signal: AbortSignal.timeout(TIMEOUT_MS) }),
 );
+/** Kysely only accepts a pool, so an application with one connection has to make it look like one. */
+const oldestKyselyOnOneClient = async (address) => {
+  const { db, close } = await pgClient(address);
+  const pool = { connect: async () => Object.assign(db, { release() {} }), end: close };
+  return kysely({ ...address, options: { pool } }, 'kysely-oldest');
+};
 const knexWithTimeout = perQuery(knex, (tx, text) => tx.raw(text).timeout(TIMEOUT_MS));
 const transactionOptions = { timeout: TIMEOUT_MS, maxWait: TIMEOUT_MS };
 
@@ -46,6 +52,8 @@ const ON_POSTGRES = {
   'Kysely with a signal': kyselyWithSignal,
   'Kysely 0.28': inUrl((address) => kysely(address, 'kysely-0.28')),
   'the oldest Kysely': inUrl((address) => kysely(address, 'kysely-oldest')),
+  // Later versions refuse to use a connection again after a failed ROLLBACK, with or without Pawl.
+  'the oldest Kysely on a single pg Client': inUrl(oldestKyselyOnOneClient),
   TypeORM: inOptions(typeorm, { extra: limit }),
   Sequelize: inUrl(sequelize),
   MikroORM: inOptions(mikroOrm, { driverOptions: limit }),
@@ -214,6 +222,19 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
       await expectNothingOpen([20]);
     },
   );
+
+  it('U1: the application can repeat a timed-out COMMIT of its own on Kysely', async (context) => {
+    const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, ON_POSTGRES.Kysely);
+    const held = proxy.holdFrom(/total = 50/);
+    await client.db.connection().execute(async (connection) => {
+      await client.run(connection, 'BEGIN');
+      for (const text of [writing(50), 'COMMIT'])
+        await expect(client.run(connection, text)).rejects.toThrow('timeout');
+      (await held).resume();
+      await client.run(connection, 'COMMIT');
+    });
+    await expectNothingOpen([50]);
+  });
 
   it("C6: a late response doesn't crash the process while Kysely still has the connection", async (context) => {
     const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, ON_POSTGRES.Kysely);

@@ -2,7 +2,8 @@ import { mysql2, openBetterSqlite, pgPool } from './drivers.ts';
 import { statements } from './sql.ts';
 
 const DIALECTS = {
-  postgres: async ({ PostgresDialect }, address) => new PostgresDialect({ pool: (await pgPool(address)).db }),
+  postgres: async ({ PostgresDialect }, address) =>
+    new PostgresDialect({ pool: address.options?.pool ?? (await pgPool(address)).db }),
   mysql: async ({ MysqlDialect }, address) => new MysqlDialect({ pool: (await mysql2(address)).db.pool }),
   sqlite: async ({ SqliteDialect }, { url }) => new SqliteDialect({ database: await openBetterSqlite(url) }),
 };
