@@ -3,13 +3,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openStore } from '../../src/engines/store-address.ts';
 import { commit, mustCommit, put, write } from '../../src/testing/conformance/subject.ts';
 import { haveStore, KINDS, startStore } from '../releases/test-stores.ts';
+import { behavesLikeOneStore } from './store-model.ts';
+import { urlOf } from './store-url.ts';
 
 /* These checks are not in the public conformance suite, because an engine that passes that suite must keep passing it. */
-
-const URL_OF = {
-  etcd: (address: string) => address.replace('http:', 'etcd:'),
-  zookeeper: (address: string) => `zookeeper://${address}`,
-};
 
 describe.each(KINDS.filter(haveStore))('two engines on one %s store', (kind) => {
   let store;
@@ -18,7 +15,7 @@ describe.each(KINDS.filter(haveStore))('two engines on one %s store', (kind) => 
   let other;
   beforeAll(async () => {
     store = await startStore(kind);
-    const url = URL_OF[kind]?.(store.address) ?? store.address;
+    const url = urlOf(store);
     opened = [await openStore(url), await openStore(url)];
     [one, other] = opened.map(({ engine }) => engine);
   });
@@ -26,6 +23,10 @@ describe.each(KINDS.filter(haveStore))('two engines on one %s store', (kind) => 
     await Promise.all(opened.map((each) => each.close()));
     await store?.[Symbol.asyncDispose]();
   });
+
+  it('S1, S2, S3: give the results of a single store for random calls', { timeout: 180_000 }, () =>
+    behavesLikeOneStore([one, other], 600),
+  );
 
   it('S1: each notices whenever the other raises the version', async () => {
     for (const _ of [1, 2]) {
