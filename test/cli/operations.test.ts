@@ -47,6 +47,15 @@ describe('pawl move', () => {
     await held.release();
   });
 
+  it('J1: replaces an earlier tick that the target has for the same job', async () => {
+    await using old = await connect(bench.db);
+    await using next = await connect(bench.path('new.db'));
+    await next.oncePer('job', 3, () => {});
+    await old.oncePer('job', 5, () => {});
+    await move();
+    expect(await next.oncePer('job', 5, () => {})).toMatchObject({ ran: false });
+  });
+
   it('J1, U3: moves an interval job that the previous release writes and then reads', async () => {
     const runs = async (store: string) => {
       await using pawl = await (await PREVIOUS.load('pawl')).connect(store);

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 import time
 import unittest
 import warnings
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from typing import Any
 from unittest import mock
 
@@ -45,6 +46,17 @@ class JobsTest(unittest.TestCase):
             with mock.patch("time.time", return_value=start + 60 * minutes), ThreadPoolExecutor(3) as pool:
                 ran = pool.map(lambda every: self.runs(every=every), (3600, 3600.0, timedelta(hours=1)))
                 self.assertEqual(expected, sum(ran), minutes)
+
+    @unittest.skipUnless(hasattr(time, "tzset"), "A process can't change its time zone on Windows.")
+    def test_j1_a_date_or_an_instant_is_the_same_tick_in_every_time_zone(self) -> None:
+        self.addCleanup(time.tzset)
+        midnight = datetime(2024, 5, 1, tzinfo=timezone.utc)
+        self.assertTrue(self.runs(tick=int(midnight.timestamp()) * 1000))
+        for zone in ("CET-1", "EST5"):
+            with mock.patch.dict(os.environ, TZ=zone):
+                time.tzset()
+                for tick in (date(2024, 5, 1), midnight, midnight.astimezone()):
+                    self.assertFalse(self.runs(tick=tick), (zone, tick))
 
     def test_the_end_of_a_with_block_says_how_the_run_ended(self) -> None:
         self.runs(tick=1, overdue_after=60)

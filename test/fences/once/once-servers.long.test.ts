@@ -16,6 +16,7 @@ import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server
 import { haveMongodb, MongodbServer } from '../../support/servers/mongodb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
+import { keepsTheStoreContract } from './store-contract.ts';
 
 const REFUSE = { onCrash: 'refuse' };
 const TOO_LONG = {
@@ -61,6 +62,8 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, tooLong }) => {
   const server = new Server();
   beforeAll(() => server.start(), 120_000);
   afterAll(() => server.stop());
+
+  keepsTheStoreContract(() => open(server.port, `once_${randomBytes(6).toString('hex')}`));
 
   it('records the results of payments although the connection breaks right after them', async () => {
     const proxy = new TcpProxy(server.port);

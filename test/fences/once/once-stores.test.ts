@@ -9,6 +9,7 @@ import { memoryOnceStore, type OnceStore, once, sqliteOnceStore } from '../../..
 import { stateOf } from '../../../src/fences/once/sql.ts';
 import { SimulatedTime } from '../../../src/testing/index.ts';
 import { expectWarning, warningsOf } from '../../support/warnings.ts';
+import { keepsTheStoreContract } from './store-contract.ts';
 
 const stores: [string, () => OnceStore][] = [
   ['in memory', () => memoryOnceStore(new SimulatedTime().clock())],
@@ -21,55 +22,7 @@ const stores: [string, () => OnceStore][] = [
 const hour = { runMs: 3_600_000, takeOver: false };
 
 describe.each(stores)('the store of once %s', (_where, make) => {
-  it('ignores giveUp and forget for another run or an unknown key', async () => {
-    const store = make();
-    expect(await store.begin('k', 'one', hour)).toEqual({ state: 'begun', repeat: false });
-    await store.forget('k', 'other');
-    await store.giveUp('k', 'other');
-    await store.giveUp('unknown', 'one');
-    await store.forget('unknown', 'one');
-    expect(await store.begin('k', 'two', hour)).toEqual({ state: 'running' });
-  });
-
-  it('marks a run as unfinished on giveUp, and begins again only with takeOver', async () => {
-    const store = make();
-    await store.begin('k', 'one', hour);
-    await store.giveUp('k', 'one');
-    expect(await store.begin('k', 'two', hour)).toEqual({ state: 'unfinished', run: 'one' });
-    expect(await store.begin('k', 'two', { ...hour, takeOver: true })).toEqual({
-      state: 'begun',
-      repeat: true,
-    });
-    // The second run has taken over. So the first run can no longer change the record.
-    await store.giveUp('k', 'one');
-    await store.forget('k', 'one');
-    expect(await store.begin('k', 'three', { ...hour, takeOver: true })).toEqual({ state: 'running' });
-  });
-
-  it('treats the next run after forget as the first', async () => {
-    const store = make();
-    await store.begin('k', 'one', hour);
-    await store.forget('k', 'one');
-    expect(await store.begin('k', 'two', hour)).toEqual({ state: 'begun', repeat: false });
-  });
-
-  it('keeps the first result despite a later finish, giveUp or forget', async () => {
-    const store = make();
-    await store.begin('k', 'one', hour);
-    expect(await store.finish('k', '1', undefined)).toBe('1');
-    expect(await store.finish('k', '2', undefined)).toBe('1');
-    await store.forget('k', 'one');
-    await store.giveUp('k', 'one');
-    expect(await store.begin('k', 'two', { ...hour, takeOver: true })).toEqual({ state: 'done', value: '1' });
-  });
-
-  it("stores a result even if its run's record is gone", async () => {
-    const store = make();
-    await store.begin('k', 'one', hour);
-    await store.forget('k', 'one');
-    expect(await store.finish('k', '1', undefined)).toBe('1');
-    expect(await store.begin('k', 'two', hour)).toEqual({ state: 'done', value: '1' });
-  });
+  keepsTheStoreContract(make);
 });
 
 it('once records its result in SQLite even if another process is writing at that moment', async () => {
