@@ -49,6 +49,8 @@ describe.skipIf(!haveMysql())('connect and once with MySQL libraries', () => {
     await server.start();
     await ask(server.address, `CREATE USER app IDENTIFIED BY 'secret'`, 'GRANT ALL ON test.* TO app');
     url = server.address.replace('root', 'app:secret');
+    // Without TLS, recent versions of mysql2 can only log in once the server has cached the password.
+    await (await oldest.createConnection(url)).end();
   }, 600_000);
   afterAll(() => server.stop());
   const refuse = { onCrash: 'refuse' };
