@@ -1,5 +1,6 @@
 import type { Lease, Pawl } from 'pawl';
 import * as mysql from 'pawl/fences/mysql';
+import { memoryOnceStore } from 'pawl/fences/once';
 import * as postgres from 'pawl/fences/postgres';
 import * as sqlite from 'pawl/fences/sqlite';
 
@@ -36,4 +37,9 @@ export function guards(db: never, either: string | string[]): unknown[] {
     mysql.installGuard(db, { ...options, resource: either }),
     sqlite.installGuard(db, { ...options, resource: ['a', 'b'] }),
   ];
+}
+
+/** Never runs. The clock's type has no name, so a program for 0.5.0 takes it from the function, where it was required. */
+export function clocks(clock: Parameters<typeof memoryOnceStore>[0]): unknown[] {
+  return [clock.monotonicMs(), memoryOnceStore(clock), memoryOnceStore()];
 }
