@@ -1,4 +1,5 @@
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
+import { isFollowedByRollback } from './kysely-drivers.ts';
 
 /** A transaction that was begun with Kysely's `startTransaction`, which is how MikroORM 7 begins its own. */
 export interface ControlledTransaction extends KyselyDatabase {
@@ -7,8 +8,12 @@ export interface ControlledTransaction extends KyselyDatabase {
   rollback(): { execute(): Promise<void> };
 }
 
-/** The errors of `pg` and SQLite for a `ROLLBACK` when the connection or the transaction no longer exists. */
-const ALREADY_ENDED = /Connection terminated|not queryable|ECONNRESET|EPIPE|no transaction is active/;
+/**
+ * The errors of `pg` and SQLite for a `ROLLBACK` when the connection or the transaction no longer exists. A dialect from a later
+ * Kysely says "discarded", and closes the connection when it is released.
+ */
+const ALREADY_ENDED =
+  /Connection terminated|not queryable|ECONNRESET|EPIPE|has been discarded|no transaction is active/;
 
 /**
  * Gives the connection of a failed transaction back to its pool, if Kysely hasn't done so.
@@ -17,8 +22,8 @@ const ALREADY_ENDED = /Connection terminated|not queryable|ECONNRESET|EPIPE|no t
  * database has already ended the transaction, for example because Pawl terminated the connection at `maxHoldMs`. The pool
  * would then be one connection short forever, and closing it would hang.
  *
- * So we roll back once more, and hide the error from Kysely if it proves that the transaction is gone. After any other
- * error the transaction may still be open, and nobody else may get its connection.
+ * So we roll back once more, and hide the error from Kysely if it proves that the transaction is gone, or will be before the
+ * next statement. After any other error the transaction may still be open, and nobody else may get its connection.
  */
 export async function releaseConnection(tx: ControlledTransaction): Promise<void> {
   if (tx.isCommitted || tx.isRolledBack) return;
@@ -27,7 +32,7 @@ export async function releaseConnection(tx: ControlledTransaction): Promise<void
   connection.executeQuery = (...args) => {
     connection.executeQuery = executeQuery;
     return connection.executeQuery(...args).catch((error) => {
-      if (!ALREADY_ENDED.test(String(error))) throw error;
+      if (!ALREADY_ENDED.test(String(error)) && !isFollowedByRollback(error)) throw error;
       return { rows: [] };
     });
   };

@@ -4,7 +4,7 @@ import * as drivers from './clients/drivers.ts';
 import { drizzle, drizzleOnBetterSqlite, drizzleOnPostgresJs } from './clients/drizzle.ts';
 import { knex } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
-import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
+import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { mongodb, mongoose } from './clients/mongodb.ts';
 import { ownAdapter } from './clients/own-adapter.ts';
 import { drizzleOnPglite, kyselyOnPglite, pglite } from './clients/pglite.ts';
@@ -87,6 +87,7 @@ export const CELLS: readonly Cell[] = [
   row('Sequelize', SQL, sequelize),
   row('Sequelize', ['MariaDB'], sequelizeOnMariadb),
   row('MikroORM', SQL, mikroOrm),
+  row('MikroORM, Kysely dialect', ['Postgres'], mikroOrmOnDialect),
   row('MikroORM, oldest', ['Postgres', 'MySQL'], oldestMikroOrm),
   row('pg', ['Postgres'], drivers.pgPool, NO_NESTING),
   row('pg, oldest', ['Postgres'], oldest(drivers.pgPool, 'pg'), NO_NESTING),

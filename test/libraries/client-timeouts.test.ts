@@ -1,3 +1,4 @@
+import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PrismaPg } from '@prisma/adapter-pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,7 +10,7 @@ import { mysql2, pgClient, pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
 import { knex } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
-import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
+import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma } from './clients/prisma.ts';
 import { prisma8 } from './clients/prisma-8.ts';
 import { sequelize, sequelizeOnMariadb } from './clients/sequelize.ts';
@@ -234,6 +235,18 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
       await client.run(connection, 'COMMIT');
     });
     await expectNothingOpen([50]);
+  });
+
+  it.concurrent.for([
+    ['its own Kysely', createRequire(import.meta.resolve('@mikro-orm/sql'))],
+    ['the latest Kysely', undefined],
+  ])('S11: MikroORM gets its only connection back with a dialect from %s', async ([, load], context) => {
+    const open = (address) => mikroOrmOnDialect({ ...address, options: { ...limit, max: 1 } }, load);
+    const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, open);
+    const held = proxy.holdFrom(/total = 50/);
+    await context.expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow('timeout');
+    (await held).resume();
+    await expectNothingOpen([0]);
   });
 
   it("C6: a late response doesn't crash the process while Kysely still has the connection", async (context) => {

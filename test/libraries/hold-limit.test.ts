@@ -85,7 +85,7 @@ describe.each([
     'L1: the next holder writes although a statement hangs and the pool is full: $library',
     async ({ library, connect: open }) => {
       // Kysely and Prisma 8 hide their pools, so only the connections of the store are left.
-      await using scene = await blocked(open, { locksInDatabase: /^(Kysely|Prisma 8)/.test(library) });
+      await using scene = await blocked(open, { locksInDatabase: /Kysely|Prisma 8/.test(library) });
       const { client } = scene;
       const crowd = [];
       await scene.cutOff(async (tx) => {

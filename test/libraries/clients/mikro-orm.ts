@@ -5,6 +5,14 @@ export function oldestMikroOrm(address) {
   return mikroOrm(address, createRequire(import.meta.resolve('mikro-orm-oldest/package.json')));
 }
 
+/** With a dialect from the application, MikroORM neither reveals the pool nor handles its connections' errors. */
+export async function mikroOrmOnDialect(address, load = (name) => import(name)) {
+  const { PostgresDialect } = await load('kysely');
+  const { Pool } = await import('pg');
+  const pool = new Pool({ connectionString: address.url, ...address.options }).on('error', () => {});
+  return mikroOrm({ ...address, options: { driverOptions: new PostgresDialect({ pool }) } });
+}
+
 export async function mikroOrm({ dialect, url, options }, load = (name) => import(name)) {
   const { EntitySchema, MikroORM } = await load(
     `@mikro-orm/${dialect === 'postgres' ? 'postgresql' : dialect}`,
