@@ -131,6 +131,11 @@ describe('pawl run', () => {
     expect(tookMs).toBeLessThan(ttlMs + 10_000);
   });
 
+  it("J1: with --tick and --wait 0, a failed command doesn't run again", async () => {
+    const run = () => bench.run('run', 'job', '--tick', '1', '--wait', '0', '--', 'sh', '-c', 'exit 3');
+    expect([(await run()).code, (await run()).code]).toEqual([3, 0]);
+  });
+
   it('J1: with --tick and --wait, the others wait for the end, and one takes over if the command fails', async () => {
     const goOn = bench.path('go-on');
     const start = (script: string) =>

@@ -111,6 +111,28 @@ const RACES = {
     rival: () => other.endSession(session),
     check: async () => expect(await isAlive(other, session)).toBe(false),
   }),
+  "S2: a search for ended sessions doesn't report one that opens meanwhile": async ({
+    one,
+    other,
+    session,
+  }) => {
+    await other.endSession(session);
+    const [opened, reported] = [newId(), []];
+    return {
+      async call() {
+        const stop = one.watchEndings((ids) => reported.push(...ids));
+        await expect
+          .poll(() => reported)
+          .toContain(session)
+          .finally(stop);
+      },
+      rival: () => other.openSession(opened, TTL_MS),
+      async check() {
+        expect(reported).not.toContain(opened);
+        await other.forgetSessions(reported);
+      },
+    };
+  },
   "S1: a raise of the version doesn't undo a higher one": async ({ one, other, a }) => {
     const floor = (await mustCommit(one, put(a, ''))) + FAR_AHEAD;
     return {

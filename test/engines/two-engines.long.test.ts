@@ -43,6 +43,28 @@ describe.each(KINDS.filter(haveStore))('two engines on one %s store', (kind) => 
     expect(await mustCommit(other, put('granted', '', null))).toBeGreaterThan(granted.version);
   });
 
+  it('S1: neither rounds a version that is too large for a double', async () => {
+    let last = 2n ** 61n + 1n;
+    await one.raiseVersion(last);
+    for (const engine of [other, one, other, one]) {
+      const version = await mustCommit(engine, put('a', ''));
+      expect(version).toBeGreaterThan(last);
+      last = version;
+    }
+  });
+
+  it('C1: a renewal through the other engine lasts for the whole TTL', async () => {
+    const ttlMs = 5000;
+    await one.openSession('moved', ttlMs);
+    await sleep(1000);
+    const startMs = performance.now();
+    expect(await other.keepAlive(['moved'])).toContain('moved');
+    await expect
+      .poll(async () => (await commit(one, write({ alive: ['moved'] }))).kind)
+      .not.toBe('committed');
+    expect(performance.now() - startMs).toBeGreaterThan(ttlMs - 20);
+  });
+
   it('C1: a session lasts for its whole TTL, even if that is not a whole number of seconds', async () => {
     const ttlMs = 3499;
     // Stores look for expired sessions at intervals, which could hide an early end of just one.

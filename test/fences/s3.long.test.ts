@@ -275,6 +275,18 @@ describe.skipIf(!haveCeph())("the fence in S3, tested on Ceph's gateway", () => 
     );
   });
 
+  it.each(['IfMatch', 'IfNoneMatch'])('S7: confirms no write while a server ignores %s', async (ignored) => {
+    const careless: S3Like = {
+      headObject: (input) => s3.headObject(input),
+      getObject: (input) => s3.getObject(input),
+      putObject: (input) => s3.putObject({ ...input, [ignored]: undefined }),
+    };
+    const fence = s3Fence(careless, { bucket });
+    const isRejected = () => expect(fence.write(newKey(), 1n, 'x')).rejects.toThrow(`ignored ${ignored}`);
+    await Promise.all([isRejected(), isRejected()]);
+    await isRejected();
+  });
+
   it('S7: throws if the content or the stored token was changed outside the fence', async () => {
     const key = newKey();
     const fence = s3Fence(s3, { bucket });

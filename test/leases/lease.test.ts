@@ -261,6 +261,21 @@ describe('a lease', () => {
     expect(second.token).toBeGreaterThan(lease.token);
   });
 
+  it("keeps its lock-delay after a long hold, next to its client's leases with other delays", async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    const delays = Object.entries({ x: 5000, y: 7000, z: 9000 });
+    for (const [name, lockDelayMs] of delays) await a.pawl.acquire(name, { ttlMs: 3000, lockDelayMs });
+    await world.advance(30_000);
+    a.faults.unreachable = true;
+    const from = world.time.nowMs;
+    const waits = delays.map(async ([name, lockDelayMs]) => {
+      await b.pawl.acquire(name);
+      expect(world.time.nowMs - from).toBeGreaterThan(lockDelayMs);
+    });
+    await world.settle(Promise.all(waits));
+  });
+
   it('L1: is freed immediately by close(), despite its TTL and lock-delay', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];

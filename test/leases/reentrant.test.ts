@@ -29,6 +29,24 @@ describe('reentrant calls that share a lease', () => {
     expect([counter, ran]).toEqual([5, [0, 1, 2, 3, 4]]);
   });
 
+  it.each(['outer', 'inner'])('C4: report a list as lost when its %s lock is lost', async (lost) => {
+    const world = new World();
+    const [one, other] = [world.process(), world.process()];
+    const check = async (leases) => {
+      await other.pawl.breakLock(lost, { token: leases.tokens.get(lost), reason: 'test' });
+      await pause(one, 60_000);
+      expect([leases.held, leases.remainingMs, leases.signal.aborted]).toEqual([false, 0, true]);
+      expect(() => leases.assertHeld()).toThrow(lost);
+    };
+    // The calls fail because of the loss, which would hide a failed assertion.
+    const checked = Promise.withResolvers();
+    const nested = () =>
+      one.pawl.withLock(['outer', 'inner'], { reentrant }, (leases) =>
+        check(leases).then(checked.resolve, checked.reject),
+      );
+    await Promise.all([world.failure(one.pawl.withLock('outer', nested), 600_000), checked.promise]);
+  });
+
   it('S2: finish before the lock is released, even if nobody awaits them', async () => {
     const world = new World();
     const [one, other] = [world.process(), world.process()];

@@ -39,6 +39,17 @@ async function untilNoticed(url: string) {
 }
 
 describe('a sessionless HTTP acquire', () => {
+  it("C1: reports no later end than the store's, even if the store responds slowly", async () => {
+    const clock = new SimulatedClock();
+    const engine = memoryEngine({ clock });
+    const keepAlive = engine.keepAlive.bind(engine);
+    vi.spyOn(engine, 'keepAlive').mockImplementation((ids) =>
+      keepAlive(ids).finally(() => clock.advance(500)),
+    );
+    const { session, endsAtMs } = (await (await server({ clock, engine })).acquire({ ttlMs: 60_000 })).body;
+    expect(endsAtMs).toBeLessThanOrEqual(clock.wallMs() + (await engine.timesLeft([session])).get(session));
+  });
+
   it('S1, S4, S5: is released idempotently by posting its response back, which also ends its session', async () => {
     const clock = new SimulatedClock();
     const { acquire, release, holders, alive } = await server({ clock });

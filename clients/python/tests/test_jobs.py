@@ -79,6 +79,11 @@ class JobsTest(unittest.TestCase):
         self.assertEqual([], self.server.holders(self.job))
         self.assertFalse(self.runs(tick=1))
 
+    def test_j1_a_tick_stays_done_if_its_run_is_cut_off(self) -> None:
+        self.client.acquire(self.job, tick=1, ttl=600, max_hold=0.1)
+        self.client.acquire(self.job, wait=30).release()
+        self.assertFalse(self.runs(tick=1))
+
     def test_a_tick_stays_open_if_its_waiter_gives_up_during_the_grant(self) -> None:
         wait = pawl.Lease._wait
 

@@ -52,6 +52,18 @@ describe.each(MYSQL_SERVERS)('$kind after a crash', { timeout: 180_000 }, ({ Ser
 });
 
 describe.skipIf(!haveMysql())('MySQL after a failover', { timeout: 180_000 }, () => {
+  it('S1: a promoted replica continues above versions that are far ahead of the clock', async () => {
+    const pair = await started(new MysqlPair());
+    const before = await openEngine(pair.address());
+    await before.raiseVersion(2n ** 60n);
+    await pair.replicate();
+    let lost = 0n;
+    await pair.failOver(async () => {
+      lost = await nextVersion(before);
+    });
+    expect(await nextVersion(await openEngine(pair.address()))).toBeGreaterThan(lost);
+  });
+
   it('S1: a promoted replica that lost the last writes never reuses a version, and versions jump only once', async () => {
     const pair = await started(new MysqlPair());
     const before = await openEngine(pair.address());

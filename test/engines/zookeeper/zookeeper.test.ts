@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
-import { Layout } from '../../../src/engines/zookeeper/layout.ts';
+import { counterOf, Layout } from '../../../src/engines/zookeeper/layout.ts';
 import { readZooKeeperOptions } from '../../../src/engines/zookeeper/options.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
 import {
@@ -17,6 +17,11 @@ const have = haveZooKeeper();
 const stores = new ZooKeeperStores();
 
 const invalid = expect.objectContaining({ code: 'PAWL_INVALID_ARGUMENT' });
+
+it("S2, U3: each key has the same write counter as in 0.5.0, or the two releases would miss each other's writes", () => {
+  const keys = ['lock/a', 'lock/invoice:1', 'job/nightly', 'req/s/1', 'lock/é🔒', 'wait/a/1'];
+  expect(keys.map(counterOf)).toEqual([66, 575, 806, 349, 572, 272]);
+});
 
 describe.skipIf(!have)('with a ZooKeeper server', () => {
   beforeAll(() => stores.server.start(), 90_000);
