@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { EtcdServer as Member } from '../../../packages/lab/src/torture/servers/etcd.ts';
 import { open } from '../../../src/client/open.ts';
@@ -51,8 +52,11 @@ describe.skipIf(!haveEtcd())('ordinary faults of etcd', () => {
     const { endpoints } = await started(1, undefined, { 'quota-backend-bytes': '1000000' });
     const engine = await opened({ endpoints });
     const fill = async () => {
-      for (let i = 0; i < 100; i += 1)
+      for (let i = 0; i < 1000; i += 1) {
         await engine.commit([write({ puts: [{ key: `k${i}`, value: 'x'.repeat(100_000) }] })]);
+        // etcd only measures its size when it flushes, so a quick burst can overshoot the quota unnoticed.
+        await sleep(20);
+      }
     };
     await expect(fill()).rejects.toThrow(/space exceeded.*quota-backend-bytes/);
     expect(await engine.commit([write({ deletes: ['k0'] })])).toMatchObject([{ kind: 'committed' }]);
