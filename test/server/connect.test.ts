@@ -8,6 +8,7 @@ import { connect } from '../../src/client/connect.ts';
 import { open } from '../../src/client/open.ts';
 import { MemoryStore, memoryEngine, memoryGuarantees } from '../../src/engines/memory/index.ts';
 import type { PawlError } from '../../src/errors/index.ts';
+import { freePort } from '../support/servers/server-tools.ts';
 import { client, running, until } from './setup.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });
@@ -79,7 +80,8 @@ it.each(['', 'localhost:7295', 'ftp://h', 'http://user:pw@h', 'http://h?x', 5])(
 );
 
 it('L5: reports an unreachable server as unavailable, not as a held lock', async () => {
-  const { server } = await running();
+  // With port 0, the system could give the same port to another test's server while the client retries.
+  const { server } = await running({ port: await freePort() });
   const pawl = await client(server.url);
   await server.close();
   await new Promise((resolve) => setTimeout(resolve, 100));
