@@ -273,6 +273,7 @@ describe.each(KINDS.filter((kind) => kind !== 'sqlite' && haveStore(kind)))(
         await expect.poll(() => isAlive(other, session)).toBe(false);
         lifetimesMs.push(performance.now() - startMs);
       }, ttlMs);
+      expect(lifetimesMs).not.toEqual([]);
       // Some stores' clocks advance in steps of 10 ms.
       expect(Math.min(...lifetimesMs)).toBeGreaterThan(ttlMs - 20);
     });

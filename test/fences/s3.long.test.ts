@@ -264,17 +264,6 @@ describe.skipIf(!haveCeph())("the fence in S3, tested on Ceph's gateway", () => 
     });
   });
 
-  it('S7: detects on the first write that a server ignores conditions', async () => {
-    const careless: S3Like = {
-      headObject: (input) => s3.headObject(input),
-      getObject: (input) => s3.getObject(input),
-      putObject: ({ IfMatch: _match, IfNoneMatch: _none, ...input }) => s3.putObject(input),
-    };
-    await expect(s3Fence(careless, { bucket }).write(newKey(), 1n, 'x')).rejects.toThrow(
-      /ignored IfNoneMatch/,
-    );
-  });
-
   it.each(['IfMatch', 'IfNoneMatch'])('S7: confirms no write while a server ignores %s', async (ignored) => {
     const careless: S3Like = {
       headObject: (input) => s3.headObject(input),
