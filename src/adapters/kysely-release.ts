@@ -1,5 +1,5 @@
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
-import { isFollowedByRollback } from './kysely-drivers.ts';
+import { isFollowedByRollback } from './pg-timeout.ts';
 
 /** A transaction that was begun with Kysely's `startTransaction`, which is how MikroORM 7 begins its own. */
 export interface ControlledTransaction extends KyselyDatabase {

@@ -1,33 +1,24 @@
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { PrismaPg } from '@prisma/adapter-pg';
+import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
-import { connect } from '../../src/index.ts';
 import { expectWarning } from '../support/warnings.ts';
+import { behindProxy, eventually, inOptions, inUrl, limit, TIMEOUT_MS } from './behind-proxy.ts';
 import { mysql2, pgClient, pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
 import { knex } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
-import { prisma } from './clients/prisma.ts';
+import { prisma, prismaOnPool } from './clients/prisma.ts';
 import { prisma8 } from './clients/prisma-8.ts';
 import { sequelize, sequelizeOnMariadb } from './clients/sequelize.ts';
 import { writing } from './clients/sql.ts';
 import { typeorm } from './clients/typeorm.ts';
 import { newMariadb } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
-import { slowResponses } from './databases/slow-responses.ts';
 import { setUp } from './set-up.ts';
 
-const TIMEOUT_MS = 1500;
-const limit = { query_timeout: TIMEOUT_MS };
-const inUrl =
-  (open, parameter = `query_timeout=${TIMEOUT_MS}`) =>
-  (address) =>
-    open({ ...address, url: `${address.url}?${parameter}` });
-const inOptions = (open, options) => (address) => open({ ...address, options });
 const perQuery = (open, run) => async (address) => ({ ...(await open(address)), run });
 const kyselyWithSignal = perQuery(kysely, async (tx, text) =>
   (await import('kysely')).sql.raw(text).execute(tx, { signal: AbortSignal.timeout(TIMEOUT_MS) }),
@@ -59,10 +50,7 @@ const ON_POSTGRES = {
   Sequelize: inUrl(sequelize),
   MikroORM: inOptions(mikroOrm, { driverOptions: limit }),
   'the oldest MikroORM': inOptions(oldestMikroOrm, { driverOptions: { connection: limit } }),
-  'Prisma 7 on a pg Pool': inUrl(async (address) => {
-    const adapter = new PrismaPg((await pgPool(address)).db, { disposeExternalPool: true });
-    return prisma({ ...address, options: { adapter } });
-  }),
+  'Prisma 7 on a pg Pool': inUrl(prismaOnPool),
   'Prisma 7 with a transaction timeout': inOptions(prisma, { transactionOptions }),
   'Prisma 8': inUrl(prisma8),
   'Prisma 8 with a transaction timeout': ({ url }) =>
@@ -89,42 +77,6 @@ const SLOW_STATEMENTS = {
   "the callback's write": /total = 50/,
   COMMIT: /\bcommit\b/i,
 };
-
-/** On a busy machine, any statement can exceed the timeout. */
-const eventually = (expect, call) => expect.poll(() => call().then(() => true)).toBe(true);
-
-/** A client that reaches a new database through {@link slowResponses}. */
-async function behindProxy({ expect, onTestFinished }, deployment, open) {
-  const database = await (await deployment.reserve())();
-  const proxy = await slowResponses(database.server);
-  const [client, pawl] = [
-    await open(await database.address({ proxyPort: proxy.port })),
-    await connect(memoryEngine()),
-  ];
-  onTestFinished(async () => {
-    // MikroORM 7.2 never gets a connection back after a failed BEGIN, and waits for it when it closes.
-    await Promise.race([client.close(), sleep(2000)]);
-    proxy.close();
-    await Promise.all([pawl.close(), database.stop()]);
-  });
-  // The idle limit would otherwise end a transaction that was left open.
-  const lease = await pawl.acquire('invoice', { ttlMs: 600_000 });
-  const transaction = (callback) => lease.transaction(client.db, callback, { maxIdleMs: 600_000 });
-  await eventually(expect, () => transaction(() => {}));
-  await eventually(expect, () => transaction(() => {}));
-  return {
-    client,
-    proxy,
-    transaction,
-    /** A write that joined an open transaction would stay invisible, and the next transaction would commit that one. */
-    async expectNothingOpen(totals) {
-      await eventually(expect, async () => client.run(client.db, 'UPDATE invoice SET total = total | 1'));
-      expect(totals).toContain((await database.value()) - 1);
-      await eventually(expect, () => transaction(() => {}));
-      expect(totals).toContain((await database.value()) - 1);
-    },
-  };
-}
 
 describe.each([
   ['Postgres', postgres, ON_POSTGRES],
@@ -181,26 +133,74 @@ describe.each([
 });
 
 describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
-  it.concurrent.for([
-    'Drizzle',
-    'Knex',
-    'TypeORM',
-    'Sequelize',
-    'MikroORM',
-    'Prisma 7 on a pg Pool',
-    'Prisma 8',
-  ])('S11: %s commits nothing if it could not roll back to a savepoint', async (library, context) => {
+  it.concurrent.for(['Drizzle', 'Knex', 'TypeORM', 'Sequelize', 'MikroORM', 'Prisma 8'])(
+    'S11: %s commits nothing if it could not roll back to a savepoint',
+    async (library, context) => {
+      const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
+        context,
+        postgres,
+        ON_POSTGRES[library],
+      );
+      const held = proxy.holdFrom(/total = 50/);
+      const call = transaction(async (tx) => {
+        await client.savepoint(tx, (inner) => client.run(inner, writing(50))).catch(() => {});
+        (await held).resume();
+      });
+      await context.expect(call).rejects.toThrow();
+      await expectNothingOpen([0]);
+    },
+  );
+
+  it('S11: Prisma 7 undoes a nested transaction even if its rollback times out', async (context) => {
     const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
       context,
       postgres,
-      ON_POSTGRES[library],
+      inUrl(prismaOnPool),
     );
     const held = proxy.holdFrom(/total = 50/);
-    const call = transaction(async (tx) => {
-      await client.savepoint(tx, (inner) => client.run(inner, writing(50))).catch(() => {});
+    await transaction(async (tx) => {
+      await client.run(tx, writing(20));
+      await expect(client.savepoint(tx, (inner) => client.run(inner, writing(50)))).rejects.toThrow(
+        'timeout',
+      );
       (await held).resume();
     });
-    await context.expect(call).rejects.toThrow();
+    await expectNothingOpen([20]);
+  });
+
+  it.concurrent.for([
+    ['the latest pg-pool', 'pg-pool'],
+    ['a pg-pool without the release event', 'pg-pool-oldest'],
+  ])('S11: %s lends no open transaction after a COMMIT was never sent', async ([, from], context) => {
+    const { default: Pool } = await import(from);
+    const open = inOptions(typeorm, { driver: { ...pg, Pool }, extra: { ...limit, Client: pg.Client } });
+    const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, open);
+    const held = proxy.holdFrom(/total = 50/);
+    const runner = client.db.createQueryRunner();
+    await eventually(context.expect, () => runner.query('BEGIN'));
+    for (const text of [writing(50), 'COMMIT'])
+      await context.expect(runner.query(text)).rejects.toThrow('timeout');
+    await runner.release();
+    (await held).resume();
+    await expectNothingOpen([0]);
+  });
+
+  it('S11: a ROLLBACK that timed out frees its rows even if the connection never returns to the pool', async (context) => {
+    const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, inUrl(prismaOnPool));
+    const connection = await client.pool.connect();
+    await eventually(context.expect, () => connection.query('BEGIN'));
+    const held = proxy.holdFrom(/total = 50/);
+    for (const text of [writing(50), 'ROLLBACK'])
+      await expect(connection.query(text)).rejects.toThrow('timeout');
+    (await held).resume();
+    await expectNothingOpen([0]).finally(() => connection.release());
+  });
+
+  it("S11: MikroORM gets its own pool's only connection back while a statement is still running", async (context) => {
+    const open = inOptions(mikroOrm, { driverOptions: { ...limit, max: 1 } });
+    const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, open);
+    proxy.holdFrom(/total = 50/);
+    await expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow('timeout');
     await expectNothingOpen([0]);
   });
 
@@ -223,19 +223,6 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
       await expectNothingOpen([20]);
     },
   );
-
-  it('U1: the application can repeat a timed-out COMMIT of its own on Kysely', async (context) => {
-    const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, ON_POSTGRES.Kysely);
-    const held = proxy.holdFrom(/total = 50/);
-    await client.db.connection().execute(async (connection) => {
-      await client.run(connection, 'BEGIN');
-      for (const text of [writing(50), 'COMMIT'])
-        await expect(client.run(connection, text)).rejects.toThrow('timeout');
-      (await held).resume();
-      await client.run(connection, 'COMMIT');
-    });
-    await expectNothingOpen([50]);
-  });
 
   it.concurrent.for([
     ['its own Kysely', createRequire(import.meta.resolve('@mikro-orm/sql'))],

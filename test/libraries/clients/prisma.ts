@@ -1,3 +1,4 @@
+import { pgPool } from './drivers.ts';
 import { statements } from './sql.ts';
 
 const ADAPTERS = {
@@ -21,4 +22,11 @@ export async function prisma({ dialect, url, options }) {
     savepoint: (tx, work) => tx.$transaction(work),
     close: () => db.$disconnect(),
   };
+}
+
+/** Prisma on the application's own pool from `pg`. */
+export async function prismaOnPool(address) {
+  const [{ PrismaPg }, { db: pool }] = [await import('@prisma/adapter-pg'), await pgPool(address)];
+  const adapter = new PrismaPg(pool, { disposeExternalPool: true });
+  return { ...(await prisma({ ...address, options: { adapter } })), pool };
 }
