@@ -16,6 +16,9 @@ export interface Result {
   readonly stderr: string;
 }
 
+/** If a folder in `PATH` is unreadable, as root's are after `su`, the system reports a missing command as EACCES. */
+export const READABLE_PATH = { PATH: '/usr/bin:/bin' };
+
 /** Gives each test its own directory and database. After each test, it kills all processes that the test started. */
 export class Bench {
   folder = '';

@@ -1,7 +1,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { running } from '../server/setup.ts';
-import { Bench } from './cli.ts';
+import { Bench, READABLE_PATH } from './cli.ts';
 
 const bench = new Bench();
 
@@ -12,7 +12,7 @@ it.each([
   [['ls', '--db', 'jdbc:postgresql://db/app'], 'pawl: --db must be'],
   [['ls', '--server', 'ftp://db'], 'pawl: --server must be'],
 ])('explains the mistake in pawl %j', async (args, advice) => {
-  expect((await bench.start(args).ended).stderr).toContain(advice);
+  expect((await bench.start(args, READABLE_PATH).ended).stderr).toContain(advice);
 });
 
 it.each([
