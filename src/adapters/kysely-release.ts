@@ -1,5 +1,5 @@
 import { connectionOf, type KyselyDatabase } from './kysely.ts';
-import { isFollowedByRollback } from './pg-timeout.ts';
+import { isRollbackQueued } from './pg-timeout.ts';
 
 /** A transaction that was begun with Kysely's `startTransaction`, which is how MikroORM 7 begins its own. */
 export interface ControlledTransaction extends KyselyDatabase {
@@ -32,7 +32,7 @@ export async function releaseConnection(tx: ControlledTransaction): Promise<void
   connection.executeQuery = (...args) => {
     connection.executeQuery = executeQuery;
     return connection.executeQuery(...args).catch((error) => {
-      if (!ALREADY_ENDED.test(String(error)) && !isFollowedByRollback(error)) throw error;
+      if (!ALREADY_ENDED.test(String(error)) && !isRollbackQueued(error)) throw error;
       return { rows: [] };
     });
   };

@@ -1,17 +1,21 @@
 import { has } from './adapter.ts';
-import { BEGIN, COMMIT, isPgTimeout, markFollowedByRollback, ROLLBACK, sendUntimed } from './pg-timeout.ts';
+import {
+  BEGIN,
+  COMMIT,
+  hasQueryTimeout,
+  isPgTimeout,
+  keepRollbacks,
+  type PgClient,
+  queueRollback,
+  ROLLBACK,
+  textOf,
+} from './pg-timeout.ts';
 
 /*
  * Many libraries return a `pg` connection to their pool although a timeout has left its transaction open. They only reveal the
  * connection after its `BEGIN`, so we have to watch every borrower, including the application. A borrower can still recover, for
  * example by repeating its `COMMIT`, so we don't close a connection until it comes back.
  */
-
-interface Client {
-  readonly connectionParameters?: { query_timeout?: unknown };
-  query(...args: unknown[]): unknown;
-  end(): Promise<unknown>;
-}
 
 interface Pool {
   on(event: 'acquire' | 'release', listener: (...args: unknown[]) => void): unknown;
@@ -25,11 +29,8 @@ interface Loan {
   isUnconfirmed: boolean;
 }
 
-/** Prisma 7 ignores a failure of this statement, and the fence's statement guard doesn't see it. */
-const PRISMA_ROLLBACK = /^rollback to savepoint prisma_sp_\d+$/i;
-
 const watchedPools = new WeakSet<Pool>();
-const loans = new WeakMap<Client, Loan>();
+const loans = new WeakMap<object, Loan>();
 
 /** Watches each connection that a `pg` pool lends from now on. It ignores any other object. */
 export function watchPool(pool: unknown): void {
@@ -41,12 +42,14 @@ export function watchPool(pool: unknown): void {
 
 /** Starts watching a connection's next borrower. A connection without `query_timeout` is unchanged. */
 export function watchLoan(client: unknown): void {
-  if (!has<Client>(client, 'query', 'end') || !client.connectionParameters?.query_timeout) return;
+  if (!hasQueryTimeout(client)) return;
+  // Prisma 6 never returns a connection after a failed `ROLLBACK`, so only that statement can free the transaction's rows.
+  keepRollbacks(client);
   const previous = loans.get(client);
   loans.set(client, { hasBegun: false, isUnconfirmed: false });
   if (previous === undefined) watchStatements(client);
   // Before version 3.6, `pg-pool` has no `release` event, so the connection is still open.
-  else if (previous.isUnconfirmed) sendUntimed(client, 'ROLLBACK').catch(() => {});
+  else if (previous.isUnconfirmed) queueRollback(client).catch(() => {});
 }
 
 /**
@@ -55,58 +58,31 @@ export function watchLoan(client: unknown): void {
  * @returns whether it has closed the connection
  */
 export function closeIfUnconfirmed(client: unknown): boolean {
-  if (!has<Client>(client, 'end') || !loans.get(client)?.isUnconfirmed) return false;
+  if (!has<{ end(): Promise<unknown> }>(client, 'end') || !loans.get(client)?.isUnconfirmed) return false;
   client.end().catch(() => {});
   return true;
 }
 
-function watchStatements(client: Client): void {
+function watchStatements(client: PgClient): void {
   const { query } = client;
-  const send = (...args: unknown[]) => query.apply(client, args);
-  let count = 0;
   client.query = (...args) => {
-    const position = ++count;
-    const text = (args[0] as { text?: unknown } | undefined)?.text ?? args[0];
+    const text = textOf(args[0]);
     const loan = loans.get(client) as Loan;
-    if (typeof text !== 'string') return send(...args);
     loan.hasBegun ||= BEGIN.test(text);
-    if (!loan.hasBegun) return send(...args);
-    if (PRISMA_ROLLBACK.test(text)) {
-      return sendAndObserve(send, args, (error) => {
-        if (isPgTimeout(error)) sendUntimed(client, text).catch(() => {});
-      });
-    }
-    if (!BEGIN.test(text) && !COMMIT.test(text) && !ROLLBACK.test(text)) return send(...args);
-    return sendAndObserve(send, args, (error) => {
+    if (!loan.hasBegun || !(BEGIN.test(text) || COMMIT.test(text) || ROLLBACK.test(text)))
+      return query.apply(client, args);
+    const onSettled = (error?: unknown) => {
       loan.isUnconfirmed = isPgTimeout(error);
-      // Prisma 6 and MikroORM 7 never return the connection after a failed `ROLLBACK`, so its rows would stay locked. If other
-      // statements have been queued in the meantime, another `ROLLBACK` could undo those instead.
-      if (!loan.isUnconfirmed || !ROLLBACK.test(text) || position !== count) return;
-      sendUntimed(client, text).catch(() => {});
-      markFollowedByRollback(error as Error);
-    });
-  };
-}
-
-/** Sends a statement with a callback or a promise, and calls `onSettled` before the sender sees the result. */
-function sendAndObserve(
-  send: Client['query'],
-  args: unknown[],
-  onSettled: (error?: unknown) => void,
-): unknown {
-  const callback = args.at(-1);
-  if (typeof callback === 'function') {
-    return send(...args.slice(0, -1), (error: unknown, result: unknown) => {
-      const settle = () => {
+    };
+    const callback = args.at(-1);
+    if (typeof callback === 'function') {
+      return query.call(client, ...args.slice(0, -1), (error: unknown, result: unknown) => {
         onSettled(error);
         callback(error, result);
-      };
-      // `pg` reports a timeout before it removes the statement from its queue, and warns if another one joins it there.
-      if (isPgTimeout(error)) queueMicrotask(settle);
-      else settle();
-    });
-  }
-  const sent = send(...args);
-  if (has<Promise<unknown>>(sent, 'then')) sent.then(() => onSettled(), onSettled);
-  return sent;
+      });
+    }
+    const sent = query.apply(client, args);
+    if (has<Promise<unknown>>(sent, 'then')) sent.then(() => onSettled(), onSettled);
+    return sent;
+  };
 }

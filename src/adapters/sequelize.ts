@@ -1,5 +1,6 @@
 import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, has, unsupported } from './adapter.ts';
+import { keepRollbacks } from './pg-timeout.ts';
 import {
   dialectNamed,
   INSTALL_GUARD,
@@ -25,6 +26,7 @@ export type SequelizeTransaction<D> = D extends { transaction(...args: never[]):
 interface Transaction {
   readonly sequelize: Database;
   readonly parent?: Transaction;
+  readonly connection?: unknown;
   finished?: string | undefined;
 }
 
@@ -137,6 +139,7 @@ async function guarded<T>(
   body: (tx: unknown, inside: SqlTransaction) => Promise<T>,
 ): Promise<T> {
   guards.set(tx, guard);
+  keepRollbacks(tx.connection);
   const callback: TransactionCallback = { tx, state: 'running' };
   for (const method of ['commit', 'rollback']) {
     const end = Reflect.get(tx, method);

@@ -133,7 +133,43 @@ describe.each([
 });
 
 describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
-  it.concurrent.for(['Drizzle', 'Knex', 'TypeORM', 'Sequelize', 'MikroORM', 'Prisma 8'])(
+  it.for([
+    'pg',
+    'a single pg Client',
+    'Drizzle',
+    'Knex',
+    'Kysely',
+    'the oldest Kysely',
+    'Sequelize',
+    'MikroORM',
+    'the oldest MikroORM',
+    'Prisma 7 on a pg Pool',
+  ])(
+    'S11: %s undoes only the writes after a savepoint if the rollback to it times out',
+    async (library, context) => {
+      const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
+        context,
+        postgres,
+        ON_POSTGRES[library],
+      );
+      const savepoint =
+        client.savepoint ??
+        (async (tx, callback) => {
+          await client.run(tx, 'SAVEPOINT a');
+          await callback(tx).catch(() => client.run(tx, 'ROLLBACK TO SAVEPOINT a'));
+        });
+      const held = proxy.holdFrom(/total = 50/);
+      await transaction(async (tx) => {
+        await client.run(tx, writing(20));
+        await expect(savepoint(tx, (inner) => client.run(inner, writing(50)))).rejects.toThrow();
+        (await held).resume();
+        await savepoint(tx, (inner) => client.run(inner, 'UPDATE invoice SET total = total + 2'));
+      });
+      await expectNothingOpen([22]);
+    },
+  );
+
+  it.for(['TypeORM', 'Prisma 8'])(
     'S11: %s commits nothing if it could not roll back to a savepoint',
     async (library, context) => {
       const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
@@ -146,26 +182,27 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
         await client.savepoint(tx, (inner) => client.run(inner, writing(50))).catch(() => {});
         (await held).resume();
       });
-      await context.expect(call).rejects.toThrow();
+      await expect(call).rejects.toThrow();
       await expectNothingOpen([0]);
     },
   );
 
-  it('S11: Prisma 7 undoes a nested transaction even if its rollback times out', async (context) => {
-    const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
-      context,
-      postgres,
-      inUrl(prismaOnPool),
-    );
-    const held = proxy.holdFrom(/total = 50/);
-    await transaction(async (tx) => {
-      await client.run(tx, writing(20));
-      await expect(client.savepoint(tx, (inner) => client.run(inner, writing(50)))).rejects.toThrow(
-        'timeout',
-      );
+  it.for([
+    ['commits after it has been repeated', 'a', 20],
+    ['commits nothing after a rollback to a later savepoint', 'b', 0],
+  ])('S11: if pg drops a rollback to a savepoint, the transaction %s', async ([, target, total], context) => {
+    const { proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, pgPool);
+    const held = proxy.holdFrom(/SELECT 50/);
+    const call = transaction(async (tx) => {
+      for (const text of [writing(20), 'SAVEPOINT a', writing(50), 'SAVEPOINT b']) await tx.query(text);
+      // Pawl can't keep a statement in the queue if it has a timeout of its own.
+      for (const text of ['SELECT 50', 'ROLLBACK TO a'])
+        await expect(tx.query({ text, ...limit })).rejects.toThrow('timeout');
       (await held).resume();
+      await tx.query(`ROLLBACK TO ${target}`);
     });
-    await expectNothingOpen([20]);
+    expect(await call.catch((error) => error.code)).toBe(total === 0 ? 'PAWL_FENCE_USAGE' : undefined);
+    await expectNothingOpen([total]);
   });
 
   it.concurrent.for([

@@ -111,18 +111,25 @@ describe.skipIf(!postgres.have())("the application's own transactions, on a pool
     await expectNothingOpen([20]);
   });
 
-  it('U1: a ROLLBACK that timed out does not undo the statements that were queued behind it', async (context) => {
-    const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, inUrl(prismaOnPool));
-    const connection = await client.pool.connect();
-    await connection.query('BEGIN');
-    const held = proxy.holdFrom(/ROLLBACK/);
-    const rollback = connection.query('ROLLBACK');
-    const next = connection.query({ text: `BEGIN; ${writing(20)}`, query_timeout: 60_000 });
-    await context.expect(rollback).rejects.toThrow('timeout');
-    (await held).resume();
-    await next;
-    await connection.query('COMMIT');
-    connection.release();
-    await expectNothingOpen([20]);
-  });
+  it.for([
+    ['ROLLBACK', `BEGIN; ${writing(20)}`],
+    ['ROLLBACK TO SAVEPOINT prisma_sp_0', writing(20)],
+  ])(
+    'U1: a timed-out %s does not undo the statement that was queued behind it',
+    async ([first, text], context) => {
+      const { client, proxy, expectNothingOpen } = await behindProxy(context, postgres, inUrl(prismaOnPool));
+      const connection = await client.pool.connect();
+      for (const text of ['BEGIN', 'SAVEPOINT prisma_sp_0'])
+        await eventually(context.expect, () => connection.query(text));
+      const held = proxy.holdFrom(/ROLLBACK/);
+      const rollback = connection.query(first);
+      const next = connection.query({ text, query_timeout: 60_000 });
+      await context.expect(rollback).rejects.toThrow('timeout');
+      (await held).resume();
+      await next;
+      await eventually(context.expect, () => connection.query('COMMIT'));
+      connection.release();
+      await expectNothingOpen([20]);
+    },
+  );
 });
