@@ -159,7 +159,9 @@ export async function sqlTransaction<T>(
     );
   } catch (error) {
     if (error instanceof ConnectionBusy) throw alreadyOpen(resource);
-    failure = commit.failureFor(error);
+    failure = commit.failureFor(
+      error instanceof StatementRefused ? new FenceUsageError(resource, error.message) : error,
+    );
   } finally {
     signal?.removeEventListener('abort', onAbort);
     interrupting?.cancel();

@@ -118,6 +118,16 @@ describe.each([
     await expectNothingOpen([0]);
   });
 
+  it('S11: TypeORM reports no success if it still has a nested transaction open', async (context) => {
+    const { client, transaction, expectNothingOpen } = await behindProxy(context, deployment, typeorm);
+    const call = transaction((tx) => client.write(tx, 50).then(() => tx.queryRunner.startTransaction()));
+    await expect(call).rejects.toMatchObject({
+      code: 'PAWL_FENCE_USAGE',
+      message: expect.stringContaining('nested transaction'),
+    });
+    await expectNothingOpen([0]);
+  });
+
   it("S11: Knex doesn't lend a connection whose ROLLBACK it has stopped waiting for", async (context) => {
     const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, deployment, knex);
     const held = proxy.holdFrom(/ROLLBACK/);
