@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
 import { slowResponses } from './databases/slow-responses.ts';
@@ -18,10 +19,10 @@ export const eventually = (expect, call) => expect.poll(() => call().then(() => 
 export async function behindProxy({ expect, onTestFinished }, deployment, open) {
   const database = await (await deployment.reserve())();
   const proxy = await slowResponses(database.server);
-  const [client, pawl] = [
-    await open(await database.address({ proxyPort: proxy.port })),
-    await connect(memoryEngine()),
-  ];
+  const address = await database.address({ proxyPort: proxy.port });
+  // Some libraries send statements while they connect, and those can time out while other tests load their modules.
+  const client = await vi.waitFor(() => open(address), { timeout: 120_000 });
+  const pawl = await connect(memoryEngine());
   onTestFinished(async () => {
     // MikroORM 7.2 never gets a connection back after a failed BEGIN, and waits for it when it closes.
     await Promise.race([client.close(), sleep(2000)]);
