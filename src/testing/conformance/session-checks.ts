@@ -217,9 +217,9 @@ export const sessionChecks: readonly Check[] = [
       let opened = await openAll(ttlMs * 4);
       // On a busy machine, the first sessions may expire before the last one is open. Then try again with a longer TTL.
       while (opened.alive < 1000 && opened.longMs < ttlMs * 32) {
-        // An engine may limit its number of sessions.
-        for (let i = 0; i < 1000; i += 100)
-          await Promise.all(opened.ids.slice(i, i + 100).map((id) => engine.endSession(id)));
+        // An engine may limit its number of sessions. The machine is busy, so we end only a few at a time.
+        for (let i = 0; i < 1000; i += 10)
+          await Promise.all(opened.ids.slice(i, i + 10).map((id) => engine.endSession(id)));
         opened = await openAll(opened.longMs * 2);
       }
       const { ids, longMs, alive } = opened;
