@@ -198,18 +198,19 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
   );
 
   it.for([
-    ['commits after it has been repeated', 'a', 20],
-    ['commits nothing after a rollback to a later savepoint', 'b', 0],
-  ])('S11: if pg drops a rollback to a savepoint, the transaction %s', async ([, target, total], context) => {
+    ['commits if the callback rolls back to it again', 'ROLLBACK TO SAVEPOINT b', 30],
+    ['commits if the callback rolls back to an earlier one', 'ROLLBACK TO a', 20],
+    ['commits nothing if the callback just continues', 'SELECT 1', 0],
+  ])('S11: if pg drops a rollback to a savepoint, the transaction %s', async ([, next, total], context) => {
     const { proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, pgPool);
-    const held = proxy.holdFrom(/SELECT 50/);
+    const held = proxy.holdFrom(/total = 50/);
     const call = transaction(async (tx) => {
-      for (const text of [writing(20), 'SAVEPOINT a', writing(50), 'SAVEPOINT b']) await tx.query(text);
+      for (const text of [writing(20), 'SAVEPOINT a', writing(30), 'SAVEPOINT b']) await tx.query(text);
       // Pawl can't keep a statement in the queue if it has a timeout of its own.
-      for (const text of ['SELECT 50', 'ROLLBACK TO a'])
+      for (const text of [writing(50), 'ROLLBACK TO b'])
         await expect(tx.query({ text, ...limit })).rejects.toThrow('timeout');
       (await held).resume();
-      await tx.query(`ROLLBACK TO ${target}`);
+      await tx.query(next);
     });
     expect(await call.catch((error) => error.code)).toBe(total === 0 ? 'PAWL_FENCE_USAGE' : undefined);
     await expectNothingOpen([total]);
