@@ -41,7 +41,7 @@ export function acquire(draft: Draft, command: AcquireCommand): AcquireOutcome {
     const { name, holders, waiting } = draft.lock(blocked.name);
     return { kind: 'held', name, holders, waiting };
   }
-  const { maxWaiters } = draft.context;
+  const maxWaiters = Math.min(draft.context.maxWaiters, command.maxWaiters ?? Number.POSITIVE_INFINITY);
   const full = command.locks.find(({ name }) => draft.lock(name).waiting >= maxWaiters);
   if (full !== undefined) return { kind: 'queueFull', name: full.name, limit: maxWaiters };
   return queue(draft, command);

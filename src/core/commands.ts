@@ -28,6 +28,8 @@ export interface AcquireCommand extends KeyedRequest {
   readonly locks: readonly AskedLock[];
   /** Whether the request joins the queue if a lock is not free. */
   readonly wait: boolean;
+  /** The request doesn't join a queue that already has this many waiters. The node's own limit applies too. */
+  readonly maxWaiters?: number | undefined;
   readonly owner: Owner;
   readonly inbox: string;
   readonly delaySession: string | null;

@@ -11,6 +11,7 @@ import {
   checkName,
   checkOwner,
   checkTtl,
+  checkWhole,
   MAX_LOCKS,
 } from '../protocol/arguments.ts';
 import { hostName } from '../runtime/machine.ts';
@@ -41,6 +42,11 @@ export interface AcquireSettings {
   readonly ttlMs?: number | undefined;
   /** How long to wait for the lock, in ms. 0 means one attempt without waiting. Default: no limit, as with `Infinity`. */
   readonly waitMs?: number | undefined;
+  /**
+   * Throws QueueFullError instead of waiting if this many callers are already waiting, in any process. At least 1. A
+   * lower limit of the client or server still applies.
+   */
+  readonly maxWaiters?: number | undefined;
   /**
    * The longest you may hold the lock, in milliseconds from when you acquire it. When this runs out, you lose the lease
    * even if your code is stuck: its signal aborts, its open transaction rolls back, and the next holder gets the lock
@@ -87,6 +93,7 @@ export interface CheckedSettings {
   readonly ttlMs: number;
   /** How long to wait for the lock, in ms. `undefined` means no limit. */
   readonly waitMs: number | undefined;
+  readonly maxWaiters: number | undefined;
   readonly maxHoldMs: number | undefined;
   readonly preemptAfterMs: number | undefined;
   readonly mode: Mode;
@@ -149,6 +156,7 @@ export const ACQUIRE_OPTIONS: Readonly<Record<keyof AcquireSettings, 1>> = {
   owner: 1,
   lockDelayMs: 1,
   barging: 1,
+  maxWaiters: 1,
 };
 
 /** Options for `withLock` and `transaction`. */
@@ -199,7 +207,7 @@ export function checkSettings(
 ): CheckedSettings {
   checkOptions(withoutReentrant(settings), names);
   const { ttlMs = defaults.ttlMs ?? DEFAULT_TTL_MS, mode = 'exclusive', lockDelayMs = 0 } = settings;
-  const { signal, requestId, preemptAfterMs } = settings;
+  const { signal, requestId, preemptAfterMs, maxWaiters } = settings;
   checkDuration('ttlMs', ttlMs, 1);
   const waitMs = settings.waitMs === undefined ? defaults.waitMs : limitOf('waitMs', settings.waitMs, 0);
   const maxHoldMs =
@@ -212,6 +220,7 @@ export function checkSettings(
         'preemptAfterMs is only supported by a call that waits for the lock, and this one makes a single attempt. Remove the option, or let the call wait.',
       );
   }
+  if (maxWaiters !== undefined) checkWhole('maxWaiters', maxWaiters, 1);
   checkDuration('lockDelayMs', lockDelayMs, 0);
   checkMode(mode);
   checkSignal(signal);
@@ -222,6 +231,7 @@ export function checkSettings(
     ttlMs,
     waitMs,
     wait: waitMs !== 0,
+    maxWaiters,
     maxHoldMs,
     preemptAfterMs,
     mode,

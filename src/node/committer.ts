@@ -321,7 +321,8 @@ export class Committer {
       const outcome = decision.outcomes[i];
       // One write can remove only some dead waiters and holders of a lock. The others follow in the next write. So decide this
       // request again: the lock may be free then.
-      if (outcome?.kind === 'held' && decision.unfinished.includes(outcome.name)) undecided.push(item);
+      const isBlocked = outcome?.kind === 'held' || outcome?.kind === 'queueFull';
+      if (isBlocked && decision.unfinished.includes(outcome.name)) undecided.push(item);
       else if (outcome !== undefined) item.decided(outcome, version);
     }
     if (undecided.length > 0) this.#retry(undecided);

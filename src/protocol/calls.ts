@@ -121,6 +121,10 @@ export const acquireOptions = {
     k.optional(k.duration(), 0),
   ),
   barging: k.optional(k.flag, false),
+  maxWaiters: k.described(
+    "Rejects the request with PAWL_QUEUE_FULL if this many are already waiting. The server's own limit applies too.",
+    k.optional(k.integer(1)),
+  ),
 };
 export const askedLock = k.checked(
   k.object({ name: k.name, ...lockType, tick: k.optional(tick) }),

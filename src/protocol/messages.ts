@@ -100,6 +100,8 @@ export const hello = k.object({
     messagesPerFrame: k.integer(1),
     requestsInFlight: k.integer(1),
   }),
+  /** Whether the server applies the `maxWaiters` of an acquire. Servers up to 0.6.0 silently ignore it. */
+  supportsMaxWaiters: k.optional(k.flag, false),
 });
 export type Hello = k.ValueOf<typeof hello>;
 

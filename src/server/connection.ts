@@ -134,7 +134,15 @@ export class ClientConnection {
     const { guarantees, limits } = this.#context;
     const { frameBytes, messagesPerFrame, requestsInFlight } = limits;
     const payload = { frameBytes, messagesPerFrame, requestsInFlight };
-    this.#outbox.post(hello.write({ event: 'hello', protocol: PROTOCOL, guarantees, limits: payload }));
+    this.#outbox.post(
+      hello.write({
+        event: 'hello',
+        protocol: PROTOCOL,
+        guarantees,
+        limits: payload,
+        supportsMaxWaiters: true,
+      }),
+    );
   }
 
   #onFrame(frame: string): void {

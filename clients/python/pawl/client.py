@@ -7,7 +7,8 @@ import ssl
 from datetime import date, timedelta
 from functools import partial
 
-from .errors import InvalidArgumentError
+from ._max_waiters import check_max_waiters, explain_unsupported
+from .errors import InvalidArgumentError, PawlError
 from .jobs import explain_earlier_server, run_of
 from .lease import PATIENCE, Lease, _ms
 from .outages import acquire_through_outages
@@ -45,6 +46,7 @@ class Client:
         *,
         ttl: float = 10.0,
         wait: float | None = None,
+        max_waiters: int | None = None,
         max_hold: float | None = None,
         shared: bool = False,
         permits: int | None = None,
@@ -61,6 +63,8 @@ class Client:
                        wait above 0, the whole call takes at most 1 second longer than that, even if no server responds.
                        Within such a wait, a job (a call with `tick` or `every`) keeps trying through an outage for up to
                        a minute.
+        max_waiters:   Raises QueueFullError instead of waiting if this many callers are already waiting, in any process.
+                       A short queue keeps an overloaded lock working. Jobs don't support it.
         max_hold:      The longest time to hold the lock, in seconds. After that, the lease is lost, even if your code hangs.
         shared:        Whether to hold the lock together with other shared holders.
         permits:       Makes the lock a semaphore that this many clients can hold at the same time.
@@ -77,8 +81,10 @@ class Client:
         other subclasses of PawlError. If the call raises an error, you don't hold the lock.
         """
         run = run_of(name, tick, every, overdue_after)
+        check_max_waiters(max_waiters, is_job=run is not None)
         new_lease = partial(Lease, self._servers, name, ttl, is_job=run is not None, record_error=record_error, max_hold=max_hold)
         options = {"mode": "shared" if shared else "exclusive", "permits": permits, "owner": owner, "tick": run}
+        options["maxWaiters"] = max_waiters
         options = {key: value for key, value in options.items() if value is not None}
         try:
             if run is not None and wait is not None and _ms("wait", wait) > 0:
@@ -87,6 +93,9 @@ class Client:
             lease._acquire(wait, options)
         except InvalidArgumentError as error:
             explain_earlier_server(error)
+            raise
+        except PawlError as error:
+            explain_unsupported(error)
             raise
         return lease
 

@@ -321,7 +321,7 @@ export class RemoteService implements LockService {
     this.#hasConnected = true;
     this.#guarantees = hello.guarantees;
     for (const session of this.#listeners.keys()) this.#subscribe(session);
-    this.#requests.connected(transport, hello.limits);
+    this.#requests.connected(transport, hello);
     this.#rejection = undefined;
     this.#firstHello.resolve();
     if (isSilent) former?.cut();

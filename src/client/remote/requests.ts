@@ -41,6 +41,7 @@ export class Requests {
   #connection: { readonly transport: Transport; readonly outbox: Outbox } | undefined;
   #maxInFlight = 1;
   #frameBytes = 0;
+  #supportsMaxWaiters = false;
   /** Calls that were sent, by their number. When a call is answered, a new call can use its number. */
   #sent: (Pending | undefined)[] = [];
   #freeIds: number[] = [];
@@ -70,7 +71,7 @@ export class Requests {
    * Sends a call, or keeps it until the server can receive it.
    *
    * @throws EngineUnavailableError if there is no response in time. Its outcome is `definite` if the call was never sent.
-   *   InvalidArgumentError if the call is too large for the server.
+   *   InvalidArgumentError if the call is too large for the server, or has an option that the server would ignore.
    */
   add<C extends Call>(call: C): Promise<ResponseOf<C['method']>> {
     return new Promise((resolve, reject) => {
@@ -87,10 +88,11 @@ export class Requests {
     });
   }
 
-  connected(transport: Transport, limits: Hello['limits']): void {
+  connected(transport: Transport, { limits, supportsMaxWaiters }: Hello): void {
     this.#connection = { transport, outbox: new Outbox(transport, limits) };
     this.#maxInFlight = Math.max(1, limits.requestsInFlight - URGENT_RESERVE);
     this.#frameBytes = limits.frameBytes;
+    this.#supportsMaxWaiters = supportsMaxWaiters;
     this.noteActivity();
     this.#pump();
   }
@@ -154,11 +156,17 @@ export class Requests {
   }
 
   #send(outbox: Outbox, pending: Pending): void {
+    const { call } = pending;
+    // Only now do we know which server gets the call, because it may have waited for a new connection.
+    if (call.method === 'acquire' && call.maxWaiters !== undefined && !this.#supportsMaxWaiters) {
+      this.#fail(pending, maxWaitersUnsupported());
+      return;
+    }
     const number = this.#freeIds.at(-1) ?? this.#sent.length;
-    const message = writeCall(number, pending.call);
+    const message = writeCall(number, call);
     // The server would close the connection, which fails all other calls too, and every retry would do the same.
     if (!fitsInFrame(message, this.#frameBytes)) {
-      this.#fail(pending, tooLarge(pending.call, this.#frameBytes));
+      this.#fail(pending, tooLarge(call, this.#frameBytes));
       return;
     }
     this.#freeIds.pop();
@@ -229,6 +237,13 @@ export class Requests {
       this.#connection.outbox.post(writeCall(-1, { method: 'ping' }));
     }
   }
+}
+
+function maxWaitersUnsupported(): InvalidArgumentError {
+  return invalidArgument(
+    'maxWaiters',
+    "The lock server doesn't support the maxWaiters option. Upgrade the server to 0.7.0 or newer, or leave the option out.",
+  );
 }
 
 function tooLarge({ method }: Call, frameBytes: number): InvalidArgumentError {

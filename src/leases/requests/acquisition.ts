@@ -79,9 +79,19 @@ export class Acquisition extends LockRequest {
   protected ask(): Timer {
     const { service, clock } = this.context;
     const { session, request } = this.id;
-    const { wait, owner, lockDelayMs, barging } = this.settings;
+    const { wait, maxWaiters, owner, lockDelayMs, barging } = this.settings;
     const locks = this.#locks;
-    const call = { method: 'acquire', session, request, locks, wait, owner, lockDelayMs, barging } as const;
+    const call = {
+      method: 'acquire',
+      session,
+      request,
+      locks,
+      wait,
+      maxWaiters,
+      owner,
+      lockDelayMs,
+      barging,
+    } as const;
     // Stays true once an attempt may have succeeded, even if later attempts surely fail.
     let isUnknown = this.session.mayStillHave(request);
     const mayRetry = (error: PawlError, tries: number) => {

@@ -3,9 +3,17 @@ import { ELECTION_LABEL } from '../../core/elections.ts';
 import type { Owner } from '../../core/records.ts';
 import { AcquireAbortedError, AcquireTimeoutError, ClosedError, isPawlError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
 import type { Lease } from '../../leases/lease.ts';
+import { withoutReentrant } from '../../leases/legacy/reentrant-option.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
-import { type AcquireSettings, askedLock, type CheckedSettings, NO_LIMITS } from '../../leases/options.ts';
+import {
+  ACQUIRE_OPTIONS,
+  type AcquireSettings,
+  askedLock,
+  type CheckedSettings,
+  NO_LIMITS,
+} from '../../leases/options.ts';
 import { loggable } from '../../objects/as-json.ts';
 import { MAX_OWNER_BYTES } from '../../protocol/arguments.ts';
 import type { LockState } from '../../protocol/service.ts';
@@ -21,7 +29,7 @@ const LABEL_VALUE = 'true';
  * Options for `elect`. Aborting `signal` cancels the wait if the client is waiting, and aborts the lease's signal if
  * the client is the leader. `waitMs` limits each wait to become leader, and must be greater than 0.
  */
-export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId' | 'preemptAfterMs'>;
+export type ElectSettings = Omit<AcquireSettings, 'mode' | 'requestId' | 'preemptAfterMs' | 'maxWaiters'>;
 
 /** The current leader of an election. */
 export interface Leader {
@@ -79,7 +87,9 @@ export async function elect<T>(
 }
 
 /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError, ClosedError */
-function checkElection(locks: Locks, settings: AcquireSettings): CheckedSettings {
+function checkElection(locks: Locks, settings: Omit<AcquireSettings, 'maxWaiters'>): CheckedSettings {
+  const { maxWaiters: _, ...validNames } = ACQUIRE_OPTIONS;
+  checkOptions(withoutReentrant(settings), validNames);
   locks.check(settings);
   const { preemptAfterMs, waitMs, maxHoldMs = NO_LIMITS.maxHoldMs } = settings;
   if (preemptAfterMs !== undefined)

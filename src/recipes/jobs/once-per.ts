@@ -13,7 +13,10 @@ import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from '
 
 /** Options for `oncePer`, which runs a scheduled job. */
 export interface JobSettings
-  extends Omit<LockSettings, 'mode' | 'requestId' | 'barging' | 'reentrant' | 'preemptAfterMs'> {
+  extends Omit<
+    LockSettings,
+    'mode' | 'requestId' | 'barging' | 'reentrant' | 'preemptAfterMs' | 'maxWaiters'
+  > {
   /**
    * If true, the other instances wait while one runs the job, and one of them runs it again if that instance crashes or
    * fails. The job can then run twice, so it must be idempotent. A run doesn't count as completed if its `lease.signal`
