@@ -5,6 +5,7 @@ import type { Emitter } from './events.ts';
 import type { RejectedWrites } from './fencing/rejected-writes.ts';
 import type { Holds } from './holds/hold.ts';
 import type { ClientLog } from './log.ts';
+import type { OverloadDetector } from './overload.ts';
 
 /** What all parts of one client share. */
 export interface ClientContext {
@@ -12,6 +13,7 @@ export interface ClientContext {
   readonly clock: Clock;
   readonly emitter: Emitter;
   readonly log: ClientLog;
+  readonly overload: OverloadDetector;
   readonly holds: Holds;
   readonly rejectedWrites: RejectedWrites;
   /** Runs a statement in the store, if that is a Postgres database. */

@@ -103,6 +103,8 @@ export interface CheckedSettings {
   readonly onQueued?: (() => void) | undefined;
   /** If true, the request keeps asking through an outage, until its session ends. Only `waitMs` and `signal` limit that. */
   readonly isPatient?: boolean | undefined;
+  /** Whether the lock is for a job, an election, a flight or a shard. */
+  readonly isForRecipe?: boolean | undefined;
 }
 
 /**

@@ -400,6 +400,13 @@ export abstract class LockRequest {
     return { method: 'cancel', session, request, names: this.names, orphaned: false };
   }
 
+  /** Called when a cancel of this request has found that it had its locks. */
+  onGrantCancelled(): void {
+    // Recipes have no `maxWaiters`, and give up for other reasons. For example, a flight does so whenever it finds a value.
+    if (!this.wasQueued || this.settings.isForRecipe === true) return;
+    for (const name of this.names) this.context.overload.grantDiscarded(name);
+  }
+
   /** @throws LeaseLostError after the TTL or if the lock was taken away; NotHeldError after the release */
   assertHeld(): void {
     const error = this.#whyNotHeld();

@@ -308,6 +308,7 @@ export class ClientSession implements RequestSession {
     try {
       const { was } = await service.ask(call);
       if (orphaned && was !== 'nothing') emitter.emit('orphaned', { names, requestId });
+      if (was === 'held') this.find(requestId)?.onGrantCancelled();
     } catch {
       this.#uncancelled.add(requestId);
       if (this.#ended === undefined) this.#arm();
