@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { fencedTransaction } from '../../src/fences/transaction.ts';
 import { Bench } from '../cli/cli.ts';
-import { FIFTH, FOURTH, PREVIOUS, SIXTH } from '../releases/release.ts';
+import { FIFTH, FOURTH, PREVIOUS, SEVENTH, SIXTH } from '../releases/release.ts';
 import { warningsOf } from '../support/warnings.ts';
 
 export const REFUSED = /is fenced and refused/;
@@ -301,7 +301,7 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
       ['any resource', {}],
       ['a fixed resource', { resource: 'nightly' }],
       ['a pattern', { ...rowOrJob, allowInsert: true }],
-    ].flatMap((guard) => [FIFTH, SIXTH, PREVIOUS].map((release) => [release, ...guard])),
+    ].flatMap((guard) => [FIFTH, SIXTH, SEVENTH, PREVIOUS].map((release) => [release, ...guard])),
   )(
     'U3: %s writes through a guard for %s, and reports, reinstalls and removes it',
     async (release, _, options) => {

@@ -79,6 +79,9 @@ export const FIFTH = RELEASES[4] as Release;
 /** The release 0.4.0. */
 export const SIXTH = RELEASES[5] as Release;
 
+/** The release 0.5.0, whose Postgres `guard` function differs from that of later releases. */
+export const SEVENTH = RELEASES[6] as Release;
+
 /** The release that must keep running beside today's code. */
 export const PREVIOUS = RELEASES.at(-1) as Release;
 
