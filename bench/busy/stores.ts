@@ -1,0 +1,56 @@
+/** The stores of the suite `busy`. */
+import { createPool } from 'mysql2/promise';
+import { haveMariadb, MariadbServer } from '../../test/support/servers/mariadb-server.ts';
+import { haveMongodb, MongodbReplicaSet } from '../../test/support/servers/mongodb-server.ts';
+import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
+import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
+import { postgresPool } from '../postgres-locks.ts';
+import { resources, started } from '../resources.ts';
+
+/** Returns the connection string of an empty database. @param id a number that no earlier call has used */
+export type CreateDatabase = (id: number) => Promise<string>;
+
+export interface Store {
+  readonly have: () => boolean;
+  readonly start: () => Promise<CreateDatabase>;
+  readonly peer?: string;
+  /** Whether the clients connect to a lock server in front of the store. */
+  readonly isServed?: boolean;
+}
+
+export const STORES: Record<string, Store> = {
+  Postgres: { have: havePostgres, start: startPostgres, peer: 'advisory lock' },
+  Redis: { have: haveRedis, start: startRedis, peer: 'redis-semaphore' },
+  MariaDB: { have: haveMariadb, start: startMariadb, peer: 'GET_LOCK' },
+  Server: { have: havePostgres, start: startPostgres, isServed: true },
+  MongoDB: { have: haveMongodb, start: startMongodb },
+};
+
+async function startPostgres(): Promise<CreateDatabase> {
+  const { port } = await started(new PostgresServer(['max_connections = 300']));
+  const pool = postgresPool(port);
+  return async (id) => {
+    await pool.query(`CREATE DATABASE busy${id}`);
+    return `postgres://postgres@127.0.0.1:${port}/busy${id}`;
+  };
+}
+
+async function startRedis(): Promise<CreateDatabase> {
+  const { port } = await started(new RedisServer(), false, ['--databases', '1000']);
+  return async (id) => `redis://127.0.0.1:${port}/${id}`;
+}
+
+async function startMariadb(): Promise<CreateDatabase> {
+  const flags = ['--innodb-flush-log-at-trx-commit=1', '--innodb-log-file-size=96M', '--max-connections=300'];
+  const { address, port } = await started(new MariadbServer(flags));
+  const pool = resources.adopt(createPool(address), (opened) => opened.end());
+  return async (id) => {
+    await pool.query(`CREATE DATABASE busy${id}`);
+    return `mysql://root@127.0.0.1:${port}/busy${id}`;
+  };
+}
+
+async function startMongodb(): Promise<CreateDatabase> {
+  const { port } = await started(new MongodbReplicaSet());
+  return async (id) => `mongodb://127.0.0.1:${port}/busy${id}?directConnection=true`;
+}
