@@ -51,7 +51,9 @@ export function unknownOption(
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(validNames, name)) continue;
     const names = Object.keys(validNames);
-    const [wrong, ...all] = [name, ...names].map((each) => each.toLowerCase());
+    // In other libraries, maxWait is a duration, so suggesting maxWaiters would mislead.
+    const meant = name === 'maxWait' && names.includes('waitMs') ? 'waitMs' : name;
+    const [wrong, ...all] = [meant, ...names].map((each) => each.toLowerCase());
     const similar = names[all.findIndex((each) => each.startsWith(wrong ?? '') || wrong?.startsWith(each))];
     const advice =
       similar === undefined ? `use one of these: ${names.join(', ')}` : `did you mean ${similar}?`;

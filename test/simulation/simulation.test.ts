@@ -16,7 +16,7 @@ describe('the simulation', () => {
     async () => {
       const until = performance.now() + FOR_MS;
       let [grants, operations] = [0, 0];
-      const missing = new Set<string>([...FAULT_KINDS, 'lostRelease', 'askedToFinish']);
+      const missing = new Set<string>([...FAULT_KINDS, 'lostRelease', 'askedToFinish', 'queueFull']);
       const goesOn = () => performance.now() < until + (missing.size > 0 ? EXTRA_MS : 0);
       for (let seed = SEED; goesOn(); seed += 1) {
         const result = await simulate({ seed, steps: STEPS });

@@ -83,7 +83,7 @@ class Run {
       watcher: this.#watcher,
       timeline: this.#timeline,
     };
-    this.#workload = new Workload(shared);
+    this.#workload = new Workload({ ...shared, limitsQueues: options.seed % 4 === 2 });
     this.#finishRequests = new FinishRequests(shared, this.#faults);
     this.#injuries = new Injuries({
       ...shared,

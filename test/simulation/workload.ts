@@ -34,6 +34,8 @@ export interface WorkloadOptions {
   readonly store: WatchedStore;
   readonly watcher: StoreWatcher;
   readonly timeline: Timeline;
+  /** Whether some calls set `maxWaiters`. Only some runs do, so that the others have long queues. */
+  readonly limitsQueues?: boolean;
 }
 
 /**
@@ -122,10 +124,18 @@ export class Workload {
       } catch (error) {
         if (error instanceof Violation || !(isPawlError(error) || error instanceof StaleTokenError))
           throw error;
-        this.#options.timeline.note('error', `${client} ${error.code}`);
+        this.#options.timeline.note(
+          error.code === 'PAWL_QUEUE_FULL' ? 'queueFull' : 'error',
+          `${client} ${error.code}`,
+        );
       }
       await sleep(process.clock, chance.from(1, 300));
     }
+  }
+
+  #maxWaiters(): number | undefined {
+    const { chance, limitsQueues } = this.#options;
+    return limitsQueues ? chance.pick([undefined, 1, 2]) : undefined;
   }
 
   async #exclusive(process: SimulatedProcess, client: string): Promise<void> {
@@ -141,6 +151,7 @@ export class Workload {
       // For each lock, either all acquires use barging or none.
       barging: lock === 'c',
       signal: abort.signal,
+      maxWaiters: this.#maxWaiters(),
     };
     const about = { waits: settings.waitMs !== 0, barging: settings.barging };
     const seen = this.observations.asked(client, [lock], about);
@@ -241,7 +252,7 @@ export class Workload {
   async #permit(process: SimulatedProcess, client: string): Promise<void> {
     const { chance } = this.#options;
     const seen = this.observations.asked(client, ['permits'], { permits: PERMITS, waits: true });
-    const settings = { ttlMs: 2000, waitMs: 3000, owner: seen.owner };
+    const settings = { ttlMs: 2000, waitMs: 3000, maxWaiters: this.#maxWaiters(), owner: seen.owner };
     const lease = await seen.answered(process.pawl.semaphore('permits', PERMITS).acquire(settings), grantOf);
     await sleep(process.clock, chance.from(1, 300));
     this.#checkLease(client, 'permits', lease, seen, settings.ttlMs);
@@ -252,7 +263,7 @@ export class Workload {
     const { chance, timeline } = this.#options;
     const names = chance.happens(0.5) ? ['a', 'b'] : ['b', 'a', 'd'];
     const seen = this.observations.asked(client, names, { waits: true });
-    const settings = { ttlMs: 2000, waitMs: 5000, owner: seen.owner };
+    const settings = { ttlMs: 2000, waitMs: 5000, maxWaiters: this.#maxWaiters(), owner: seen.owner };
     const leases = await seen.answered(process.pawl.acquireAll(names, settings), grantsOf);
     timeline.note('granted', `${client} ${names.join(' and ')}`);
     await sleep(process.clock, chance.from(1, 200));

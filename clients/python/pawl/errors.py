@@ -152,6 +152,8 @@ def error_of(answer: dict, fallback: str = "") -> PawlError:
     # The server names the fields of its HTTP API, which the caller never saw.
     if kind is HeldError:
         message = message.replace("since waitMs is 0", "since wait is 0")
+    elif kind is QueueFullError:
+        message = message.replace("A higher maxWaiters", "A higher max_waiters")
     elif kind is TtlTooShortError:
         message = message.replace("ttlMs is", "ttl is").replace(", and check that you didn't mean seconds", "")
     return kind(message, answer)

@@ -1,0 +1,74 @@
+import { describe, expect, it } from 'vitest';
+import { World } from '../client/world.ts';
+import { warningsOf } from '../support/warnings.ts';
+
+const timeOut = (pawl, name) => pawl.acquire(name, { waitMs: 100 });
+
+/** Two clients, of which the waiter never hears of a grant, so that it gives up while it has the lock. */
+function setup(options = {}) {
+  const [world, entries] = [new World(), []];
+  const [holder, waiter] = [
+    world.process(),
+    world.process({ log: (entry) => entries.push(entry), ...options }),
+  ];
+  holder.faults.onMessage = waiter.faults.onMessage = () => 0;
+  const discardGrants = async (name, wait) => {
+    for (let round = 0; round < 8; round += 1) {
+      const [lease, stop] = [await world.settle(holder.pawl.acquire(name)), new AbortController()];
+      const waiting = wait(waiter.pawl, name, stop.signal).catch((error) => error);
+      await world.advance(10);
+      await world.settle(lease.release());
+      expect((await holder.pawl.inspect(name)).holders).toHaveLength(1);
+      stop.abort();
+      expect((await world.settle(waiting)).code).toMatch(/^PAWL_ACQUIRE_/);
+      await world.advance(2500);
+    }
+  };
+  return { world, waiter, entries, discardGrants };
+}
+
+describe('grants that keep being discarded', () => {
+  it.each([
+    ['timeouts', timeOut],
+    ['aborts', (pawl, name, signal) => pawl.withLock(name, { signal }, () => {})],
+  ])('after %s are logged with the name of the lock and the remedy', async (_, wait) => {
+    const { entries, discardGrants } = setup();
+    await discardGrants('x', wait);
+    expect(entries).toMatchObject([
+      {
+        level: 'warn',
+        event: 'lockOverloaded',
+        locks: ['x'],
+        message: expect.stringMatching(/"x".*maxWaiters/),
+      },
+    ]);
+  });
+
+  it('cause a single warning without a log, with control characters escaped', async () => {
+    const warnings = warningsOf('PAWL_LOCK_OVERLOADED');
+    const { discardGrants } = setup({ log: undefined });
+    await discardGrants('x\n\x1b\x9b', timeOut);
+    await discardGrants('y', timeOut);
+    expect(warnings).toEqual([expect.stringMatching(/^The lock "x\\\P{Cc}+$/u)]);
+  });
+
+  it('are not logged for a flight, which has no maxWaiters', async () => {
+    const { entries, discardGrants } = setup();
+    await discardGrants('x', (pawl, name, signal) =>
+      pawl.singleFlight(name, { signal, read: () => undefined, compute: () => 1 }),
+    );
+    expect(entries).toEqual([]);
+  });
+
+  it('are not logged if the lock was free, and the caller aborted before the response', async () => {
+    const { world, waiter, entries } = setup();
+    waiter.faults.onCall = (method) => (method === 'commit' ? { replyDelayMs: 20 } : undefined);
+    for (let round = 0; round < 8; round += 1) {
+      const stop = new AbortController();
+      waiter.clock.setTimer(10, () => stop.abort());
+      await world.failure(waiter.pawl.acquire('x', { signal: stop.signal }));
+      await world.advance(2500);
+    }
+    expect(entries).toEqual([]);
+  });
+});
