@@ -203,10 +203,10 @@ export function checkTable(table: unknown): asserts table is string {
     throw new FenceUsageError(String(table), 'table must be the name of the table to guard.');
 }
 
-export function noSuchTable(table: string): FenceUsageError {
+export function noSuchTable(table: string, hint?: string): FenceUsageError {
   return new FenceUsageError(
     table,
-    `There is no table ${table} to guard in this database. Check its name and schema, that it isn't a view, and that this is the database with your data.`,
+    `There is no table ${table} to guard in this database. Check its name and schema, that it isn't a view, and that this is the database with your data.${hint ? ` ${hint}` : ''}`,
   );
 }
 

@@ -122,12 +122,29 @@ describe.each([
         code: 64,
         stderr: expect.stringContaining('There is no table nothing'),
       });
+      await ledger.exec('CREATE TABLE "Receipt" (id int)');
+      if (ledger.address === database.url) {
+        const { stderr } = await fence('install', '--table', 'Receipt', '--audit');
+        expect(stderr).toContain('double quotes');
+        expect(await fence('install', '--table', '"Receipt"', '--audit', '--sql')).toMatchObject({ code: 0 });
+      }
       await ledger.close();
     },
   );
 });
 
 describe('pawl fence clean', () => {
+  it("doesn't claim that the fence accepts lower tokens after a second cleanup", async () => {
+    const path = bench.path('cleaned-twice.db');
+    using db = new DatabaseSync(path);
+    sqliteFence(db).raise('invoice:1', 7n);
+    await bench.run('migrate');
+    expect((await bench.run('fence', 'clean', '--db', path)).stdout).toContain('of 1 resource');
+    const { stdout } = await bench.run('fence', 'clean', '--db', path);
+    expect(stdout).toContain('of 0 resources');
+    expect(stdout).not.toContain('below 1 ');
+  });
+
   it('L1: the fence still accepts the next holder after cleaning against the wrong lock store', async () => {
     const wrong = await sqliteEngine({ path: bench.db });
     await wrong.raiseVersion(1_000_000n);

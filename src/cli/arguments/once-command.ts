@@ -37,7 +37,7 @@ export const ONCE_COMMAND = {
       value: 'TIME',
       meaning:
         'for finish: how long to keep the result, like keepMs; after that, the operation can run again',
-      otherwise: 'forever',
+      otherwise: 'until you clean it up',
     },
     json: { ...json, meaning: 'print JSON' },
   },

@@ -37,7 +37,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     const run = await changeRun(options, given, (table, run) => table.finish(run, value, keepMs));
     const kept =
       keepMs === undefined
-        ? 'The record stays forever, because --keep was not given.'
+        ? 'The record stays until you clean it up, because --keep was not given.'
         : `The record is kept for ${options.keep}. After that, the operation can run again.`;
     return {
       data: { ...run, finished: true, keepMs: keepMs ?? null },

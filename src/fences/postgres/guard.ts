@@ -207,7 +207,8 @@ async function findTable(client: PostgresClient, table: unknown): Promise<Guarde
        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass(${textValue(table)})`,
     ),
   );
-  if (found === undefined || (found.kind !== 'r' && found.kind !== 'p')) throw noSuchTable(table);
+  if (found === undefined || (found.kind !== 'r' && found.kind !== 'p'))
+    throw noSuchTable(table, `If the name has capital letters, put it in double quotes, as in '"Invoice"'.`);
   const { name, kind, numbered, guarded } = found;
   if (guarded)
     throw new FenceUsageError(
