@@ -9,8 +9,8 @@ export const pawl = createPawl(redis, {
   defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 120_000 },
 });
 
-export async function history(id) {
-  return (await redis.lrange(`messages:${id}`, 0, -1)).map((message) => JSON.parse(message));
+export async function history(id, client = redis) {
+  return (await client.lrange(`messages:${id}`, 0, -1)).map((message) => JSON.parse(message));
 }
 
 /** The fence refuses a run that was broken or paused, so it cannot add its answer after a newer message. */
@@ -22,9 +22,15 @@ function save(lease, id, message) {
 export function send(id, text) {
   return pawl.withLock(`chat:${id}`, { preemptAfterMs: 5000 }, async (lease) => {
     await save(lease, id, { role: 'user', text });
+    // The response depends on the history, so read that through the fence too.
+    let messages;
+    await lease.transaction(redis, async (tx) => {
+      messages = await history(id, tx);
+      return [];
+    });
     const { stream } = streamText({
       model,
-      messages: (await history(id)).map(({ role, text }) => ({ role, content: text })),
+      messages: messages.map(({ role, text }) => ({ role, content: text })),
       abortSignal: AbortSignal.any([lease.signal, lease.finishRequested]),
     });
     // This also runs after Stop, a newer message or SIGTERM. The lock is still held then.

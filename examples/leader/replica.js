@@ -32,7 +32,8 @@ async function follow(lease) {
   let cursor = rows[0].last_sale;
   console.log(`leading after sale ${cursor}`);
   while (!lease.signal.aborted) {
-    const [sale] = (await pool.query('SELECT * FROM sale WHERE id > $1 ORDER BY id LIMIT 1', [cursor])).rows;
+    const next = 'SELECT * FROM sale WHERE id > $1 ORDER BY id LIMIT 1';
+    const [sale] = (await lease.transaction(pool, (tx) => tx.query(next, [cursor]))).rows;
     if (sale === undefined) {
       await sleep(500);
     } else {

@@ -53,7 +53,7 @@ describe('docs/service.md', () => {
     'the curl sample of the HTTP reference acquires, renews and releases a lock',
     async () => {
       const said = await play('sh', [
-        '-ec',
+        '-c',
         snippet('bash', readFileSync(join(root, 'docs/reference/http.md'), 'utf8')),
       ]);
       expect(said).toMatch(/^granted with token \d+\n\{"alive":true,/);
@@ -70,7 +70,7 @@ describe('docs/service.md', () => {
     for (const said of [/^token \d+ sends the report\n$/, /^another machine/])
       expect(await play('python3', ['-c', snippet('python', readme, 2)])).toMatch(said);
 
-    writeFileSync(join(folder, 'program.py'), snippet('python', readme, 4));
+    writeFileSync(join(folder, 'program.py'), snippet('python', readme, 6));
     expect(await play('python3', ['program.py'])).toMatch(/^token \d+ written\n$/);
     // Store a higher token, as if a newer holder had written.
     const change =

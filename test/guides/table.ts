@@ -106,7 +106,7 @@ const interest: Row = {
   name: 'interest',
   page: 'docs/tasks/jobs.md',
   kind: 'loop',
-  sql: 'CREATE TABLE account (balance int); INSERT INTO account VALUES (0)',
+  sql: 'CREATE TABLE account (id int, balance int); INSERT INTO account VALUES (1, 0)',
   frame: `import { existsSync } from 'node:fs';${JOB_FRAME}
     // sample: pay-interest`,
   // The sample only uses the database, so the test adds a call in the middle of its transaction.

@@ -7,8 +7,8 @@ const buildReport = async (month: string, _options: { signal: AbortSignal }) => 
 // sample: buildReport
 console.log(report); // prints: the report of march
 
-const exportPrices = async () => [3];
-const importPrices = (list: number[]) => console.log(list); // prints: [ 3 ]
+const exportPrices = () => console.log('exported'); // prints: exported
+const importPrices = () => console.log('imported'); // prints: imported
 // sample: mode: 'shared'
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });

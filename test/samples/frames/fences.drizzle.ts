@@ -6,7 +6,6 @@ import { connect } from 'pawl';
 const db = drizzle(String(process.env.DATABASE_URL));
 const invoice = pgTable('invoice', { id: integer().primaryKey(), total: integer().notNull() });
 const pawl = await connect(db);
-const total = 100;
 
 // sample: tx.update(invoice)
 

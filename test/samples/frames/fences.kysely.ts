@@ -5,7 +5,6 @@ import { Pool } from 'pg';
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 const db = new Kysely<{ invoice: { id: number; total: number } }>({ dialect: new PostgresDialect({ pool }) });
 const pawl = await connect(pool);
-const total = 100;
 
 // sample: tx.updateTable
 

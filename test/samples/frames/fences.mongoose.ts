@@ -4,7 +4,6 @@ import { connect } from 'pawl';
 await mongoose.connect(String(process.env.MONGO_URL));
 const Invoice = mongoose.model('Invoice', new mongoose.Schema({ _id: Number, total: Number }), 'invoice');
 const pawl = await connect(mongoose);
-const total = 100;
 
 // sample: mongoose.connection
 

@@ -3,7 +3,6 @@ import { Pool } from 'pg';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 const pawl = await connect(pool);
-const total = 100;
 
 // sample: lease.transaction(pool
 

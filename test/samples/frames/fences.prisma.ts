@@ -4,7 +4,6 @@ import { PrismaClient } from './generated/client.ts';
 
 const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: process.env.DATABASE_URL }) });
 const pawl = await connect(prisma);
-const total = 100;
 
 // sample: lease.transaction(prisma
 

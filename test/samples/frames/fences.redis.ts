@@ -3,7 +3,6 @@ import { createCluster } from 'redis';
 
 const redis = await createCluster({ rootNodes: [{ url: process.env.REDIS_URL }] }).connect();
 const pawl = await connect(redis);
-const total = 100;
 
 // sample: lease.transaction(redis
 
