@@ -1,4 +1,4 @@
-# Publishes both packages and the site. CONTRIBUTING.md says what the owner must set once.
+# Publishes both packages and the site. docs/internals/releasing.md says what the owner must set once.
 name: Release
 on:
   push:
