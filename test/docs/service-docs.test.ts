@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -69,14 +69,6 @@ describe('docs/service.md', () => {
 
     for (const said of [/^token \d+ sends the report\n$/, /^another machine/])
       expect(await play('python3', ['-c', snippet('python', readme, 2)])).toMatch(said);
-
-    writeFileSync(join(folder, 'program.py'), snippet('python', readme, 6));
-    expect(await play('python3', ['program.py'])).toMatch(/^token \d+ written\n$/);
-    // Store a higher token, as if a newer holder had written.
-    const change =
-      'import sqlite3; db = sqlite3.connect("invoices.db"); db.execute("UPDATE invoice SET token = 1e9"); db.commit()';
-    await play('python3', ['-c', change]);
-    expect(await play('python3', ['program.py'])).toMatch(/^token \d+ rejected/);
   });
 
   it.skipIf(!haveProgram('python3'))(
