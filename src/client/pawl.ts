@@ -94,8 +94,8 @@ export class Pawl implements AsyncDisposable {
   }
 
   /**
-   * Acquires a lock and returns its {@link Lease}. If someone else holds the lock, the call waits its turn: first come,
-   * first served. Keep in mind that you can lose the lease at any time.
+   * Acquires a lock and returns its {@link Lease}. If someone else holds the lock, the call waits in its queue.
+   * Keep in mind that you can lose the lease at any time.
    *
    * @param name the name of the lock: 1 to 512 bytes of UTF-8, compared byte by byte
    * @throws HeldError if the lock is taken and you passed `waitMs: 0`.
