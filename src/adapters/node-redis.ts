@@ -57,6 +57,7 @@ export const nodeRedis: Adapter<RedisHandle> = {
       readRouter: () => nodeRedisReadRouter(object, isCluster),
       mayReachReplica: () => isCluster && mayUseReplicas(object),
       findsPrimary: isCluster || isSentinel,
+      isSentinel,
       knowsDatabase: isCluster,
       openSubscriber: duplicate && ((onMessage) => subscriberOf(duplicate(), onMessage)),
       openConnection: duplicate && ((database) => connectionOf(duplicate(), database)),

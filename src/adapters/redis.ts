@@ -39,6 +39,8 @@ export interface RedisHandle {
   readonly mayReachReplica?: () => boolean;
   /** Whether the client finds a new primary by itself. */
   readonly findsPrimary?: boolean;
+  /** Whether the client asks a list of Sentinels where the primary is. */
+  readonly isSentinel?: boolean;
   /** Whether {@link openConnection} finds the client's database by itself, also after a `SELECT`. */
   readonly knowsDatabase?: boolean;
   /**

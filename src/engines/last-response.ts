@@ -48,13 +48,14 @@ export class LastResponse {
    */
   async isAlive(ping: () => Promise<unknown>): Promise<boolean> {
     if (!this.isOld) return true;
-    this.#ping ??= this.#respondsTo(ping).finally(() => {
+    this.#ping ??= this.respondsTo(ping).finally(() => {
       this.#ping = undefined;
     });
     return this.#ping;
   }
 
-  async #respondsTo(ping: () => Promise<unknown>): Promise<boolean> {
+  /** Like {@link isAlive}, but always sends `ping`. */
+  async respondsTo(ping: () => Promise<unknown>): Promise<boolean> {
     try {
       if ((await within(this.#clock, PING_TIMEOUT_MS, ping())) === undefined) return false;
     } catch {

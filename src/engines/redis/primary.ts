@@ -3,6 +3,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { withResponseTimeout } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
 import { isFromReplica } from './failures.ts';
+import { SpareConnection } from './spare-connection.ts';
 
 /**
  * Keeps the engine's calls on a connection that reaches the primary. Drivers do not notice two things: after a failover, the old
@@ -15,6 +16,7 @@ export class Primary {
   readonly #clock: Clock;
   readonly #onMoved: () => void;
   readonly #lastResponse: LastResponse;
+  readonly #spare: SpareConnection;
   #current: RedisHandle;
   #own: OwnConnection | undefined;
   /** The database number of the user's connection, as reported by Redis. */
@@ -31,6 +33,7 @@ export class Primary {
     this.#clock = clock;
     this.#onMoved = onMoved;
     this.#lastResponse = new LastResponse(clock);
+    this.#spare = new SpareConnection(clock, () => client.openConnection?.(this.#database));
   }
 
   /**
@@ -66,12 +69,14 @@ export class Primary {
   close(): void {
     this.#closed = true;
     this.#own?.close();
+    this.#spare.close();
   }
 
   #onResponse(): void {
     this.#lastResponse.markAlive();
     if (!this.#isNew) return;
     this.#isNew = false;
+    this.#spare.close();
     this.#onMoved();
   }
 
@@ -104,7 +109,18 @@ export class Primary {
         if (redis !== this.#client && !isRejection(error)) throw error;
       }),
     );
-    if (!isAlive && redis === this.#current) this.#switchConnection();
+    if (isAlive || redis !== this.#current || this.#closed) return;
+    if (this.#isNew && this.#client.isSentinel) this.#openSpare(key);
+    this.#switchConnection();
+  }
+
+  #openSpare(key: string): void {
+    const isUseful = async (spare: OwnConnection) => {
+      await ping(spare, key);
+      // The current connection may have got through at the same moment. Closing it would fail the calls that it is running.
+      return !(await this.#lastResponse.respondsTo(() => ping(this.#current, key)));
+    };
+    this.#spare.open(isUseful, (spare) => this.#switchConnection(spare));
   }
 
   async #leaveReplica(key: string): Promise<void> {
@@ -114,10 +130,10 @@ export class Primary {
     this.#switchConnection();
   }
 
-  #switchConnection(): void {
+  #switchConnection(spare?: OwnConnection): void {
     if (this.#closed) return;
     this.#own?.close();
-    this.#own = this.#client.openConnection?.(this.#database);
+    this.#own = spare ?? this.#client.openConnection?.(this.#database);
     this.#current = { ...this.#client, ...this.#own };
     this.#lastResponse.markAlive();
     this.#isNew = true;
@@ -125,6 +141,6 @@ export class Primary {
 }
 
 /** Pings with `TIME`, because the documented permissions don't include `PING`. */
-function ping(redis: RedisHandle, key: string): Promise<unknown> {
+function ping(redis: Pick<RedisHandle, 'send'>, key: string): Promise<unknown> {
   return redis.send(['TIME'], { key });
 }

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { subscriberOf } from '../../../src/adapters/ioredis.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { SimulatedClock } from '../../../src/testing/index.ts';
+import { RedisSentinel } from '../../support/servers/redis-sentinel.ts';
 import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
 
 it.skipIf(!haveRedis())('C6: closing while ioredis reconnects causes no unhandled rejection', async () => {
@@ -71,5 +72,33 @@ it.skipIf(!haveRedis()).each([
 
     await Promise.all([quitting, once(client, 'end')]);
     expect(send.mock.calls.map(([command]) => command.name)).toEqual([]);
+  },
+);
+
+it.skipIf(!haveRedis())(
+  'closing while ioredis connects to the primary leaves no connection to a Sentinel',
+  async () => {
+    const [server, sentinel] = [new RedisServer(), new RedisSentinel()];
+    onTestFinished(() => sentinel.stop().then(() => server.stop()));
+    await server.start();
+    await sentinel.start(server.port);
+    const client = new Redis({
+      name: 'main',
+      sentinels: [{ host: '127.0.0.1', port: sentinel.port }],
+      failoverDetector: true,
+      lazyConnect: true,
+      // ioredis calls this just before it opens its socket to the primary.
+      natMap: () => {
+        process.nextTick(() => subscriber.close());
+        return null;
+      },
+    });
+    const subscriber = subscriberOf(client, () => {});
+    await expect(subscriber.subscribe('inbox')).rejects.toThrow();
+
+    const admin = new Redis(sentinel.port, '127.0.0.1');
+    onTestFinished(() => admin.disconnect());
+    await expect.poll(() => admin.info('clients')).toMatch(/connected_clients:1\b/);
+    expect(client.options.failoverDetector).toBe(true);
   },
 );
