@@ -2,6 +2,7 @@ import { handleOf } from '../../adapters/list.ts';
 import type { RedisHandle } from '../../adapters/redis.ts';
 import { preparingOnce } from '../../collections/caches.ts';
 import { ClosedError, InvalidArgumentError } from '../../errors/index.ts';
+import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { type Clock, systemClock, within } from '../../runtime/clock.ts';
@@ -91,6 +92,13 @@ export function redisEngine(options: RedisEngineOptions): Engine {
   checkOptions(options, { client: 1, prefix: 1, clock: 1, readOnly: 1 });
   const { prefix = 'pawl', clock = systemClock, readOnly = false } = options;
   const client = handleOf(options.client);
+  if (client?.dialect === 'redis' && client.isSentinel && client.openSubscriber === undefined) {
+    throw invalidArgument(
+      'client',
+      "Pawl can't store its locks through this Sentinel client, because it has no duplicate() method to open a second connection. " +
+        'Use version 6 or newer of the redis package, and pass the client from createSentinel(), not one from acquire() or use().',
+    );
+  }
   if (client?.dialect !== 'redis' || client.openSubscriber === undefined) {
     throw new InvalidArgumentError(
       'client',
