@@ -4,7 +4,8 @@ import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { urlsIn, wrongAddress } from '../../input/address.ts';
 import { isWorkerd } from '../../runtime/builtins.ts';
 import { type Clock, systemClock, within } from '../../runtime/clock.ts';
-import { RemoteService } from './remote-service.ts';
+import { HANDSHAKE_TIMEOUT_MS } from './handshake.ts';
+import { type Dialer, RemoteService } from './remote-service.ts';
 import { SocketDialer, type TlsSettings } from './socket-dialer.ts';
 import { WorkerDialer } from './worker-dialer.ts';
 
@@ -23,8 +24,8 @@ export interface ServerOptions {
  * leases if this takes less than the rest of the TTL.
  *
  * @param urls the URLs of servers that share a store, such as `http://127.0.0.1:7295`. `https`, `ws` and `wss` work too.
- * @throws EngineUnavailableError if no server responds within 5 s; UnauthenticatedError, ForbiddenError,
- *   ProtocolVersionError, InvalidArgumentError
+ * @throws EngineUnavailableError if no server responds within 5 s, or 8 s if silent servers have held up the rest of the list;
+ *   UnauthenticatedError, ForbiddenError, ProtocolVersionError, InvalidArgumentError
  */
 export async function serviceAt(
   urls: readonly string[],
@@ -42,20 +43,43 @@ export async function serviceAt(
       `The access token for the lock server ${accessTokenProblem(String(token))}`,
     );
   const dialer = isWorkerd() ? new WorkerDialer(token, tls, clock) : new SocketDialer(token, tls);
-  const service = new RemoteService({ urls: list, dialer, clock });
+  return connectToAny(list, dialer, clock);
+}
+
+/**
+ * Tries the servers in order. Two silent ones use up the whole timeout, and a retry would start with them again, so before it
+ * gives up, it tries all remaining servers concurrently. Trying those in order would take longer than an acquire waits.
+ */
+async function connectToAny(urls: readonly string[], dialer: Dialer, clock: Clock): Promise<RemoteService> {
+  let attempts = 0;
+  const dial = (url: string) => {
+    attempts += 1;
+    return dialer.dial(url);
+  };
+  const inOrder = new RemoteService({ urls, dialer: { dial }, clock });
+  const services = [inOrder];
+  const firstReady = () => Promise.race(services.map((service) => service.ready().then(() => service)));
+  let connected: { value: RemoteService } | undefined;
   try {
-    const greeted = await within(clock, CONNECT_TIMEOUT_MS, service.ready());
-    if (greeted !== undefined) return service;
-    const { lastFailure: cause } = service;
+    let timeoutMs = CONNECT_TIMEOUT_MS;
+    connected = await within(clock, CONNECT_TIMEOUT_MS, firstReady());
+    if (connected === undefined && attempts < urls.length) {
+      // Each one gets the whole list, because the one that we keep may have to fail over later.
+      for (let i = attempts; i < urls.length; i += 1)
+        services.push(new RemoteService({ urls: [...urls.slice(i), ...urls.slice(0, i)], dialer, clock }));
+      timeoutMs += HANDSHAKE_TIMEOUT_MS;
+      connected = await within(clock, HANDSHAKE_TIMEOUT_MS, firstReady());
+    }
+    if (connected !== undefined) return connected.value;
+    const { lastFailure: cause } = inOrder;
     const why = isPawlError(cause) ? ` ${cause.message}` : '';
     throw new EngineUnavailableError(
-      `No server could be reached within ${CONNECT_TIMEOUT_MS} ms at ${list.join(', ')}.${why}${urlAdvice(why)}`,
+      `No server could be reached within ${timeoutMs} ms at ${urls.join(', ')}.${why}${urlAdvice(why)}`,
       'definite',
       { cause },
     );
-  } catch (error) {
-    await service.close();
-    throw error;
+  } finally {
+    for (const service of services) if (service !== connected?.value) await service.close();
   }
 }
 
