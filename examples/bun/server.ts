@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
 import { createPawl, isPawlError, type Lease } from 'pawl';
 
-const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
+const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379', { keepAlive: 10_000 });
 const pawl = createPawl(redis, {
   log: ({ level, message }) => console[level](message),
   defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 60_000 },

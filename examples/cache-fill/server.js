@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { createPawl, isPawlError } from 'pawl';
 
-const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
+const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379', { keepAlive: 10_000 });
 const pawl = createPawl(redis, {
   log: (entry) => console.log(JSON.stringify(entry)),
   defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 20_000 },

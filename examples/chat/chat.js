@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { createPawl } from 'pawl';
 import { model } from './model.js';
 
-export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
+export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379', { keepAlive: 10_000 });
 export const pawl = createPawl(redis, {
   log: (entry) => console.log(JSON.stringify(entry)),
   defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 120_000 },

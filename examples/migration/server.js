@@ -3,7 +3,11 @@ import { createPawl } from 'pawl';
 import pg from 'pg';
 import { migrate } from './migrate.js';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+const pool = new pg.Pool({
+  connectionString: process.env.DATABASE_URL,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
+});
 pool.on('error', (error) => console.error(error.message));
 
 // An error ends the process before it listens. Its supervisor starts it again.

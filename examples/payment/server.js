@@ -4,7 +4,11 @@ import { isPawlError } from 'pawl';
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import pg from 'pg';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+const pool = new pg.Pool({
+  connectionString: process.env.DATABASE_URL,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
+});
 pool.on('error', (error) => console.error(error.message));
 const store = postgresOnceStore(pool);
 

@@ -2,7 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createPawl } from 'pawl';
 import pg from 'pg';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+const pool = new pg.Pool({
+  connectionString: process.env.DATABASE_URL,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
+});
 pool.on('error', (error) => console.error(error.message));
 const pawl = createPawl(pool, {
   log: (entry) => console.log(JSON.stringify(entry)),

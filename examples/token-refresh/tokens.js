@@ -4,7 +4,11 @@ import { createPawl } from 'pawl';
 import { postgresOnceStore } from 'pawl/fences/once';
 import pg from 'pg';
 
-export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
+export const pool = new pg.Pool({
+  connectionString: process.env.DATABASE_URL,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
+});
 pool.on('error', (error) => console.error(error.message));
 export const pawl = createPawl(pool, {
   log: (entry) => console.log(JSON.stringify(entry)),

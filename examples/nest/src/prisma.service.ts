@@ -5,7 +5,13 @@ import { PrismaClient } from './generated/client.js';
 @Injectable()
 export class PrismaService extends PrismaClient implements OnApplicationShutdown {
   constructor() {
-    super({ adapter: new PrismaPg({ connectionString: process.env.DATABASE_URL }) });
+    super({
+      adapter: new PrismaPg({
+        connectionString: process.env.DATABASE_URL,
+        keepAlive: true,
+        keepAliveInitialDelayMillis: 10_000,
+      }),
+    });
   }
 
   onApplicationShutdown(): Promise<void> {

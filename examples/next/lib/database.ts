@@ -2,7 +2,11 @@ import { drizzle } from 'drizzle-orm/node-postgres';
 import { createPawl } from 'pawl';
 import { Pool } from 'pg';
 
-const pool = new Pool({ connectionString: process.env.DATABASE_URL });
+const pool = new Pool({
+  connectionString: process.env.DATABASE_URL,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
+});
 pool.on('error', (error) => console.error(`An idle connection failed: ${error.message}`));
 
 export const db = drizzle(pool);
