@@ -1,4 +1,5 @@
 import { mysql2, openBetterSqlite, pgPool } from './drivers.ts';
+import { kyselyLogger } from './logger.ts';
 import { statements } from './sql.ts';
 
 const DIALECTS = {
@@ -10,7 +11,10 @@ const DIALECTS = {
 
 export async function kysely(address, from = 'kysely') {
   const { Kysely, sql, ...dialects } = await import(from);
-  const db = new Kysely({ dialect: await DIALECTS[address.dialect](dialects, address) });
+  const db = new Kysely({
+    dialect: await DIALECTS[address.dialect](dialects, address),
+    log: address.options?.log ?? kyselyLogger,
+  });
   return {
     ...statements(db, (tx, text) => sql.raw(text).execute(tx)),
     read: async (tx) => (await tx.selectFrom('invoice').selectAll().where('id', '=', 1).execute())[0].total,
