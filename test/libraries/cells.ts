@@ -2,7 +2,7 @@ import type { FenceClient, FenceConformanceOptions } from 'pawl/testing';
 import * as bun from './clients/bun.ts';
 import * as drivers from './clients/drivers.ts';
 import { drizzle, drizzleOnBetterSqlite, drizzleOnPostgresJs } from './clients/drizzle.ts';
-import { knex } from './clients/knex.ts';
+import { knex, knexOnPool } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { mongodb, mongoose } from './clients/mongodb.ts';
@@ -82,6 +82,7 @@ export const CELLS: readonly Cell[] = [
   row('Kysely', ['PGlite'], kyselyOnPglite, NO_NESTING),
   row('Kysely, oldest', SQL, oldest(kysely, 'kysely'), NO_NESTING),
   row('Knex', SQL, knex),
+  row('Knex, connectionPool', ['Postgres', 'MySQL'], knexOnPool),
   row('TypeORM', ['Postgres', 'MySQL'], typeorm),
   row('TypeORM', ['SQLite'], typeorm, { support: 'all transactions share one connection' }),
   row('Sequelize', SQL, sequelize),

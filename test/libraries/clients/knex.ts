@@ -1,4 +1,6 @@
 import createKnex from 'knex';
+import { mysql2, pgPool } from './drivers.ts';
+import { logStatement } from './logger.ts';
 import { BUSY_TIMEOUT_MS, statements } from './sql.ts';
 
 const SETTINGS = {
@@ -12,8 +14,22 @@ const SETTINGS = {
   }),
 };
 
-export async function knex({ dialect, url }) {
-  const db = createKnex({ ...SETTINGS[dialect](url), log: { warn() {} } });
+/** Knex on a pool that belongs to the client that `open` returns. */
+export async function knexOnPool(
+  address,
+  open = address.dialect === 'postgres' ? pgPool : mysql2,
+  poolOf = (db) => db,
+) {
+  const { db, close } = await open(address);
+  const client = await knex({ ...address, options: { connection: undefined, connectionPool: poolOf(db) } });
+  // A connection that Knex opened itself would go to the driver's default server, which isn't the test's.
+  client.db.client.driver = {};
+  return { ...client, close };
+}
+
+export async function knex({ dialect, url, options }) {
+  const db = createKnex({ ...SETTINGS[dialect](url), log: { warn() {} }, ...options });
+  db.on('query', ({ sql }) => logStatement(sql));
   return {
     ...statements(db, (tx, text) => tx.raw(text)),
     read: async (tx) => (await tx('invoice').where({ id: 1 }).first()).total,

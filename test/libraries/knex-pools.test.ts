@@ -1,0 +1,104 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../src/index.ts';
+import { resetWarnings } from '../../src/runtime/warnings.ts';
+import { expectWarning, warningsOf } from '../support/warnings.ts';
+import { mysql2, pgPool } from './clients/drivers.ts';
+import { knex, knexOnPool } from './clients/knex.ts';
+import { HOST, newName } from './databases/database.ts';
+import { newMariadb } from './databases/mysql.ts';
+import { postgres } from './databases/postgres.ts';
+import { setUp } from './set-up.ts';
+
+const mariadb = newMariadb();
+
+function expectAdvice() {
+  resetWarnings();
+  expectWarning('PAWL_CONNECTION_STRING', /connectionPool.*Pass the pool itself.*pawl move/);
+}
+
+const onTarnPool = (address) => knexOnPool(address, knex, (owner) => owner.client.pool);
+const onCallbackPool = (address) => knexOnPool(address, mysql2, ({ pool }) => pool);
+
+describe.each([
+  ['Postgres', postgres, { pg: knexOnPool, tarn: onTarnPool }],
+  ['MariaDB', mariadb, { 'mysql2/promise': knexOnPool, mysql2: onCallbackPool, tarn: onTarnPool }],
+])("Knex's connectionPool on %s", (_, deployment, pools) => {
+  if (!deployment.have()) return it.skip('needs the server');
+  beforeAll(() => deployment.start(), 600_000);
+  afterAll(() => deployment.stop());
+
+  it.each(Object.entries(pools))(
+    'S7: lease.fence creates the fence in the database of a pool from %s',
+    async (_, open) => {
+      const { db, pawl } = await setUp(deployment, open);
+      const tx = await db.transaction();
+      await pawl.withLock('a', (lease) => lease.fence(tx)).finally(() => tx.rollback());
+      // The table outlasts the rollback only if another connection has created it.
+      const tokens = db(deployment === postgres ? 'pawl_fence.token' : 'pawl_fence');
+      expect(await tokens.where({ resource: 'a' })).toEqual([]);
+    },
+  );
+
+  if (deployment === mariadb) {
+    it('S2: connect warns and rejects Knex, and accepts its pool, even with a password', async () => {
+      const { db: admin, address } = await setUp(mariadb, mysql2);
+      const user = newName();
+      await admin.query(`GRANT ALL ON *.* TO ${user}@'${HOST}' IDENTIFIED BY 'secret'`);
+      const { db, close } = await knexOnPool({
+        ...address,
+        url: address.url.replace('root', `${user}:secret`),
+      });
+      onTestFinished(close);
+      // Knex hides the password of each connection that it borrows.
+      await db.raw('SELECT 1');
+      expectAdvice();
+      await expect(connect(db)).rejects.toThrow('no database');
+      await using pawl = await connect(db.client.config.connectionPool);
+      await pawl.withLock('a', (lease) => db.transaction((tx) => lease.fence(tx)));
+    });
+  }
+});
+
+describe.skipIf(!postgres.have())("Knex's connectionPool from pg", () => {
+  it.each(['transaction', 'fence'])(
+    "C6: the idle timeout of lease.%s doesn't crash the process",
+    async (call) => {
+      const { db, pawl } = await setUp(postgres, knexOnPool);
+      db.client.config.connectionPool.removeAllListeners('error');
+      await using lease = await pawl.acquire('a');
+      const limit = { maxIdleMs: 1000 };
+      const idle = async (tx) => {
+        const { connection } = await tx.client.acquireConnection();
+        await expect.poll(() => connection.stream.closed).toBe(true);
+        await tx('invoice').update({ total: 50 });
+      };
+      const own = () => db.transaction((tx) => lease.fence(tx, limit).then(() => idle(tx)));
+      await expect(call === 'fence' ? own() : lease.transaction(db, idle, limit)).rejects.toThrow(
+        /idle|not queryable/,
+      );
+      expect(await db('invoice').pluck('total')).toEqual([0]);
+    },
+  );
+
+  it("U3: connect keeps the locks in the driver's default database, and warns even if that is missing", async () => {
+    const [{ db }, { address }] = [await setUp(postgres, knexOnPool), await setUp(postgres, pgPool)];
+    const { port, pathname } = new URL(address.url);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    for (const [name, value] of Object.entries({
+      PGHOST: HOST,
+      PGPORT: port,
+      PGUSER: 'postgres',
+      PGDATABASE: 'missing',
+    }))
+      vi.stubEnv(name, value);
+    const warnings = warningsOf('PAWL_CONNECTION_STRING');
+    expectAdvice();
+    await expect(connect(db)).rejects.toThrow('missing');
+    expect(warnings).toHaveLength(1);
+    vi.stubEnv('PGDATABASE', pathname.slice(1));
+    await using throughKnex = await connect(db);
+    await using direct = await connect(address.url);
+    await using _lease = await throughKnex.acquire('a');
+    expect(await direct.tryAcquire('a')).toBeNull();
+  });
+});
