@@ -7,7 +7,7 @@ import { expectWarning } from '../support/warnings.ts';
 import { behindProxy, eventually, inOptions, inUrl, limit, TIMEOUT_MS } from './behind-proxy.ts';
 import { mysql2, pgClient, pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
-import { knex } from './clients/knex.ts';
+import { knex, knexOnPool } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma, prismaOnPool } from './clients/prisma.ts';
@@ -39,6 +39,7 @@ const ON_POSTGRES = {
   'postgres.js': inUrl(postgresJs, `query_timeout=${TIMEOUT_MS / 1000}`),
   Drizzle: inUrl(drizzle),
   Knex: inUrl(knex),
+  'Knex on a pg Pool': inUrl(knexOnPool),
   'Knex with timeout()': knexWithTimeout,
   Kysely: inUrl(kysely),
   'Kysely with a signal': kyselyWithSignal,
@@ -64,7 +65,6 @@ const ON_MARIADB = {
   'TypeORM with enableQueryTimeout': inOptions(typeorm, {
     enableQueryTimeout: true,
     maxQueryExecutionTime: TIMEOUT_MS,
-    logger: 'debug',
   }),
   'Sequelize with socketTimeout': inUrl(sequelizeOnMariadb, `socketTimeout=${TIMEOUT_MS}`),
   'Prisma 7 with socketTimeout': inUrl(prisma, `socketTimeout=${TIMEOUT_MS}`),

@@ -1,3 +1,4 @@
+import { logStatement } from './logger.ts';
 import { BUSY_TIMEOUT_MS, manualTransaction, READ, statements } from './sql.ts';
 
 const ignore = () => {};
@@ -31,7 +32,7 @@ export async function pgClient({ url }) {
 
 export async function postgresJs({ url }, from = 'postgres') {
   const { default: postgres } = await import(from);
-  const sql = postgres(url, { onnotice: ignore });
+  const sql = postgres(url, { onnotice: ignore, debug: (_connection, text) => logStatement(text) });
   return {
     ...statements(sql, (tx, text) => tx.unsafe(text)),
     read: async (tx) => (await tx`SELECT total FROM invoice WHERE id = ${1}`)[0].total,
@@ -72,7 +73,7 @@ export async function nodeSqlite({ url }) {
 
 export async function openBetterSqlite(path: string) {
   const { default: Database } = await import('better-sqlite3');
-  return new Database(path, { timeout: BUSY_TIMEOUT_MS });
+  return new Database(path, { timeout: BUSY_TIMEOUT_MS, verbose: logStatement });
 }
 
 export async function betterSqlite({ url }) {

@@ -3,6 +3,7 @@ import { int, mysqlTable } from 'drizzle-orm/mysql-core';
 import { integer, pgTable } from 'drizzle-orm/pg-core';
 import { integer as sqliteInteger, sqliteTable } from 'drizzle-orm/sqlite-core';
 import { mysql2, openBetterSqlite, pgPool, postgresJs } from './drivers.ts';
+import { drizzleLogger } from './logger.ts';
 import { manualTransaction, statements } from './sql.ts';
 
 export const TABLES = {
@@ -12,7 +13,7 @@ export const TABLES = {
 };
 
 export async function over(entry: string, dialect: string, { db: client, close }, options = {}) {
-  const db = (await import(`drizzle-orm/${entry}`)).drizzle({ client, ...options });
+  const db = (await import(`drizzle-orm/${entry}`)).drizzle({ client, logger: drizzleLogger, ...options });
   const invoice = TABLES[dialect];
   const select = (tx) => tx.select().from(invoice).where(eq(invoice.id, 1));
   const update = (tx, total) => tx.update(invoice).set({ total }).where(eq(invoice.id, 1));

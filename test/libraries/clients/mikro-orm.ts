@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { logStatement } from './logger.ts';
 import { BUSY_TIMEOUT_MS, statements } from './sql.ts';
 
 export function oldestMikroOrm(address) {
@@ -22,7 +23,14 @@ export async function mikroOrm({ dialect, url, options }, load = (name) => impor
     properties: { id: { type: 'number', primary: true }, total: { type: 'number' } },
   });
   const where = dialect === 'sqlite' ? { dbName: url } : { clientUrl: url };
-  const orm = await MikroORM.init({ ...where, entities: [Invoice], ensureDatabase: false, ...options });
+  const orm = await MikroORM.init({
+    ...where,
+    entities: [Invoice],
+    ensureDatabase: false,
+    debug: ['query'],
+    logger: logStatement,
+    ...options,
+  });
   const db = orm.em.fork();
   if (dialect === 'sqlite') await db.execute(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
   return {

@@ -2,6 +2,7 @@ import { eq, sql } from 'drizzle-orm';
 import { integer, pgTable } from 'drizzle-orm/pg-core';
 import { drizzle } from 'drizzle-orm/pglite';
 import { Kysely, sql as kyselySql, PGliteDialect } from 'kysely';
+import { drizzleLogger, kyselyLogger } from './logger.ts';
 import { READ, statements } from './sql.ts';
 
 /* All clients share the one instance of their database, which outlives them. */
@@ -17,7 +18,7 @@ export async function pglite({ instance: db }) {
 }
 
 export async function drizzleOnPglite({ instance: client }) {
-  const db = drizzle({ client });
+  const db = drizzle({ client, logger: drizzleLogger });
   const invoice = pgTable('invoice', { id: integer(), total: integer() });
   return {
     ...statements(db, (tx, text) => tx.execute(sql.raw(text))),
@@ -29,7 +30,7 @@ export async function drizzleOnPglite({ instance: client }) {
 }
 
 export async function kyselyOnPglite({ instance: pglite }) {
-  const db = new Kysely({ dialect: new PGliteDialect({ pglite }) });
+  const db = new Kysely({ dialect: new PGliteDialect({ pglite }), log: kyselyLogger });
   return {
     ...statements(db, (tx, text) => kyselySql.raw(text).execute(tx)),
     read: async (tx) => (await tx.selectFrom('invoice').selectAll().execute())[0].total,

@@ -1,3 +1,4 @@
+import { logStatement } from './logger.ts';
 import { statements } from './sql.ts';
 
 /** Loads Prisma on first use, because Bun imports the table of all libraries too. */
@@ -17,8 +18,14 @@ export async function invoiceContract() {
   );
 }
 
+const logger = { name: 'logger', beforeEncode: ({ sql }) => logStatement(sql) };
+
 /** The tests create their tables without Prisma, so the database has no signature. */
-const settings = async () => ({ contract: await invoiceContract(), verifyContractSignature: false });
+const settings = async () => ({
+  contract: await invoiceContract(),
+  verifyContractSignature: false,
+  middleware: [logger],
+});
 
 export async function prisma8({ url, options = { url } }) {
   const { default: postgres } = await import('@prisma/orm-postgres/runtime');

@@ -1,4 +1,5 @@
 import { pgPool } from './drivers.ts';
+import { logStatement } from './logger.ts';
 import { statements } from './sql.ts';
 
 const ADAPTERS = {
@@ -13,7 +14,13 @@ const transactionOptions = { timeout: 120_000, maxWait: 120_000 };
 export async function prisma({ dialect, url, options }) {
   const provider = dialect === 'postgres' ? 'postgresql' : dialect;
   const { PrismaClient } = await import(`../generated/${provider}/client.ts`);
-  const db = new PrismaClient({ adapter: await ADAPTERS[dialect](url), transactionOptions, ...options });
+  const db = new PrismaClient({
+    adapter: await ADAPTERS[dialect](url),
+    transactionOptions,
+    log: [{ level: 'query', emit: 'event' }],
+    ...options,
+  });
+  db.$on('query', ({ query }) => logStatement(query));
   return {
     ...statements(db, (tx, text) => tx.$executeRawUnsafe(text)),
     read: async (tx) => (await tx.invoice.findUniqueOrThrow({ where: { id: 1 } })).total,

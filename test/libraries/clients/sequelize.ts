@@ -1,4 +1,5 @@
 import { DataTypes, Sequelize } from 'sequelize';
+import { logStatement } from './logger.ts';
 import { statements } from './sql.ts';
 
 export function sequelizeOnMariadb({ url }) {
@@ -12,9 +13,9 @@ export async function sequelize({ dialect, url, replication }) {
           dialect,
           storage: url,
           dialectModule: await import('./sqlite3-api.ts'),
-          logging: false,
+          logging: logStatement,
         })
-      : new Sequelize(url, { logging: false, ...(replication && { replication }) });
+      : new Sequelize(url, { logging: logStatement, ...(replication && { replication }) });
   const options = { tableName: 'invoice', timestamps: false };
   const Invoice = db.define('invoice', { total: DataTypes.INTEGER }, options);
   return {
