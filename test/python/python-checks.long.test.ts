@@ -1,8 +1,12 @@
-import { spawnSync } from 'node:child_process';
-import { globSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { CondaPackage } from '../support/servers/installed-once.ts';
+import { havePackage, works } from '../support/servers/server-tools.ts';
+import { PYTHON } from './holder.ts';
 
 const cwd = fileURLToPath(new URL('../../clients/python', import.meta.url));
 /** These files are older than the checks. Every other file must pass them. */
@@ -23,3 +27,20 @@ it.for([
   });
   expect(status, stdout + stderr).toBe(0);
 });
+
+it("Debian's setuptools builds a wheel with the license and the marker for type checkers", ({ skip }) => {
+  skip(
+    !havePackage('python3-setuptools python3-wheel', () => works(PYTHON, ['-c', 'import setuptools, wheel'])),
+  );
+  const copy = mkdtempSync(join(tmpdir(), 'pawl-wheel-'));
+  onTestFinished(() => rmSync(copy, { recursive: true }));
+  cpSync(cwd, copy, { recursive: true });
+  const python = (...args: string[]) => execFileSync(PYTHON, args, { cwd: copy, stdio: 'pipe' });
+  python('-c', 'from setuptools.build_meta import build_wheel; build_wheel(".")');
+  python('-m', 'zipfile', '--extract', ...globSync('*.whl', { cwd: copy }), 'unpacked');
+  const read = (name: string) =>
+    globSync(`${copy}/unpacked/**/${name}`).map((path) => readFileSync(path, 'utf8'));
+  expect(read('py.typed')).toEqual(['']);
+  expect(read('LICENSE')).toEqual([readFileSync(join(cwd, '../../LICENSE'), 'utf8')]);
+  expect(read('METADATA')).toEqual([expect.stringContaining('License: Apache-2.0')]);
+}, 600_000);
