@@ -58,16 +58,20 @@ def _dialect(cursor: Cursor) -> Dialect:
             f"lease.fence needs a DB-API cursor, but got {got}. "
             "Pass connection.cursor(), or session.connection().connection.cursor() in SQLAlchemy."
         )
-    unsupported = _usage(
-        f"lease.fence needs a cursor for Postgres, MySQL or MariaDB, and this {got} didn't respond like one. "
-        "In other databases, store lease.token in a column, and make each write conditional on it."
-    )
+    alternative = "store lease.token in a column, and make each write conditional on it."
     try:
         dialect = dialect_of(cursor)
     except Exception as error:
-        raise unsupported from error
+        raise _usage(
+            f"lease.fence couldn't query the database through this {got} ({type(error).__name__}: {str(error).strip()}). "
+            "If the connection or the transaction has failed, roll back and try again. "
+            f"If the database isn't Postgres, MySQL or MariaDB, {alternative}"
+        ) from error
     if dialect is None:
-        raise unsupported
+        raise _usage(
+            f"lease.fence needs a cursor for Postgres, MySQL or MariaDB, and this {got} didn't respond like one. "
+            f"In other databases, {alternative}"
+        )
     return dialect
 
 
@@ -137,8 +141,9 @@ def _check_mysql(cursor: Cursor, table: str, resource: str, token: int) -> None:
 def _fence_name(argument: str, name: object, pattern: str, letters: str) -> str:
     if name is None:
         return DEFAULT_FENCE
-    if isinstance(name, str) and re.fullmatch(pattern, name):
-        return name
+    if isinstance(name, str) and (found := re.fullmatch(pattern, name)):
+        # The match is a plain string. A member of a (str, Enum) would appear in the SQL under its Python name.
+        return found[0]
     raise _usage(f"The {argument} of a fence must be a name of at most {letters}, digits and underscores, but was {name!r}.")
 
 

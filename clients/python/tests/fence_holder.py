@@ -9,6 +9,7 @@ import sys
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from enum import Enum
 from importlib import import_module
 from typing import Any
 from urllib.parse import urlsplit
@@ -62,6 +63,11 @@ class Wrapper:
         self.execute, self.fetchall = cursor.execute, cursor.fetchall
 
 
+class Names(str, Enum):
+    POOL = "pool"
+    FENCE = "pawl_fence"
+
+
 class Holder:
     """Each method is a command."""
 
@@ -71,6 +77,12 @@ class Holder:
     def acquire(self, name: str, **options: Any) -> str:
         self.lease = pawl.Client(SERVER).acquire(name, **options)
         return str(self.lease.token)
+
+    def acquire_by_enum(self) -> str:
+        return self.acquire(Names.POOL, permits=2, ttl=60)
+
+    def fence_by_enum(self, option: str) -> list[str]:
+        return self.fence(**{option: Names.FENCE})
 
     def release(self) -> None:
         self.lease.release()
