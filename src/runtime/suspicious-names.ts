@@ -4,11 +4,19 @@ import { warnOnce } from './warnings.ts';
 const MISSING_VALUE = /(?<!\p{L})undefined(?!\p{L})|\[object Object\]/u;
 const CODE = 'PAWL_SUSPICIOUS_NAME';
 
+/** Characters that `JSON.stringify` leaves alone, although they can control a terminal, or break or reorder a line of a log. */
+const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+function quoted(name: string): string {
+  const escaped = (each: string) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(name).replace(UNPRINTABLE, escaped);
+}
+
 /** Warns about the first lock name such as `invoice:undefined`. Callers must still accept it, because it may be intended. */
 export function warnOfSuspiciousLock(name: string, log?: { readonly warn: typeof warnOnce }): void {
   if (!MISSING_VALUE.test(name)) return;
   const message =
-    `The lock name ${JSON.stringify(name)} seems to be built from a missing value or an object. ` +
+    `The lock name ${quoted(name)} seems to be built from a missing value or an object. ` +
     "Unrelated calls then share this lock, and it doesn't exclude callers that use the right name. Check the values that you build the name from.";
   (log ?? { warn: warnOnce }).warn(CODE, message, 'lock name');
 }

@@ -9,6 +9,13 @@ const REPEAT = { onCrash: 'repeat' };
 const run = () => 'ran';
 
 describe('a name that was built from a missing value', () => {
+  it('is quoted with its control characters escaped', async () => {
+    const warnings = warningsOf(CODE);
+    await using pawl = await connect(memoryEngine());
+    await pawl.withLock('é:undefined\u009b\u202e\u2028\u061c', run);
+    expect(warnings).toEqual([expect.stringContaining(String.raw`"é:undefined\u009b\u202e\u2028\u061c"`)]);
+  });
+
   it.each(['undefined', 'charge_undefined', 'undefined:7', 'charge-[object Object]'])(
     'once warns a single time about keys with %s, runs the operations, and quotes no key',
     async (part) => {
