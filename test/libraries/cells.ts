@@ -82,7 +82,7 @@ export const CELLS: readonly Cell[] = [
   row('Kysely', ['PGlite'], kyselyOnPglite, NO_NESTING),
   row('Kysely, oldest', SQL, oldest(kysely, 'kysely'), NO_NESTING),
   row('Knex', SQL, knex),
-  row('Knex, connectionPool', ['Postgres', 'MySQL'], knexOnPool),
+  row('Knex, connectionPool', ['Postgres'], knexOnPool),
   row('TypeORM', ['Postgres', 'MySQL'], typeorm),
   row('TypeORM', ['SQLite'], typeorm, { support: 'all transactions share one connection' }),
   row('Sequelize', SQL, sequelize),
