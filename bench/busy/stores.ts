@@ -51,6 +51,6 @@ async function startMariadb(): Promise<CreateDatabase> {
 }
 
 async function startMongodb(): Promise<CreateDatabase> {
-  const { port } = await started(new MongodbReplicaSet());
+  const [{ port }] = (await started(new MongodbReplicaSet())).members;
   return async (id) => `mongodb://127.0.0.1:${port}/busy${id}?directConnection=true`;
 }
