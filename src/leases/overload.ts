@@ -1,5 +1,6 @@
 import { remember } from '../collections/caches.ts';
 import type { Clock } from '../runtime/clock.ts';
+import { quoted } from '../runtime/warnings.ts';
 
 /** A lock counts as overloaded after this many bursts of discarded grants within {@link WINDOW_MS}. */
 const MIN_BURSTS = 4;
@@ -13,7 +14,7 @@ const REPORT_INTERVAL_MS = 60_000;
 const MAX_LOCKS = 1000;
 
 interface History {
-  /** When the latest bursts began, oldest first. */
+  /** When the latest bursts began. */
   burstsAtMs: readonly number[];
   reportedAtMs: number;
 }
@@ -34,18 +35,23 @@ export class OverloadDetector {
     this.#report = report;
   }
 
-  /** Call this when a waiter has timed out or was aborted, and its cancel found that it had been granted the lock. */
-  grantDiscarded(name: string): void {
+  /**
+   * Call this when a waiter has timed out or was aborted, and its cancel found that it had been granted the lock.
+   *
+   * @param gaveUpAtMs when the cancel was sent. With many clients, the cancels of several seconds keep conflicting, and then
+   *   all succeed in one commit, so by the time of their responses they would look like a single burst.
+   */
+  grantDiscarded(name: string, gaveUpAtMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     const history = this.#locks.get(name) ?? { burstsAtMs: [], reportedAtMs: Number.NEGATIVE_INFINITY };
     remember(this.#locks, name, history, MAX_LOCKS);
-    if (history.burstsAtMs.some((atMs) => nowMs - atMs < BURST_MS)) return;
-    history.burstsAtMs = [...history.burstsAtMs.filter((atMs) => nowMs - atMs < WINDOW_MS), nowMs];
+    if (history.burstsAtMs.some((atMs) => Math.abs(gaveUpAtMs - atMs) < BURST_MS)) return;
+    history.burstsAtMs = [...history.burstsAtMs.filter((atMs) => gaveUpAtMs - atMs < WINDOW_MS), gaveUpAtMs];
     if (history.burstsAtMs.length < MIN_BURSTS || nowMs - history.reportedAtMs < REPORT_INTERVAL_MS) return;
     history.reportedAtMs = nowMs;
     this.#report(
       name,
-      `The lock ${JSON.stringify(name)} is overloaded: it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters, such as 10, to every call for this lock, so that the excess calls fail immediately and the rest succeed. See docs/reference/scaling.md.`,
+      `The lock ${quoted(name)} is overloaded: it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters, such as 10, to every call for this lock, so that the excess calls fail immediately and the rest succeed. See docs/reference/scaling.md.`,
     );
   }
 }

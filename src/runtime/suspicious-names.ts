@@ -1,16 +1,8 @@
-import { warnOnce } from './warnings.ts';
+import { quoted, warnOnce } from './warnings.ts';
 
 /** What a template string makes of a missing value or an object. `\b` would miss `charge_undefined`. */
 const MISSING_VALUE = /(?<!\p{L})undefined(?!\p{L})|\[object Object\]/u;
 const CODE = 'PAWL_SUSPICIOUS_NAME';
-
-/** Characters that `JSON.stringify` leaves alone, although they can control a terminal, or break or reorder a line of a log. */
-const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
-
-function quoted(name: string): string {
-  const escaped = (each: string) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return JSON.stringify(name).replace(UNPRINTABLE, escaped);
-}
 
 /** Warns about the first lock name such as `invoice:undefined`. Callers must still accept it, because it may be intended. */
 export function warnOfSuspiciousLock(name: string, log?: { readonly warn: typeof warnOnce }): void {

@@ -61,3 +61,12 @@ export function copyWarnings(to: Warnings): () => void {
 export function resetWarnings(): void {
   for (const each of listeners) each.reset();
 }
+
+/** Characters that `JSON.stringify` leaves alone, although they can control a terminal, or break or reorder a line of a log. */
+const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+/** Quotes a user's name for a warning, which is printed as plain text. */
+export function quoted(name: string): string {
+  const escaped = (each: string) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(name).replace(UNPRINTABLE, escaped);
+}

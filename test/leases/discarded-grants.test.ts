@@ -24,7 +24,7 @@ function setup(options = {}) {
       await world.advance(2500);
     }
   };
-  return { world, waiter, entries, discardGrants };
+  return { world, holder, waiter, entries, discardGrants };
 }
 
 describe('grants that keep being discarded', () => {
@@ -50,6 +50,20 @@ describe('grants that keep being discarded', () => {
     await discardGrants('x\n\x1b\x9b', timeOut);
     await discardGrants('y', timeOut);
     expect(warnings).toEqual([expect.stringMatching(/^The lock "x\\\P{Cc}+$/u)]);
+  });
+
+  it.each([
+    ['are logged if the cancels of several seconds succeed together', 1000, ['lockOverloaded']],
+    ['are not logged if the waiters all gave up at the same time', 0, []],
+  ])('%s', async (_, gapMs, events) => {
+    const { world, holder, waiter, entries } = setup();
+    const lease = await holder.pawl.acquire('x');
+    for (let i = 0; i < 5; i += 1) waiter.pawl.acquire('x', { waitMs: 100 + i * gapMs }).catch(() => {});
+    await world.advance(10);
+    waiter.faults.failNext('commit', { delayMs: 4500 });
+    await lease.release();
+    await world.advance(6000);
+    expect(entries.map(({ event }) => event)).toEqual(events);
   });
 
   it('are not logged for a flight, which has no maxWaiters', async () => {

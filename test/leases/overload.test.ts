@@ -3,7 +3,6 @@ import { OverloadDetector } from '../../src/leases/overload.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
 import { BusyLock } from './busy-lock.ts';
 
-// This file draws from seed.ts through BusyLock, so the long tests repeat it with a new seed.
 describe('a lock that gets five times the calls that it can serve', () => {
   it('serves almost nobody without maxWaiters, and the log names it', async () => {
     const lock = new BusyLock(8);
@@ -36,7 +35,7 @@ describe('OverloadDetector', () => {
     const [clock, reports] = [new SimulatedClock(), []];
     const detector = new OverloadDetector(clock, (name) => reports.push([name, clock.monotonicMs()]));
     for (let round = 0; round < rounds; round += 1) {
-      for (const name of namesOf(round)) detector.grantDiscarded(name);
+      for (const name of namesOf(round)) detector.grantDiscarded(name, clock.monotonicMs());
       await clock.advance(gapMs);
     }
     return reports;

@@ -401,10 +401,10 @@ export abstract class LockRequest {
   }
 
   /** Called when a cancel of this request has found that it had its locks. */
-  onGrantCancelled(): void {
+  onGrantCancelled(sentAtMs: number): void {
     // Recipes have no `maxWaiters`, and give up for other reasons. For example, a flight does so whenever it finds a value.
     if (!this.wasQueued || this.settings.isForRecipe === true) return;
-    for (const name of this.names) this.context.overload.grantDiscarded(name);
+    for (const name of this.names) this.context.overload.grantDiscarded(name, sentAtMs);
   }
 
   /** @throws LeaseLostError after the TTL or if the lock was taken away; NotHeldError after the release */

@@ -303,12 +303,13 @@ export class ClientSession implements RequestSession {
   /** Sends a cancel. Never rejects: if it fails, the client tries again after the next renewal. */
   async cancel(call: CallOf<'cancel'>): Promise<void> {
     if (this.#ended !== undefined) return;
-    const { service, emitter } = this.#context;
+    const { service, emitter, clock } = this.#context;
     const { request: requestId, names, orphaned } = call;
+    const sentAtMs = clock.monotonicMs();
     try {
       const { was } = await service.ask(call);
       if (orphaned && was !== 'nothing') emitter.emit('orphaned', { names, requestId });
-      if (was === 'held') this.find(requestId)?.onGrantCancelled();
+      if (was === 'held') this.find(requestId)?.onGrantCancelled(sentAtMs);
     } catch {
       this.#uncancelled.add(requestId);
       if (this.#ended === undefined) this.#arm();
