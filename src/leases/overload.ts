@@ -2,20 +2,18 @@ import { remember } from '../collections/caches.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { quoted } from '../runtime/warnings.ts';
 
-/** A lock counts as overloaded after this many bursts of discarded grants within {@link WINDOW_MS}. */
-const MIN_BURSTS = 4;
-const WINDOW_MS = 20_000;
 /**
- * Discarded grants count as one burst for this long, in ms. When a stuck holder finally releases a lock, it can pass through
- * many waiters that are just timing out, but that is over quickly.
+ * A lock counts as overloaded once grants were discarded in this many of the last {@link WINDOW_SECONDS}. We count seconds rather
+ * than grants, because when a stuck holder finally releases a lock, it can pass through many expiring waiters in one burst.
  */
-const BURST_MS = 1000;
+const MIN_SECONDS = 4;
+const WINDOW_SECONDS = 20;
 const REPORT_INTERVAL_MS = 60_000;
 const MAX_LOCKS = 1000;
 
 interface History {
-  /** When the latest bursts began. */
-  burstsAtMs: readonly number[];
+  /** The recent seconds of the monotonic clock in which a grant was discarded. */
+  seconds: readonly number[];
   reportedAtMs: number;
 }
 
@@ -38,16 +36,20 @@ export class OverloadDetector {
   /**
    * Call this when a waiter has timed out or was aborted, and its cancel found that it had been granted the lock.
    *
-   * @param gaveUpAtMs when the cancel was sent. With many clients, the cancels of several seconds keep conflicting, and then
-   *   all succeed in one commit, so by the time of their responses they would look like a single burst.
+   * @param gaveUpAtMs when the cancel was sent
    */
   grantDiscarded(name: string, gaveUpAtMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    const history = this.#locks.get(name) ?? { burstsAtMs: [], reportedAtMs: Number.NEGATIVE_INFINITY };
+    const history = this.#locks.get(name) ?? { seconds: [], reportedAtMs: Number.NEGATIVE_INFINITY };
     remember(this.#locks, name, history, MAX_LOCKS);
-    if (history.burstsAtMs.some((atMs) => Math.abs(gaveUpAtMs - atMs) < BURST_MS)) return;
-    history.burstsAtMs = [...history.burstsAtMs.filter((atMs) => gaveUpAtMs - atMs < WINDOW_MS), gaveUpAtMs];
-    if (history.burstsAtMs.length < MIN_BURSTS || nowMs - history.reportedAtMs < REPORT_INTERVAL_MS) return;
+    // With many clients, a process's cancels can conflict for seconds, and then all succeed in one commit. So that this doesn't
+    // look like a harmless burst, a grant may count for any one of the seconds that its cancel took.
+    const nowSecond = Math.floor(nowMs / 1000);
+    let second = Math.floor(gaveUpAtMs / 1000);
+    while (history.seconds.includes(second)) second += 1;
+    if (second > nowSecond) return;
+    history.seconds = [...history.seconds, second].filter((each) => each > nowSecond - WINDOW_SECONDS);
+    if (history.seconds.length < MIN_SECONDS || nowMs - history.reportedAtMs < REPORT_INTERVAL_MS) return;
     history.reportedAtMs = nowMs;
     this.#report(
       name,

@@ -101,7 +101,7 @@ export const hello = k.object({
     requestsInFlight: k.integer(1),
   }),
   /** Whether the server applies the `maxWaiters` of an acquire. Servers up to 0.6.0 silently ignore it. */
-  supportsMaxWaiters: k.optional(k.flag, false),
+  supportsMaxWaiters: k.optional(k.flag),
 });
 export type Hello = k.ValueOf<typeof hello>;
 

@@ -53,14 +53,14 @@ describe('grants that keep being discarded', () => {
   });
 
   it.each([
-    ['are logged if the cancels of several seconds succeed together', 1000, ['lockOverloaded']],
-    ['are not logged if the waiters all gave up at the same time', 0, []],
-  ])('%s', async (_, gapMs, events) => {
+    ['are logged if their cancels take seconds, and then succeed together', 4500, ['lockOverloaded']],
+    ['are not logged if they come in one quick burst', 10, []],
+  ])('%s', async (_, delayMs, events) => {
     const { world, holder, waiter, entries } = setup();
     const lease = await holder.pawl.acquire('x');
-    for (let i = 0; i < 5; i += 1) waiter.pawl.acquire('x', { waitMs: 100 + i * gapMs }).catch(() => {});
+    for (let i = 0; i < 5; i += 1) waiter.pawl.acquire('x', { waitMs: 100 }).catch(() => {});
     await world.advance(10);
-    waiter.faults.failNext('commit', { delayMs: 4500 });
+    waiter.faults.failNext('commit', { delayMs });
     await lease.release();
     await world.advance(6000);
     expect(entries.map(({ event }) => event)).toEqual(events);

@@ -88,7 +88,7 @@ export class Requests {
     });
   }
 
-  connected(transport: Transport, { limits, supportsMaxWaiters }: Hello): void {
+  connected(transport: Transport, { limits, supportsMaxWaiters = false }: Hello): void {
     this.#connection = { transport, outbox: new Outbox(transport, limits) };
     this.#maxInFlight = Math.max(1, limits.requestsInFlight - URGENT_RESERVE);
     this.#frameBytes = limits.frameBytes;

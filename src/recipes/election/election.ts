@@ -3,17 +3,10 @@ import { ELECTION_LABEL } from '../../core/elections.ts';
 import type { Owner } from '../../core/records.ts';
 import { AcquireAbortedError, AcquireTimeoutError, ClosedError, isPawlError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
-import { checkOptions } from '../../errors/unknown-option.ts';
+import { UnknownOptionError } from '../../errors/unknown-option.ts';
 import type { Lease } from '../../leases/lease.ts';
-import { withoutReentrant } from '../../leases/legacy/reentrant-option.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
-import {
-  ACQUIRE_OPTIONS,
-  type AcquireSettings,
-  askedLock,
-  type CheckedSettings,
-  NO_LIMITS,
-} from '../../leases/options.ts';
+import { type AcquireSettings, askedLock, type CheckedSettings, NO_LIMITS } from '../../leases/options.ts';
 import { loggable } from '../../objects/as-json.ts';
 import { MAX_OWNER_BYTES } from '../../protocol/arguments.ts';
 import type { LockState } from '../../protocol/service.ts';
@@ -87,10 +80,13 @@ export async function elect<T>(
 }
 
 /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError, ClosedError */
-function checkElection(locks: Locks, settings: Omit<AcquireSettings, 'maxWaiters'>): CheckedSettings {
-  const { maxWaiters: _, ...validNames } = ACQUIRE_OPTIONS;
-  checkOptions(withoutReentrant(settings), validNames);
+function checkElection(locks: Locks, settings: AcquireSettings): CheckedSettings {
   locks.check(settings);
+  if ('maxWaiters' in settings)
+    throw new UnknownOptionError(
+      'maxWaiters',
+      'elect has no option "maxWaiters", because every candidate has to wait for the lead. Remove the option.',
+    );
   const { preemptAfterMs, waitMs, maxHoldMs = NO_LIMITS.maxHoldMs } = settings;
   if (preemptAfterMs !== undefined)
     throw invalidArgument(
