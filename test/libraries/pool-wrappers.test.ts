@@ -12,12 +12,14 @@ import { writing } from './clients/sql.ts';
 import { postgres } from './databases/postgres.ts';
 import { setUp } from './set-up.ts';
 
-/** These wrappers give `pg` the statement that they got, so Pawl's workarounds reach it. */
+/** These wrappers pass query objects on to `pg`, so Pawl's workarounds reach it. */
 const FORWARDING = {
   'calls a string method': (client, text, values) => {
     text.trim();
     return client.query(text, values);
   },
+  'rewrites only what looks like a string': (client, text, values) =>
+    client.query(text.trim?.() ?? text, values),
   'chains on the promise': (client, text, values) => client.query(text, values).finally(() => {}),
   'uses callbacks': (client, text, values) => promisify(client.query).call(client, text, values),
 };
