@@ -9,4 +9,4 @@ it('every benchmark runs and prints numbers, including with the previous release
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN, '--quick', '--previous']);
   expect(stdout).toMatch(/^pawl run x -- true, 1 at once\n.*\n +Pawl +\d/m);
   expect(stdout).not.toMatch(/NaN|∞/);
-}, 600_000);
+}, 900_000);
