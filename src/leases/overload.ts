@@ -8,12 +8,15 @@ import { quoted } from '../runtime/warnings.ts';
  */
 const MIN_SECONDS = 4;
 const WINDOW_SECONDS = 20;
+/** The count starts over after this many grants in a row were used, because callers abort on a healthy lock too. */
+const HEALTHY_STREAK = 10;
 const REPORT_INTERVAL_MS = 60_000;
 const MAX_LOCKS = 1000;
 
 interface History {
   /** The recent seconds of the monotonic clock in which a grant was discarded. */
   seconds: readonly number[];
+  usedInARow: number;
   reportedAtMs: number;
 }
 
@@ -24,36 +27,60 @@ interface History {
  */
 export class OverloadDetector {
   readonly #clock: Clock;
-  readonly #report: (name: string, message: string) => void;
+  readonly #report: (names: readonly string[], message: string) => void;
   readonly #locks = new Map<string, History>();
 
   /** @param report called at most once a minute for each lock */
-  constructor(clock: Clock, report: (name: string, message: string) => void) {
+  constructor(clock: Clock, report: (names: readonly string[], message: string) => void) {
     this.#clock = clock;
     this.#report = report;
   }
 
   /**
-   * Call this when a waiter has timed out or was aborted, and its cancel found that it had been granted the lock.
+   * Call this when a waiter has timed out or was aborted, and its cancel found that it had been granted its locks.
    *
    * @param gaveUpAtMs when the cancel was sent
    */
-  grantDiscarded(name: string, gaveUpAtMs: number): void {
+  grantDiscarded(names: readonly string[], gaveUpAtMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    const history = this.#locks.get(name) ?? { seconds: [], reportedAtMs: Number.NEGATIVE_INFINITY };
+    // We can't tell which lock of a list was busy, but it reaches the threshold no later than the others.
+    const suspects = names
+      .map((name) => ({ name, history: this.#count(name, gaveUpAtMs, nowMs) }))
+      .filter(({ history }) => history.seconds.length >= MIN_SECONDS);
+    const wasReported = suspects.some(({ history }) => nowMs - history.reportedAtMs < REPORT_INTERVAL_MS);
+    if (suspects.length === 0 || wasReported) return;
+    for (const { history } of suspects) history.reportedAtMs = nowMs;
+    const locks = suspects.map(({ name }) => name);
+    this.#report(
+      locks,
+      `The lock ${locks.map(quoted).join(' or ')} is overloaded: it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.`,
+    );
+  }
+
+  /** Call this when a grant has reached its caller. */
+  grantUsed(name: string): void {
+    const history = this.#locks.get(name);
+    if (history === undefined) return;
+    history.usedInARow += 1;
+    if (history.usedInARow === HEALTHY_STREAK) history.seconds = [];
+  }
+
+  #count(name: string, gaveUpAtMs: number, nowMs: number): History {
+    const history = this.#locks.get(name) ?? {
+      seconds: [],
+      usedInARow: 0,
+      reportedAtMs: Number.NEGATIVE_INFINITY,
+    };
     remember(this.#locks, name, history, MAX_LOCKS);
+    history.usedInARow = 0;
     // With many clients, a process's cancels can conflict for seconds, and then all succeed in one commit. So that this doesn't
     // look like a harmless burst, a grant may count for any one of the seconds that its cancel took.
     const nowSecond = Math.floor(nowMs / 1000);
     let second = Math.floor(gaveUpAtMs / 1000);
     while (history.seconds.includes(second)) second += 1;
-    if (second > nowSecond) return;
-    history.seconds = [...history.seconds, second].filter((each) => each > nowSecond - WINDOW_SECONDS);
-    if (history.seconds.length < MIN_SECONDS || nowMs - history.reportedAtMs < REPORT_INTERVAL_MS) return;
-    history.reportedAtMs = nowMs;
-    this.#report(
-      name,
-      `The lock ${quoted(name)} is overloaded: it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters, such as 10, to every call for this lock, so that the excess calls fail immediately and the rest succeed. See docs/reference/scaling.md.`,
+    history.seconds = [...history.seconds, second].filter(
+      (each) => each <= nowSecond && each > nowSecond - WINDOW_SECONDS,
     );
+    return history;
   }
 }

@@ -12,7 +12,7 @@ function setup(options = {}) {
     world.process({ log: (entry) => entries.push(entry), ...options }),
   ];
   holder.faults.onMessage = waiter.faults.onMessage = () => 0;
-  const discardGrants = async (name, wait) => {
+  const discardGrants = async (name, wait, usedInBetween = 0) => {
     for (let round = 0; round < 8; round += 1) {
       const [lease, stop] = [await world.settle(holder.pawl.acquire(name)), new AbortController()];
       const waiting = wait(waiter.pawl, name, stop.signal).catch((error) => error);
@@ -21,6 +21,7 @@ function setup(options = {}) {
       expect((await holder.pawl.inspect(name)).holders).toHaveLength(1);
       stop.abort();
       expect((await world.settle(waiting)).code).toMatch(/^PAWL_ACQUIRE_/);
+      for (let i = 0; i < usedInBetween; i += 1) await world.settle(waiter.pawl.withLock(name, () => {}));
       await world.advance(2500);
     }
   };
@@ -64,6 +65,13 @@ describe('grants that keep being discarded', () => {
     await lease.release();
     await world.advance(6000);
     expect(entries.map(({ event }) => event)).toEqual(events);
+  });
+
+  it('are not logged while the lock serves most of its callers', async () => {
+    const { entries, discardGrants } = setup();
+    await discardGrants('healthy', timeOut, 10);
+    await discardGrants('struggling', timeOut, 2);
+    expect(entries).toMatchObject([{ locks: ['struggling'] }]);
   });
 
   it('are not logged for a flight, which has no maxWaiters', async () => {

@@ -33,9 +33,11 @@ it('logs no overload at half the capacity, behind a stuck holder, or after that 
 describe('OverloadDetector', () => {
   async function reportsAfter(rounds: number, gapMs: number, namesOf = (_round: number) => ['x']) {
     const [clock, reports] = [new SimulatedClock(), []];
-    const detector = new OverloadDetector(clock, (name) => reports.push([name, clock.monotonicMs()]));
+    const detector = new OverloadDetector(clock, (names) =>
+      reports.push([names.join(), clock.monotonicMs()]),
+    );
     for (let round = 0; round < rounds; round += 1) {
-      for (const name of namesOf(round)) detector.grantDiscarded(name, clock.monotonicMs());
+      for (const name of namesOf(round)) detector.grantDiscarded([name].flat(), clock.monotonicMs());
       await clock.advance(gapMs);
     }
     return reports;
@@ -51,6 +53,16 @@ describe('OverloadDetector', () => {
     expect(await reportsAfter(100, 10)).toEqual([]);
     expect(await reportsAfter(100, 20_000)).toEqual([]);
     expect(await reportsAfter(100, 1000, (round) => [`x${round}`])).toEqual([]);
+  });
+
+  it('names the locks that the discarded lists have in common, in one report', async () => {
+    for (const [other, named] of [
+      [(round) => `user:${round % 3}`, 'hot'],
+      [() => 'config', 'config,hot'],
+    ]) {
+      const reports = await reportsAfter(30, 1000, (round) => [[other(round), 'hot']]);
+      expect(reports.map(([names]) => names)).toEqual([named]);
+    }
   });
 
   it('remembers only the 1,000 latest locks', async () => {

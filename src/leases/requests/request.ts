@@ -404,7 +404,7 @@ export abstract class LockRequest {
   onGrantCancelled(sentAtMs: number): void {
     // Recipes have no `maxWaiters`, and give up for other reasons. For example, a flight does so whenever it finds a value.
     if (!this.wasQueued || this.settings.isForRecipe === true) return;
-    for (const name of this.names) this.context.overload.grantDiscarded(name, sentAtMs);
+    this.context.overload.grantDiscarded(this.names, sentAtMs);
   }
 
   /** @throws LeaseLostError after the TTL or if the lock was taken away; NotHeldError after the release */
