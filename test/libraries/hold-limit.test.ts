@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createConnection } from 'mysql2/promise';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
 import { CELLS } from './cells.ts';
@@ -41,7 +41,8 @@ describe.each([
         GRANT CREATE ON DATABASE ${place} TO of_${place}; ALTER DATABASE ${place} SET role = of_${place}`);
     }
     const client = await open(address);
-    const pawl = await connect(locksInDatabase ? address.url : memoryEngine());
+    // Concurrent tests are loading their ORMs, which can block this process for longer than the connection timeout.
+    const pawl = await vi.waitFor(() => connect(locksInDatabase ? address.url : memoryEngine()), 60_000);
     await pawl.transaction('first use', client.db, () => {});
     await other.db.query('INSERT INTO invoice VALUES (2, 0)');
     const [locked, unblock] = [Promise.withResolvers(), Promise.withResolvers()];
