@@ -28,7 +28,8 @@ const WITH_LIBRARIES = {
 const WITH_INSTALLS = { hookTimeout: 600_000 };
 
 /** Small files that take long. */
-const SLOW = /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|cli\/[\w-]+)\.test\.ts$/;
+const SLOW =
+  /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|finished-calls|cli\/[\w-]+)\.test\.ts$/;
 
 /** In a fresh clone, Vitest starts the largest files first. Then a small, slow file would run alone at the end. */
 class SlowFirst extends BaseSequencer {
