@@ -17,8 +17,8 @@ const INSTALLED = ['**/node_modules/**'];
 const WITH_LIBRARIES = {
   globalSetup: 'test/libraries/install.ts',
   maxConcurrency: 16,
-  // Many tests share each process.
-  testTimeout: 180_000,
+  // Many tests share each process and each core, so a test that takes seconds alone can take minutes in a full run.
+  testTimeout: 600_000,
 };
 
 /**
