@@ -46,7 +46,7 @@ describe.concurrent('docs/reference/libraries.md and docs/fences.md', () => {
       (error) => error,
     );
     expect(stdout).toBe('');
-  }, 300_000);
+  });
 
   const deployments = {
     DATABASE_URL: postgres,
@@ -67,7 +67,6 @@ describe.concurrent('docs/reference/libraries.md and docs/fences.md', () => {
         const { stdout } = await running.finally(() => database.stop());
         expect(stdout).toMatch(deployment === sqlite ? /pass [1-9]\d+\n.*fail 0/ : /total: 100\b/);
       },
-      180_000,
     );
   });
 
