@@ -9,7 +9,7 @@ const MESSAGES_PER_TURN = 256;
 /** Each connection gets at least this many of its messages handled per turn of the event loop. */
 const MIN_SHARE = 4;
 
-/** Each of these calls needs its own reads of the store, while many acquires and releases share one commit. */
+/** Each of these calls can need its own reads of the store, while many acquires and releases share one commit. */
 const READS: ReadonlySet<Method> = new Set([
   'inspect',
   'list',

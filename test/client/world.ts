@@ -37,14 +37,19 @@ export class World {
   readonly time = new SimulatedTime();
   readonly store = new MemoryStore();
 
-  /** @param options `rate`: speed of the process's monotonic clock. `principal`: connects to a server with these permissions. */
-  process(options: { rate?: number; principal?: Principal } & OpenOptions = {}): Process {
-    const { rate = 1, principal, ...openOptions } = options;
+  /**
+   * @param options `rate`: speed of the process's monotonic clock. `principal`: connects to a server with these permissions.
+   *   `wrap`: changes the engine.
+   */
+  process(
+    options: { rate?: number; principal?: Principal; wrap?: (engine: Engine) => Engine } & OpenOptions = {},
+  ): Process {
+    const { rate = 1, principal, wrap = (engine) => engine, ...openOptions } = options;
     const clock = this.time.clock({ rate });
     // The clock of a client may run too fast or too slowly. The store has an exact clock, and decides when sessions end.
     const engineClock = this.time.clock();
     const faults = new MemoryFaults();
-    const engine = memoryEngine({ store: this.store, clock: engineClock, faults });
+    const engine = wrap(memoryEngine({ store: this.store, clock: engineClock, faults }));
     const pawl =
       World.node === 'local' && principal === undefined
         ? open(engine, { clock, ...openOptions })
