@@ -74,7 +74,8 @@ export class FixedLeases {
       : await this.#open(ttlMs, PURPOSES.oneCall, caller);
     const renewals = this.#keepRenewing(session, ttlMs);
     try {
-      const grant = await this.#polls.acquire({ ...call, session, request }, caller, mayHaveDuplicates);
+      const waiter = { ...caller, cannotRepeat: !mayHaveDuplicates };
+      const grant = await this.#polls.acquire({ ...call, session, request }, waiter, mayHaveDuplicates);
       const endsAtMs = clock.wallMs() + ttlMs;
       if (!(await this.#renew(session)))
         throw new SessionEndedError('it expired before the server could respond');
