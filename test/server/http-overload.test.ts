@@ -9,14 +9,21 @@ async function setup(options = {}) {
   const engine = memoryEngine({ clock, faults });
   onTestFinished(() => engine.close());
   const { server, entries } = await running({ engine, clock, ...options });
-  return {
-    clock,
-    faults,
-    acquire: (body = {}) => ask(server.url, 'POST', '/v1/locks/x/acquire', { ttlMs: 60_000, ...body }),
-    release: ({ body }) => ask(server.url, 'POST', '/v1/locks/x/release', body),
-    hasWaiter: async () => (await ask(server.url, 'GET', '/v1/locks/x')).body.waiting === 1,
-    overloads: () => entries.filter(({ event }) => event === 'lockOverloaded'),
+  const acquire = (body = {}) => ask(server.url, 'POST', '/v1/locks/x/acquire', { ttlMs: 60_000, ...body });
+  const release = ({ body }) => ask(server.url, 'POST', '/v1/locks/x/release', body);
+  const hasWaiter = async () => (await ask(server.url, 'GET', '/v1/locks/x')).body.waiting === 1;
+  /** Lets a waiter time out, without hearing that it has been granted the lock. */
+  const timeOutWithGrant = async (body = {}) => {
+    faults.onMessage = () => 0;
+    const holder = await acquire();
+    const waiting = acquire({ waitMs: 100, ...body });
+    await until(hasWaiter);
+    await release(holder);
+    await clock.advance(2500);
+    expect((await waiting).body.code).toBe('PAWL_ACQUIRE_TIMEOUT');
   };
+  const overloads = () => entries.filter(({ event }) => event === 'lockOverloaded');
+  return { clock, faults, acquire, release, hasWaiter, timeOutWithGrant, overloads };
 }
 
 describe('L6: maxWaiters over HTTP', () => {
@@ -73,4 +80,19 @@ it.each([
   }
   const entry = { level: 'warn', locks: ['x'], message: expect.stringContaining('maxWaiters') };
   expect(overloads()).toMatchObject(isGranted ? [entry] : []);
+});
+
+it('the server counts from the start after ten grants in a row were used', async () => {
+  const { acquire, release, timeOutWithGrant, overloads } = await setup();
+  for (let round = 0; round < 8; round += 1) {
+    await timeOutWithGrant();
+    for (let i = 0; i < 10; i += 1) await release(await acquire());
+  }
+  expect(overloads()).toEqual([]);
+});
+
+it("the server doesn't count the discarded grants of jobs, which have no maxWaiters", async () => {
+  const { timeOutWithGrant, overloads } = await setup();
+  for (let round = 1; round <= 8; round += 1) await timeOutWithGrant({ tick: { atMs: round } });
+  expect(overloads()).toEqual([]);
 });
