@@ -23,8 +23,12 @@ class BlockedKeys {
  * running batches never use the same lock or request. So the commands on one lock keep their order.
  */
 export class CommandQueue<P extends Pending> {
-  #waiting: P[] = [];
+  readonly #waiting: P[] = [];
   readonly #batches = new Set<readonly P[]>();
+  /** The keys of the running batches. They are only collected when another batch is wanted. */
+  #running: BlockedKeys | undefined;
+  /** The commands at the front that are known to be blocked. Without this, every new command would scan them all again. */
+  #skipped: { count: number; readonly keys: BlockedKeys } | undefined;
 
   get length(): number {
     return this.#waiting.length;
@@ -41,17 +45,24 @@ export class CommandQueue<P extends Pending> {
   /** Puts commands back at the front of the queue, so that they run next. */
   putBack(items: readonly P[]): void {
     this.#waiting.unshift(...items);
+    this.#skipped = undefined;
   }
 
   /** Takes up to `limit` commands as one batch, without those that must wait for a running batch. Then call {@link done}. */
   take(limit: number): P[] {
-    const batch = this.#batches.size === 0 ? this.#waiting.splice(0, limit) : this.#takeUnblocked(limit);
-    if (batch.length > 0) this.#batches.add(batch);
+    const batch = this.#batches.size === 0 ? this.#takeFirst(limit) : this.#takeUnblocked(limit);
+    if (batch.length === 0) return batch;
+    this.#batches.add(batch);
+    this.#running = undefined;
     return batch;
   }
 
   done(batch: readonly P[]): void {
     this.#batches.delete(batch);
+    this.#running = undefined;
+    const skipped = this.#skipped?.keys;
+    if (skipped !== undefined && batch.some(({ keySet }) => skipped.overlaps(keySet)))
+      this.#skipped = undefined;
   }
 
   has(item: P): boolean {
@@ -59,25 +70,36 @@ export class CommandQueue<P extends Pending> {
   }
 
   drain(): P[] {
-    return this.#waiting.splice(0);
+    return this.#takeFirst(this.length);
+  }
+
+  #takeFirst(limit: number): P[] {
+    this.#skipped = undefined;
+    return this.#waiting.splice(0, limit);
   }
 
   #takeUnblocked(limit: number): P[] {
-    const blocked = new BlockedKeys();
-    for (const batch of this.#batches) for (const { keySet } of batch) blocked.add(keySet);
+    this.#running ??= this.#runningKeys();
+    this.#skipped ??= { count: 0, keys: new BlockedKeys() };
+    const [waiting, running, skipped] = [this.#waiting, this.#running, this.#skipped];
     const batch: P[] = [];
-    const skipped: P[] = [];
-    for (const item of this.#waiting) {
-      if (batch.length >= limit) break;
-      if (blocked.overlaps(item.keySet)) {
-        skipped.push(item);
+    for (let i = skipped.count; i < waiting.length && batch.length < limit; i += 1) {
+      const item = waiting[i] as P;
+      if (running.overlaps(item.keySet) || skipped.keys.overlaps(item.keySet)) {
+        waiting[skipped.count] = item;
+        skipped.count += 1;
         // Later commands on the same lock must not overtake this command.
-        blocked.add(item.keySet);
+        skipped.keys.add(item.keySet);
       } else batch.push(item);
     }
-    const rest = this.#waiting.slice(batch.length + skipped.length);
-    if (batch.length > 0) this.#waiting = [...skipped, ...rest];
+    waiting.splice(skipped.count, batch.length);
     return batch;
+  }
+
+  #runningKeys(): BlockedKeys {
+    const keys = new BlockedKeys();
+    for (const batch of this.#batches) for (const { keySet } of batch) keys.add(keySet);
+    return keys;
   }
 }
 

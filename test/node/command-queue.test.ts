@@ -3,6 +3,8 @@ import type { Command } from '../../src/core/commands.ts';
 import type { Engine } from '../../src/engines/engine.ts';
 import { CommandQueue } from '../../src/node/command-queue.ts';
 import { keySetOf, type Pending } from '../../src/node/submission.ts';
+import { Chance } from '../simulation/chance.ts';
+import { SEED } from '../support/seed.ts';
 import { granted, NodeSetup, newRequest } from './setup.ts';
 
 function promote(name: string, ...furtherNames: string[]): Pending {
@@ -42,6 +44,61 @@ describe('the queue of commands', () => {
     expect(queue.length).toBe(2);
     queue.putBack([c]);
     expect(queue.take(1)).toEqual([c]);
+  });
+
+  it('returns the same batches as a scan of all commands, for any sequence of calls', () => {
+    const [chance, queue, running] = [new Chance(SEED), new CommandQueue<Pending>(), []];
+    const anyName = () => String(chance.from(0, 8));
+    let waiting: Pending[] = [];
+    const add = () => {
+      const item = chance.happens(0.25) ? promote(anyName(), anyName()) : promote(anyName());
+      queue.add(item);
+      waiting.push(item);
+    };
+    const take = () => {
+      const limit = chance.from(1, 9);
+      const blocked = new Set(running.flat().flatMap(({ keySet }) => keySet.names));
+      const free = waiting.filter(({ keySet: { names } }) => {
+        const isBlocked = names.some((name) => blocked.has(name));
+        if (isBlocked) for (const name of names) blocked.add(name);
+        return !isBlocked;
+      });
+      const [expected, batch] = [free.slice(0, limit), queue.take(limit)];
+      const placesOf = (items) => items.map((item) => waiting.indexOf(item));
+      expect(placesOf(batch)).toEqual(placesOf(expected));
+      waiting = waiting.filter((item) => !batch.includes(item));
+      if (batch.length > 0) running.push(batch);
+    };
+    const finish = () => {
+      const [batch] = running.splice(chance.from(0, running.length), 1);
+      if (batch === undefined) return;
+      if (chance.happens(0.25)) {
+        queue.putBack(batch);
+        waiting.unshift(...batch);
+      }
+      queue.done(batch);
+    };
+    for (let step = 0; step < 10_000; step += 1) chance.pick([add, take, finish])();
+  });
+
+  it("doesn't look at the blocked commands again for each new one, even while other locks are used", () => {
+    const queue = new CommandQueue<Pending>();
+    const { command, keySet } = promote('busy');
+    queue.add(promote('busy'));
+    queue.take(10);
+    let looks = 0;
+    for (let i = 0; i < 1000; i += 1) {
+      queue.add({
+        command,
+        get keySet() {
+          looks += 1;
+          return keySet;
+        },
+      });
+      queue.add(promote(`free:${i}`));
+      queue.done(queue.take(10));
+    }
+    expect(looks).toBeLessThan(5000);
   });
 });
 
