@@ -1,8 +1,16 @@
-import type { CommitResult, ConditionalWrite, Message, Version } from './engine.ts';
+import type { CommitResult, ConditionalWrite, Engine, Message, Version } from './engine.ts';
 import { withNewNames } from './legacy/writes.ts';
 
 /** Called with each message to an inbox, and with the version of the commit that sent the message. */
 export type InboxListener = (message: string, version: Version) => void;
+
+/**
+ * Whether an engine has found that other engines' messages can't reach it. It knows by the time that the first call after a
+ * subscription returns. Only the Postgres engine says so, and the property isn't part of the public `Engine`.
+ */
+export function missesMessages(engine: Engine): boolean {
+  return (engine as { readonly missesMessages?: boolean }).missesMessages === true;
+}
 
 /** The subscribers of each inbox. An inbox without subscribers takes no memory. */
 export class Subscribers<T> {

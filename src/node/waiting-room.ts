@@ -10,8 +10,10 @@ import {
 import { lockKey, waitPrefix } from '../core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../core/records.ts';
 import type { Engine } from '../engines/engine.ts';
+import { missesMessages } from '../engines/inboxes.ts';
 import { StoreCorruptError } from '../errors/index.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
+import { QuickPolls } from './quick-polls.ts';
 import { inHalves } from './reading.ts';
 
 /** How many waiting requests each poll looks up in the store. The rest follow in later polls. */
@@ -45,11 +47,15 @@ export class WaitingRoom {
   readonly #waiters = new TransientMap<string, AcquireCommand>();
   /** The keys of the requests that wait in a queue, by session. */
   readonly #bySession = new Map<string, Set<string>>();
+  /** The waiters for which the store has responded "queued". */
+  readonly #queued = new WeakSet<AcquireCommand>();
+  readonly #quickPolls: QuickPolls;
   #timer: Timer | undefined;
   #pollDelayMs = 0;
 
   constructor(options: WaitingRoomOptions) {
     this.#options = options;
+    this.#quickPolls = new QuickPolls(options);
   }
 
   /** Call this before you send an acquire that may have to wait. The grant can arrive before the response "queued". */
@@ -61,17 +67,24 @@ export class WaitingRoom {
     else keys.add(key);
   }
 
-  queued(waiter: AcquireCommand): void {
+  queued(waiter: AcquireCommand, ahead: number): void {
     const { pollMs, onWaiting } = this.#options;
+    if (!this.#waiters.has(keyOf(waiter))) return;
+    this.#queued.add(waiter);
+    this.#quickPolls.add(waiter, ahead);
     const isFirst = this.#timer === undefined;
-    if ((!isFirst && this.#pollDelayMs === pollMs) || !this.#waiters.has(keyOf(waiter))) return;
+    if (!isFirst && this.#pollDelayMs === pollMs) return;
     this.#schedulePoll(pollMs);
     if (isFirst) onWaiting(true);
   }
 
+  find(id: KeyedRequest): AcquireCommand | undefined {
+    return this.#waiters.get(keyOf(id));
+  }
+
   remove(id: KeyedRequest): void {
     const key = keyOf(id);
-    this.#waiters.delete(key);
+    this.#forget(key);
     const keys = this.#bySession.get(id.session);
     if (keys?.delete(key) && keys.size === 0) this.#bySession.delete(id.session);
   }
@@ -82,7 +95,7 @@ export class WaitingRoom {
   }
 
   removeSession(session: string): void {
-    for (const key of this.#bySession.get(session) ?? []) this.#waiters.delete(key);
+    for (const key of this.#bySession.get(session) ?? []) this.#forget(key);
     this.#bySession.delete(session);
   }
 
@@ -102,6 +115,13 @@ export class WaitingRoom {
     this.#timer = undefined;
     this.#waiters.clear();
     this.#bySession.clear();
+    this.#quickPolls.clear();
+  }
+
+  #forget(key: string): void {
+    const waiter = this.#waiters.get(key);
+    if (waiter !== undefined) this.#quickPolls.remove(waiter);
+    this.#waiters.delete(key);
   }
 
   #schedulePoll(delayMs: number): void {
@@ -147,6 +167,16 @@ export class WaitingRoom {
     } catch {
       // The store cannot be reached. Ask again next time.
     }
+    if (missesMessages(this.#options.engine)) this.#watchQueued();
+  }
+
+  /** The first requests are queued before the engine knows that it misses messages, so the quick polls don't have them yet. */
+  #watchQueued(): void {
+    for (const keys of this.#bySession.values())
+      for (const key of keys) {
+        const waiter = this.#waiters.get(key);
+        if (waiter !== undefined && this.#queued.has(waiter)) this.#quickPolls.add(waiter, 0);
+      }
   }
 
   /** Returns the requests that hold these locks or are first in a queue. They may have missed a message about that. */
@@ -166,6 +196,7 @@ export class WaitingRoom {
       const first = ranges[i]?.[0];
       const lock = entry && unlessCorrupt(() => decodeLock(entry.key, entry.value, entry.version));
       const waiter = first && unlessCorrupt(() => decodeWaiter(first.key, first.value));
+      this.#quickPolls.noteHolders(name, lock?.holders ?? []);
       return [...(lock?.holders ?? []), ...(waiter === undefined ? [] : [waiter])].map(keyOf);
     });
   }
@@ -178,10 +209,9 @@ export class WaitingRoom {
     const waiter = this.#waiters.get(key);
     if (waiter === undefined) return;
     if (record?.state === 'done' && record.how === 'broken') this.#options.onBroken(waiter);
-    // Move the request to the end of the map, so that the node looks up other requests next time.
-    this.#waiters.delete(key);
     if (record?.state === 'done') this.remove(waiter);
-    else this.#waiters.set(key, waiter);
+    // Move the request to the end of the map, so that the node looks up other requests next time.
+    else if (this.#waiters.delete(key)) this.#waiters.set(key, waiter);
   }
 }
 

@@ -37,6 +37,11 @@ export class Connections {
     this.#lastRelease = new LastResponse(clock);
   }
 
+  /** Whether the connections are known to have no pooler between them and Postgres. */
+  get isDirect(): boolean {
+    return this.#named.isDirect;
+  }
+
   /** Whether {@link acquire} would have to test a connection, or to open one. */
   get isCold(): boolean {
     return this.#lastRelease.isOld;

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { Version } from '../engine.ts';
 import { ChannelInboxes, ignoreMessagingError } from '../inboxes.ts';
+import type { DeliveryTest } from './delivery-test.ts';
+import { leavesUsable } from './failures.ts';
 import type { KeptConnection } from './kept-connection.ts';
 import { select } from './uncached.ts';
 
@@ -11,13 +13,15 @@ const MAX_PAYLOAD_BYTES = 7900;
 export class Inboxes extends ChannelInboxes {
   readonly #connection: KeptConnection;
   readonly #schema: string;
+  readonly #test: DeliveryTest;
   #unsent: [channel: string, payload: string][] = [];
   #sending: Promise<void> | undefined;
 
-  constructor(connection: KeptConnection, schema: string) {
+  constructor(connection: KeptConnection, schema: string, test: DeliveryTest) {
     super();
     this.#connection = connection;
     this.#schema = schema;
+    this.#test = test;
   }
 
   /**
@@ -59,8 +63,15 @@ export class Inboxes extends ChannelInboxes {
   override channelOf(inbox: string): string {
     return `pawl_${createHash('md5').update(`${this.#schema}/${inbox}`).digest('hex')}`;
   }
-  protected override listen(channel: string): Promise<void> {
-    return this.#connection.listen(channel);
+
+  protected override async listen(channel: string): Promise<void> {
+    try {
+      await this.#connection.listen(channel);
+    } catch (error) {
+      // Some proxies reject `LISTEN`, and then the test fails as it should. After any other error, the store is unreachable.
+      if (!leavesUsable(error)) throw error;
+    }
+    await this.#test.run(channel);
   }
 
   protected override unlisten(channel: string): Promise<void> {

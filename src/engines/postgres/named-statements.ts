@@ -29,6 +29,8 @@ export class NamedStatements {
   /** The statements that each connection has prepared. `null` if it must not use names. */
   readonly #prepared = new WeakMap<PostgresClient, Set<string> | null>();
   readonly #names = new Map<string, string>();
+  /** Whether the connection that was probed last leads straight to Postgres. False before the first probe. */
+  isDirect = false;
 
   /** @param text one of a few `SELECT`s, with a single `text` column named `answer` */
   async query(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
@@ -54,8 +56,9 @@ export class NamedStatements {
       values,
     );
     const [row] = response.rows as { backend: unknown }[];
-    const isDirect = hasWire(client) && row?.backend === client.processID;
-    if (row !== undefined) this.#prepared.set(client, isDirect ? new Set() : null);
+    if (row === undefined) return response;
+    this.isDirect = row.backend === client.processID;
+    this.#prepared.set(client, this.isDirect && hasWire(client) ? new Set() : null);
     return response;
   }
 

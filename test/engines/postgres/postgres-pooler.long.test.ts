@@ -4,8 +4,11 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
 import { cancelStatement } from '../../../src/adapters/pg-cancel.ts';
 import { open } from '../../../src/client/open.ts';
+import { Pawl } from '../../../src/client/pawl.ts';
+import { missesMessages } from '../../../src/engines/inboxes.ts';
 import { memoryEngine } from '../../../src/engines/memory/index.ts';
-import { systemClock } from '../../../src/runtime/clock.ts';
+import { LockNode } from '../../../src/node/lock-node.ts';
+import { sleep, systemClock } from '../../../src/runtime/clock.ts';
 import { havePgBouncer, PgBouncer } from '../../support/servers/postgres-poolers.ts';
 import { PostgresServer } from '../../support/servers/postgres-server.ts';
 import { PATIENT } from '../expired-session-checks.ts';
@@ -34,6 +37,38 @@ describe.skipIf(!havePgBouncer())('Postgres behind PgBouncer', () => {
     }
     expect(pooler.log).not.toMatch(/S-0x.*closing/);
   }, 60_000);
+
+  it.each([
+    ['directly', undefined, false],
+    ['in session mode', ['pool_mode = session'], false],
+    ['in transaction mode', ['default_pool_size = 4'], true],
+  ])(
+    'S2, L3: a busy lock changes hands %s, and waiters only poll quickly if they must',
+    async (how, settings, polls) => {
+      const own = settings && new PgBouncer(server, settings);
+      const fixture = new PostgresFixture(own ?? server);
+      onTestFinished(() => fixture.stop().then(() => own?.stop()));
+      await own?.start();
+      const store = fixture.newStore(how.replaceAll(' ', '_'));
+      const engines = [await store.open(), await store.open(), await store.open()];
+      // Neither the regular poll nor a renewal would find a grant before the test times out.
+      const [pollMs, ttlMs] = [600_000, 3_600_000];
+      let [running, overlaps] = [0, 0];
+      const work = async () => {
+        overlaps += running++;
+        await sleep(systemClock, 30);
+        running -= 1;
+      };
+      const loop = async (engine) => {
+        await using pawl = new Pawl(new LockNode(engine, { pollMs, isPrivate: true }));
+        for (let round = 0; round < 10; round += 1)
+          await pawl.withLock(round < 5 ? 'x' : ['x', 'y'], { ttlMs }, work);
+      };
+      await Promise.all(engines.map(loop));
+      expect(overlaps).toBe(0);
+      expect(engines.map(missesMessages)).toEqual([polls, polls, polls]);
+    },
+  );
 
   it('S2: free locks leave no prepared statement on the connection that all clients share', async () => {
     const store = pooled.newStore();
