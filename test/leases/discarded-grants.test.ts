@@ -67,6 +67,23 @@ describe('grants that keep being discarded', () => {
     expect(entries.map(({ event }) => event)).toEqual(events);
   });
 
+  it.each([
+    ['are logged for a list whose turn has come', true, [{ locks: ['x'] }]],
+    ['are not logged for a list behind a stuck holder', false, []],
+  ])('%s', async (_, isReleased, expected) => {
+    const { world, holder, waiter, entries } = setup();
+    for (let round = 0; round < 8; round += 1) {
+      const lease = await world.settle(holder.pawl.acquire('x'));
+      const waiting = waiter.pawl.withLock([`account:${round}`, 'x'], { waitMs: 100 }, () => {});
+      await world.advance(10);
+      if (isReleased) await world.settle(lease.release());
+      expect((await world.failure(waiting)).code).toBe('PAWL_ACQUIRE_TIMEOUT');
+      if (!isReleased) await world.settle(lease.release());
+      await world.advance(2500);
+    }
+    expect(entries).toMatchObject(expected);
+  });
+
   it('are not logged while the lock serves most of its callers', async () => {
     const { entries, discardGrants } = setup();
     await discardGrants('healthy', timeOut, 10);
