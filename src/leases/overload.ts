@@ -47,13 +47,17 @@ export class OverloadDetector {
     const suspects = names
       .map((name) => ({ name, history: this.#count(name, gaveUpAtMs, nowMs) }))
       .filter(({ history }) => history.seconds.length >= MIN_SECONDS);
-    const wasReported = suspects.some(({ history }) => nowMs - history.reportedAtMs < REPORT_INTERVAL_MS);
-    if (suspects.length === 0 || wasReported) return;
-    for (const { history } of suspects) history.reportedAtMs = nowMs;
-    const locks = suspects.map(({ name }) => name);
-    this.#report(
-      locks,
-      `The lock ${locks.map(quoted).join(' or ')} is overloaded: it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.`,
+    this.#reportOnce(
+      suspects,
+      'it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.',
+    );
+  }
+
+  /** Call this when a call has been losing the races to join a queue for a long time, and keeps trying. */
+  cannotJoin(names: readonly string[]): void {
+    this.#reportOnce(
+      names.map((name) => ({ name, history: this.#historyOf(name) })),
+      "so many processes are changing it at the same time that a call hasn't been able to join its queue. The call keeps trying for as long as it may wait. Start fewer processes at once, or connect them to a lock server instead of directly to the store. See docs/reference/scaling.md.",
     );
   }
 
@@ -65,13 +69,27 @@ export class OverloadDetector {
     if (history.usedInARow === HEALTHY_STREAK) history.seconds = [];
   }
 
-  #count(name: string, gaveUpAtMs: number, nowMs: number): History {
+  #reportOnce(suspects: readonly { name: string; history: History }[], why: string): void {
+    const nowMs = this.#clock.monotonicMs();
+    const wasReported = suspects.some(({ history }) => nowMs - history.reportedAtMs < REPORT_INTERVAL_MS);
+    if (suspects.length === 0 || wasReported) return;
+    for (const { history } of suspects) history.reportedAtMs = nowMs;
+    const locks = suspects.map(({ name }) => name);
+    this.#report(locks, `The lock ${locks.map(quoted).join(' or ')} is overloaded: ${why}`);
+  }
+
+  #historyOf(name: string): History {
     const history = this.#locks.get(name) ?? {
       seconds: [],
       usedInARow: 0,
       reportedAtMs: Number.NEGATIVE_INFINITY,
     };
     remember(this.#locks, name, history, MAX_LOCKS);
+    return history;
+  }
+
+  #count(name: string, gaveUpAtMs: number, nowMs: number): History {
+    const history = this.#historyOf(name);
     history.usedInARow = 0;
     // With many clients, a process's cancels can conflict for seconds, and then all succeed in one commit. So that this doesn't
     // look like a harmless burst, a grant may count for any one of the seconds that its cancel took.

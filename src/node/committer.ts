@@ -6,7 +6,7 @@ import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '..
 import { decideFastPath } from '../core/fast-path.ts';
 import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors/index.ts';
-import type { Reply } from '../protocol/service.ts';
+import type { AcquireHints, Reply } from '../protocol/service.ts';
 import { type Clock, sleep, soon } from '../runtime/clock.ts';
 import { CommandQueue, groupByKeys } from './command-queue.ts';
 import { LastKnown } from './last-known.ts';
@@ -38,7 +38,7 @@ const MAX_BATCH_SIZE = 512;
 const MIN_EXTRA_BATCH = 24;
 /** How many waiters of each queue are read at once. If more waiters can share the lock, later commits give it to them. */
 const HEAD_WINDOW = 16;
-/** A command fails after this many conflicts with other nodes' writes. */
+/** A command fails after this many conflicts with other nodes' writes, unless its caller wants to keep trying. */
 const MAX_ATTEMPTS = 200;
 const TOO_MANY_CONFLICTS = `The write to the store had a conflict ${MAX_ATTEMPTS} times in a row, because too many processes are changing the same lock at the same time. Try again later.`;
 /** After this many conflicts of one command, the node backs off before each retry. */
@@ -75,8 +75,8 @@ export class Committer {
   }
 
   /** Queues a command. The caller gets the response after the commit. */
-  add<C extends Command>(command: C, reply: Reply<Decided<OutcomeOf<C>>>): void {
-    const submission = new Submission(command, reply);
+  add<C extends Command>(command: C, reply: Reply<Decided<OutcomeOf<C>>>, hints?: AcquireHints): void {
+    const submission = new Submission(command, reply, hints);
     if (this.#closed) {
       submission.failed(new ClosedError('The connection to the lock store'));
       return;
@@ -260,6 +260,7 @@ export class Committer {
           plan.decision.after(0n),
           plan.group.every((item) => isTryAcquire(item) && item.attempts === 0),
         );
+      if (result?.kind === 'conflict') reportConflict(plan.group);
       this.#retry(plan.group);
     }
   }
@@ -350,6 +351,12 @@ export class Committer {
     for (const session of sessions) this.noteEnded(session);
     this.#options.onEnded(sessions);
   }
+}
+
+/** Tells the callers about a lost race. Those that keep trying retain half of their attempts, for when they stop doing so. */
+function reportConflict(group: readonly Submission[]): void {
+  for (const item of group)
+    if (item.hints?.onConflict?.() === true) item.attempts = Math.min(item.attempts, MAX_ATTEMPTS / 2);
 }
 
 function isTryAcquire({ command }: Submission): boolean {

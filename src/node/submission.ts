@@ -1,6 +1,6 @@
 import { type Command, keyOf, namesOf, type Outcome, requestsOf } from '../core/commands.ts';
 import type { Version } from '../core/records.ts';
-import type { Reply } from '../protocol/service.ts';
+import type { AcquireHints, Reply } from '../protocol/service.ts';
 
 /** The locks and requests that a command may read and write. */
 export interface KeySet {
@@ -40,11 +40,13 @@ export class Submission implements Pending {
   attempts = 0;
   /** True if the command must have its own write, because a write that it shared with others has failed. */
   unbatched = false;
+  readonly hints: AcquireHints | undefined;
   readonly #reply: Reply<Decided<Outcome>>;
   #isSettled = false;
 
   /** @param reply if its `answered` throws, its `failed` gets the error */
-  constructor(command: Command, reply: Reply<Decided<Outcome>>) {
+  constructor(command: Command, reply: Reply<Decided<Outcome>>, hints?: AcquireHints) {
+    this.hints = hints;
     this.command = command;
     this.keySet = keySetOf(command);
     this.#reply = reply;

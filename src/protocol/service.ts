@@ -27,6 +27,16 @@ export interface Reply<T> {
   failed(error: unknown): void;
 }
 
+/** What the sender of an acquire can tell a node in the same process. None of it is sent to a lock server. */
+export interface AcquireHints {
+  /**
+   * Called each time that the acquire loses a race with another node's write.
+   *
+   * @returns whether to keep trying, however often that happens
+   */
+  readonly onConflict?: (() => boolean) | undefined;
+}
+
 /** Answers calls about locks: in this process, or by asking a server. */
 export interface LockService {
   readonly guarantees: EngineGuarantees;

@@ -20,11 +20,15 @@ import { LockRequest, type RequestSession } from './request.ts';
 import type { RequestEvent } from './request-state.ts';
 import { FIRST_RESPONSE_TIMEOUT_MS, type WaitLimit } from './wait-limit.ts';
 
+/** A call that runs out of time blames other processes if it has lost a race this recently, in ms, and otherwise the store. */
+const RECENT_CONFLICT_MS = 1000;
+
 /** A request that gets its locks by the call `acquire`. */
 export class Acquisition extends LockRequest {
   readonly #locks: readonly AskedLock[];
   readonly #limit: WaitLimit;
   #mustLeave: (() => boolean) | undefined;
+  #lostRaceAtMs: number | undefined;
   /** One controller per lock, because Node warns about a signal with many listeners. */
   #preemptions: AbortController[] | undefined;
 
@@ -91,6 +95,7 @@ export class Acquisition extends LockRequest {
       owner,
       lockDelayMs,
       barging,
+      onConflict: () => this.#onConflict(),
     } as const;
     // Stays true once an attempt may have succeeded, even if later attempts surely fail.
     let isUnknown = this.session.mayStillHave(request);
@@ -116,6 +121,27 @@ export class Acquisition extends LockRequest {
         });
       },
     });
+  }
+
+  /**
+   * A lost race proves that the store responds. So a call that may wait for longer than the store has to respond keeps trying
+   * to join the queue, and the store gets its full time for each attempt (L5).
+   */
+  #onConflict(): boolean {
+    if (this.phase !== 'asking') return false;
+    const { clock, overload } = this.context;
+    const { waitMs = Number.POSITIVE_INFINITY } = this.settings;
+    this.#lostRaceAtMs = clock.monotonicMs();
+    if (waitMs <= FIRST_RESPONSE_TIMEOUT_MS || this.#limit.leftMs === 0 || this.#mustLeave?.() !== false)
+      return false;
+    this.#limit.extend();
+    if (this.#limit.waitedMs >= FIRST_RESPONSE_TIMEOUT_MS) overload.cannotJoin(this.names);
+    return true;
+  }
+
+  get #isLosingRaces(): boolean {
+    const atMs = this.#lostRaceAtMs;
+    return atMs !== undefined && this.context.clock.monotonicMs() - atMs <= RECENT_CONFLICT_MS;
   }
 
   #onResponse(response: ResponseOf<'acquire'>): void {
@@ -178,6 +204,11 @@ export class Acquisition extends LockRequest {
   protected timeoutError(): PawlError {
     const { waitMs = 0 } = this.settings;
     if (this.wasQueued) return queueTimeout(this.names, waitMs);
+    if (this.#isLosingRaces)
+      return new EngineUnavailableError(
+        `The request for lock "${this.#name}" could not join its queue in time, because too many processes are changing the same lock at the same time. Pawl is canceling the request. Raise waitMs, or connect these processes to a lock server.`,
+        'indefinite',
+      );
     // The request was never queued, so report an unavailable store rather than a held lock.
     const waitedMs = Math.min(waitMs || FIRST_RESPONSE_TIMEOUT_MS, FIRST_RESPONSE_TIMEOUT_MS);
     const message = `The store did not respond to the request for lock "${this.#name}" within ${waitedMs} ms.`;

@@ -13,13 +13,21 @@ export const FIRST_RESPONSE_TIMEOUT_MS = 10_000;
 /** The time that one acquire has for all its steps. */
 export class WaitLimit {
   readonly #clock: Clock;
+  readonly #startedAtMs: number;
   readonly #untilMs: number;
+  /** When the store last showed that it responds, although the acquire has no response yet. */
+  #extendedAtMs = Number.NEGATIVE_INFINITY;
   #stepsLeft = GRACE_STEPS;
 
   /** @param waitMs 0 and `undefined` set no limit: a single attempt may take as long as the store needs */
   constructor(clock: Clock, waitMs: number | undefined) {
     this.#clock = clock;
-    this.#untilMs = waitMs ? clock.monotonicMs() + waitMs : Number.POSITIVE_INFINITY;
+    this.#startedAtMs = clock.monotonicMs();
+    this.#untilMs = waitMs ? this.#startedAtMs + waitMs : Number.POSITIVE_INFINITY;
+  }
+
+  get waitedMs(): number {
+    return this.#clock.monotonicMs() - this.#startedAtMs;
   }
 
   /** What is left of `waitMs`. */
@@ -32,6 +40,11 @@ export class WaitLimit {
     return (GRACE_STEPS - this.#stepsLeft) * STEP_MS;
   }
 
+  /** Gives the store its full time for a response again, as far as `waitMs` allows. */
+  extend(): void {
+    this.#extendedAtMs = this.#clock.monotonicMs();
+  }
+
   /**
    * Calls `giveUp` when the store's response is overdue.
    * @param maxMs how long the response may take if `waitMs` is longer
@@ -42,7 +55,12 @@ export class WaitLimit {
       this.#stepsLeft -= 1;
       timer = this.#clock.setTimer(STEP_MS, step);
     };
-    let timer = this.#clock.setTimer(Math.min(this.leftMs, maxMs), step);
+    const stepUnlessExtended = () => {
+      const restMs = Math.min(this.leftMs, this.#extendedAtMs + maxMs - this.#clock.monotonicMs());
+      if (restMs > 0) timer = this.#clock.setTimer(restMs, stepUnlessExtended);
+      else step();
+    };
+    let timer = this.#clock.setTimer(Math.min(this.leftMs, maxMs), stepUnlessExtended);
     return { cancel: () => timer.cancel() };
   }
 }
