@@ -17,7 +17,7 @@ export const flags = Object.entries(values)
 
 /** Whether a suite that covers several databases should measure this one. */
 export function isChosen(database: string): boolean {
-  return (values.database ?? database).toLowerCase() === database.toLowerCase();
+  return (values.database ?? database).toLowerCase().split(',').includes(database.toLowerCase());
 }
 
 /** Scales a count or a duration down to a fiftieth with `--quick`. */

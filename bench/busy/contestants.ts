@@ -12,6 +12,8 @@ export interface ClientOptions {
   readonly url: string;
   readonly waitMs: number;
   readonly maxWaiters?: number;
+  /** Makes Pawl's lock a semaphore. */
+  readonly permits?: number;
 }
 
 export const PEERS: Record<string, (options: ClientOptions) => WithLock> = {
@@ -63,10 +65,12 @@ export const PEERS: Record<string, (options: ClientOptions) => WithLock> = {
 /** Opens a client of Pawl. @param entry the URL of a release's main module */
 export async function pawlClient(
   entry: string,
-  { url, ...settings }: ClientOptions,
+  { url, permits, ...settings }: ClientOptions,
   onOverloaded: () => void,
 ): Promise<WithLock> {
   const { connect } = await import(entry);
   const pawl = await connect(url, { log: ({ event }) => event === 'lockOverloaded' && onOverloaded() });
+  if (permits !== undefined)
+    return (name, callback) => pawl.semaphore(name, permits).withPermit(settings, callback);
   return (name, callback) => pawl.withLock(name, settings, callback);
 }

@@ -2,6 +2,7 @@
 import { createPool } from 'mysql2/promise';
 import { haveMariadb, MariadbServer } from '../../test/support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../../test/support/servers/mongodb-server.ts';
+import { havePgBouncer, PgBouncer } from '../../test/support/servers/postgres-poolers.ts';
 import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
 import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
 import { postgresPool } from '../postgres-locks.ts';
@@ -16,6 +17,10 @@ export interface Store {
   readonly peer?: string;
   /** Whether the clients connect to a lock server in front of the store. */
   readonly isServed?: boolean;
+  /** Whether the calls come from the Python client. */
+  readonly isPython?: boolean;
+  /** Makes the lock a semaphore. */
+  readonly permits?: number;
 }
 
 export const STORES: Record<string, Store> = {
@@ -24,11 +29,17 @@ export const STORES: Record<string, Store> = {
   MariaDB: { have: haveMariadb, start: startMariadb, peer: 'GET_LOCK' },
   Server: { have: havePostgres, start: startPostgres, isServed: true },
   MongoDB: { have: haveMongodb, start: startMongodb },
+  PgBouncer: { have: havePgBouncer, start: () => startPostgres(true) },
+  Semaphore: { have: havePostgres, start: startPostgres, permits: 3 },
+  Python: { have: havePostgres, start: startPostgres, isServed: true, isPython: true },
 };
 
-async function startPostgres(): Promise<CreateDatabase> {
-  const { port } = await started(new PostgresServer(['max_connections = 300']));
-  const pool = postgresPool(port);
+async function startPostgres(isPooled = false): Promise<CreateDatabase> {
+  const server = await started(new PostgresServer(['max_connections = 300']));
+  const pool = postgresPool(server.port);
+  // Each measurement has its own database, and PgBouncer would keep the connections to all earlier ones.
+  const settings = ['max_client_conn = 300', 'server_idle_timeout = 5'];
+  const { port } = isPooled ? await started(new PgBouncer(server, settings)) : server;
   return async (id) => {
     await pool.query(`CREATE DATABASE busy${id}`);
     return `postgres://postgres@127.0.0.1:${port}/busy${id}`;

@@ -11,7 +11,9 @@ import { PYTHON } from './holder.ts';
 const cwd = fileURLToPath(new URL('../../clients/python', import.meta.url));
 /** These files are older than the checks. Every other file must pass them. */
 const UNCHECKED = /\/(__init__|client|clock|errors|lease|servers|test_client)\.py$/;
-const files = globSync('{pawl,tests}/**/*.py', { cwd }).filter((path) => !UNCHECKED.test(path));
+const files = globSync(['{pawl,tests}/**/*.py', '../../bench/**/*.py'], { cwd }).filter(
+  (path) => !UNCHECKED.test(path),
+);
 
 it.for([
   ['ruff', '0.16', ['check', '--no-cache']],
