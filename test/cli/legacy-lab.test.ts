@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { RELEASES } from '../releases/release.ts';
+import { release } from '../releases/release.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -21,7 +21,10 @@ describe('with pawl-lab installed', () => {
   });
 
   it('U1: pawl/lab returns the figures of 0.1.0 (4c317ed), with only strings and numbers in its tables', async () => {
-    const [old, today] = [await RELEASES[0].load('pawl/lab'), await import('../../legacy/lab.js')];
+    const [old, today] = [
+      await release('0.1.0', '4c317ed').load('pawl/lab'),
+      await import('../../legacy/lab.js'),
+    ];
     expect(today.assembly().figures).toEqual(old.assembly().figures);
     expect(today.verify().filter(({ holds }) => !holds)).toEqual([]);
     for (const { table, tryIt } of [today.assembly(), await today.blocks[0].measure()]) {

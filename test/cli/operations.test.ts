@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { connect } from '../../src/index.ts';
-import { PREVIOUS, THIRD } from '../releases/release.ts';
+import { PREVIOUS, release } from '../releases/release.ts';
 import { client, running } from '../server/setup.ts';
 import { Bench } from './cli.ts';
 
@@ -90,8 +90,14 @@ describe('pawl token-floor --from', () => {
     sqliteFence(data).raise('x', AHEAD);
     await using pawl = await connect(bench.db);
     await expect(pawl.transaction('x', data, () => {})).rejects.toThrow('behind');
-    const engine = await (await THIRD.load('pawl/engines/sqlite')).sqliteEngine({ path: bench.db });
-    const server = await (await THIRD.load('pawl/server')).serve({ engine, port: 0, graceMs: 50 });
+    const engine = await (await release('0.1.0', '811f433').load('pawl/engines/sqlite')).sqliteEngine({
+      path: bench.db,
+    });
+    const server = await (await release('0.1.0', '811f433').load('pawl/server')).serve({
+      engine,
+      port: 0,
+      graceMs: 50,
+    });
     await using remote = await connect(server.url);
     await expect(remote.transaction('x', data, () => {})).rejects.toThrow('a later holder');
     expect((await fetch(`${server.url}/v1/overview`)).status).toBe(200);

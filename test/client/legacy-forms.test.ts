@@ -2,10 +2,8 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect, describe as describeValue, HeldError, open } from '../../src/index.ts';
-import { RELEASES } from '../releases/release.ts';
+import { RELEASES, release } from '../releases/release.ts';
 import { ask, running } from '../server/setup.ts';
-
-const [FIRST] = RELEASES;
 
 describe('the API of 0.1.0 (4c317ed)', () => {
   it('U1: open returns a client synchronously, and closing it leaves the engine open', async () => {
@@ -31,7 +29,7 @@ describe('the API of 0.1.0 (4c317ed)', () => {
   });
 
   it('U1: HeldError takes a detail, and describe is exported', async () => {
-    const old = await FIRST.load('pawl');
+    const old = await release('0.1.0', '4c317ed').load('pawl');
     const error = new HeldError('x', 'try at noon');
     expect(error).toMatchObject({
       lock: 'x',

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { fencedTransaction } from '../../src/fences/transaction.ts';
 import { Bench } from '../cli/cli.ts';
-import { FIFTH, FOURTH, PREVIOUS, SEVENTH, SIXTH } from '../releases/release.ts';
+import { release, releasesFrom } from '../releases/release.ts';
 import { warningsOf } from '../support/warnings.ts';
 
 export const REFUSED = /is fenced and refused/;
@@ -272,7 +272,7 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
 
   it('U3: 0.2.0 writes through a new guard, and reports, replaces and removes it', async () => {
     const { guard, sql, db, run, dialect, guards, totals } = await withInvoices(empty);
-    const old = await FOURTH.load(`pawl/fences/${dialect}`);
+    const old = await release('0.2.0').load(`pawl/fences/${dialect}`);
     const text = 'UPDATE invoice SET total = total + 1 WHERE id = 1';
     const write = async (resource) =>
       dialect === 'sqlite'
@@ -301,7 +301,7 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
       ['any resource', {}],
       ['a fixed resource', { resource: 'nightly' }],
       ['a pattern', { ...rowOrJob, allowInsert: true }],
-    ].flatMap((guard) => [FIFTH, SIXTH, SEVENTH, PREVIOUS].map((release) => [release, ...guard])),
+    ].flatMap((guard) => releasesFrom(release('0.3.0')).map((release) => [release, ...guard])),
   )(
     'U3: %s writes through a guard for %s, and reports, reinstalls and removes it',
     async (release, _, options) => {
@@ -344,7 +344,7 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
 
   it('U3: a guard of 0.2.0 stays as it is when another table gets a new one', async () => {
     const { guard, sql, as, db, dialect, forms } = await withInvoices(empty);
-    const old = await FOURTH.load(`pawl/fences/${dialect}`);
+    const old = await release('0.2.0').load(`pawl/fences/${dialect}`);
     await old.installGuard(db, { table: 'invoice', mode: 'enforce', resource: 'invoice:{id}' });
     const outcomes = async () => {
       const writes = [

@@ -2,7 +2,7 @@ import { GetObjectCommand, HeadObjectCommand, PutObjectCommand, S3, S3Client } f
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type S3Like, s3Fence } from '../../src/fences/s3/index.ts';
-import { PREVIOUS, SECOND } from '../releases/release.ts';
+import { PREVIOUS, release } from '../releases/release.ts';
 import { CEPH_KEY, CephServer, haveCeph } from '../support/servers/ceph-server.ts';
 import { runDocumented } from '../support/servers/server-tools.ts';
 import { fencedValue } from './fenced-value.ts';
@@ -370,7 +370,7 @@ describe.skipIf(!haveCeph())("the fence in S3, tested on Ceph's gateway", () => 
     expect(text((await fence.read(other))?.body)).toBe('kept');
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'U3: shares an object with release %s, and rejects a newer format',
     async (release) => {
       const key = newKey();

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { once, postgresOnceStore, sqliteOnceStore } from '../../src/fences/once/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
-import { FOURTH, RELEASES, SECOND } from '../releases/release.ts';
+import { RELEASES, release } from '../releases/release.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 
@@ -51,7 +51,7 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   it('S7: can be shared with an earlier release when this one created it', async () => {
     const fence = postgresFence({ schema: 'shared' });
     await write(fence, 5n);
-    const old = await fenceOf(SECOND, 'shared');
+    const old = await fenceOf(release('0.1.0', 'e9f8702'), 'shared');
     await expect(write(old, 4n)).rejects.toMatchObject(stale);
     await write(old, 6n);
     await expect(write(fence, 5n)).rejects.toMatchObject(stale);
@@ -80,7 +80,7 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
     'U2, S7: %s keeps working when a backup from 0.2.0 is restored while the client runs',
     async (call) => {
       const schema = `restored_${call}`;
-      const [old, fence] = [await fenceOf(FOURTH, schema), postgresFence({ schema })];
+      const [old, fence] = [await fenceOf(release('0.2.0'), schema), postgresFence({ schema })];
       const check = async (token: bigint) => {
         if (call === 'transaction') return write(fence, token);
         const client = await pool.connect();

@@ -8,7 +8,7 @@ import { redlock } from '../../src/engines/redlock/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
 import { withRedis } from '../fences/redis/with-redis.ts';
-import { PREVIOUS, SECOND } from '../releases/release.ts';
+import { PREVIOUS, release } from '../releases/release.ts';
 import { haveRedis } from '../support/servers/redis-server.ts';
 
 const failure = (code: string, text = '') =>
@@ -159,7 +159,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     const driver = drivers[name];
 
     it('U3: keeps using the unprefixed locks, even after a change of driver', async () => {
-      const old = await open(driver('app:'), (await SECOND.load('pawl')).connect);
+      const old = await open(driver('app:'), (await release('0.1.0', 'e9f8702').load('pawl')).connect);
       await old.acquire('old');
       const pawl = await open(driver('app:'));
       expect(await pawl.tryAcquire('old')).toBeNull();
@@ -174,15 +174,17 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     });
 
     it('U3: throws with advice if both a prefixed and an unprefixed store exist', async () => {
-      const release = await SECOND.load('pawl');
+      const old = await release('0.1.0', 'e9f8702').load('pawl');
       for (const each of [driver, drivers.ioredis])
-        await (await open(each('app:'), release.connect)).acquire('job');
+        await (await open(each('app:'), old.connect)).acquire('job');
       const attempt = open(driver('app:')).then((pawl) => pawl.acquire('job'));
       await expect(attempt).rejects.toThrow(failure('STORE_UNUSABLE', 'SET app:{pawl}:place'));
     });
 
     it("U3: shares the fence's tokens with that release", async () => {
-      const old = (await SECOND.load('pawl/fences/redis')).redisFence(await driver('app:'));
+      const old = (await release('0.1.0', 'e9f8702').load('pawl/fences/redis')).redisFence(
+        await driver('app:'),
+      );
       const fence = redisFence(await driver('app:'));
       await old.raise('a', 10n);
       for (const each of [fence, redisFence(await drivers.ioredis('app:'))]) {
@@ -197,7 +199,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     });
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'U3: Redlock shares locks and tokens with release %s on the oldest ioredis',
     async (release) => {
       const driver = drivers['the oldest ioredis'];

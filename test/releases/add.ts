@@ -1,6 +1,6 @@
 /** `npm run release:add -- COMMIT`: makes the fixtures of a release, which the upgrade tests then use. Commit them. */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PostgresServer } from '../support/servers/postgres-server.ts';
 import { RedisServer } from '../support/servers/redis-server.ts';
@@ -22,8 +22,9 @@ const release = new Release(name);
 rmSync(release.fixtures, { recursive: true, force: true });
 mkdirSync(join(release.fixtures, 'programs'), { recursive: true });
 packCommit(name, join(release.fixtures, 'package.tgz'));
+const { version } = JSON.parse(readFileSync(join(release.folder, 'package.json'), 'utf8'));
 if (!RELEASES.some((each) => each.name === name))
-  appendFileSync(join(ROOT, 'test/releases/releases.txt'), `${name}\n`);
+  appendFileSync(join(ROOT, 'test/releases/releases.txt'), `${name} ${version}\n`);
 writeFileSync(join(release.fixtures, 'surface.txt'), `${(await surfaceOfRelease(release)).join('\n')}\n`);
 
 for (const kind of kindsOf(release, SAVED_KINDS)) {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { client, running, until } from '../server/setup.ts';
-import { RELEASES, THIRD } from './release.ts';
+import { release, releasesFrom } from './release.ts';
 
 function file(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-finish-'));
@@ -11,15 +11,15 @@ function file(): string {
   return join(folder, 'locks.db');
 }
 
-async function oldClient(where: string, release = THIRD) {
-  const pawl = await (await release.load('pawl')).connect(where);
+async function oldClient(where: string, from = release('0.1.0', '811f433')) {
+  const pawl = await (await from.load('pawl')).connect(where);
   onTestFinished(() => pawl.close());
   return pawl;
 }
 
 async function oldServer(): Promise<string> {
-  const engine = (await THIRD.load('pawl/engines/memory')).memoryEngine();
-  const server = await (await THIRD.load('pawl/server')).serve({
+  const engine = (await release('0.1.0', '811f433').load('pawl/engines/memory')).memoryEngine();
+  const server = await (await release('0.1.0', '811f433').load('pawl/server')).serve({
     engine,
     port: 0,
     graceMs: 50,
@@ -31,8 +31,12 @@ async function oldServer(): Promise<string> {
 
 describe('U3: finish requests with earlier releases', () => {
   it.each([
-    ...RELEASES.slice(2).map((release) => ['a store', release, async () => file()]),
-    ...RELEASES.slice(1).map((release) => ['a server', release, async () => (await running()).server.url]),
+    ...releasesFrom(release('0.1.0', '811f433')).map((release) => ['a store', release, async () => file()]),
+    ...releasesFrom(release('0.1.0', 'e9f8702')).map((release) => [
+      'a server',
+      release,
+      async () => (await running()).server.url,
+    ]),
   ])(
     'on %s, a holder running %s is unaffected by a finish request, but can be preempted',
     async (_, release, place) => {

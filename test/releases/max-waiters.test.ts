@@ -5,10 +5,10 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createPawl } from '../../src/index.ts';
 import { client, running, until } from '../server/setup.ts';
 import { haveProgram } from '../support/servers/server-tools.ts';
-import { RELEASES, ROOT } from './release.ts';
+import { ROOT, release, releasesFrom } from './release.ts';
 
 /** The releases that speak protocol 2, up to 0.6.0. */
-const WITHOUT_OPTION = RELEASES.slice(1, 8);
+const WITHOUT_OPTION = releasesFrom(release('0.1.0', 'e9f8702'), release('0.6.0'));
 const ADVICE = /max_?waiters.* Upgrade the server/i;
 
 async function oldServer(release): Promise<string> {

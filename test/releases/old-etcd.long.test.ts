@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { EtcdServer, haveEtcd, newPrefix } from '../support/servers/etcd-server.ts';
-import { clientOf, FIRST, LONG, SECOND } from './old-clients.ts';
+import { clientOf, LONG } from './old-clients.ts';
+import { release } from './release.ts';
 
 describe.skipIf(!haveEtcd())(
   'migrating an etcd prefix whose leading or trailing slash 0.1.0 (4c317ed) did not strip',
@@ -17,7 +18,7 @@ describe.skipIf(!haveEtcd())(
       'S1, S2: %s keeps its locks, waiters and tokens, and the old release can no longer grant locks',
       async (form) => {
         const client = store(form.replace('%', newPrefix()));
-        const old = await client(FIRST);
+        const old = await client(release('0.1.0', '4c317ed'));
         await old.engine.raiseVersion(2n ** 60n);
         const leases = await Promise.all(
           Array.from({ length: 200 }, (_, i) => old.pawl.acquire(`held-${i}`, LONG)),
@@ -28,7 +29,10 @@ describe.skipIf(!haveEtcd())(
         const last = await old.pawl.acquire('released');
         await last.release();
 
-        const clients = [...(await Promise.all([client('today'), client('today')])), await client(SECOND)];
+        const clients = [
+          ...(await Promise.all([client('today'), client('today')])),
+          await client(release('0.1.0', 'e9f8702')),
+        ];
         for (const [i, { pawl }] of clients.entries()) {
           expect(await pawl.inspect('held-0')).toMatchObject({
             holders: [{ token: leases[0].token }],
@@ -41,13 +45,18 @@ describe.skipIf(!haveEtcd())(
         await expect(old.pawl.tryAcquire('new-0', LONG)).rejects.toMatchObject({
           code: 'PAWL_STORE_CORRUPT',
         });
-        await expect(client(FIRST)).rejects.toMatchObject({ code: 'PAWL_STORE_VERSION' });
+        await expect(client(release('0.1.0', '4c317ed'))).rejects.toMatchObject({
+          code: 'PAWL_STORE_VERSION',
+        });
       },
     );
 
     it('S1, S2: merges the locks under both forms of the prefix, and continues above the higher tokens', async () => {
       const client = store();
-      const [old, previous] = [await client(FIRST), await client(SECOND)];
+      const [old, previous] = [
+        await client(release('0.1.0', '4c317ed')),
+        await client(release('0.1.0', 'e9f8702')),
+      ];
       await old.engine.raiseVersion(1_000_000n);
       await previous.engine.raiseVersion(2_000_000n);
       await old.pawl.acquire('of 4c317ed', LONG);
@@ -62,7 +71,10 @@ describe.skipIf(!haveEtcd())(
 
     it('S2: fails without changing anything while the same lock is held under both forms of the prefix', async () => {
       const client = store();
-      const [old, previous] = [await client(FIRST), await client(SECOND)];
+      const [old, previous] = [
+        await client(release('0.1.0', '4c317ed')),
+        await client(release('0.1.0', 'e9f8702')),
+      ];
       await old.pawl.acquire('a', LONG);
       const { token } = await previous.pawl.acquire('a', LONG);
       await expect(client('today')).rejects.toThrow(/"lock\/a" is in use in both places/);
@@ -76,7 +88,7 @@ describe.skipIf(!haveEtcd())(
 
     it('fails while there are too many locks for one transaction, and succeeds once they are released', async () => {
       const client = store();
-      const old = await client(FIRST);
+      const old = await client(release('0.1.0', '4c317ed'));
       // On a busy machine, 4c317ed cannot handle all locks at once within its time limits.
       const batches = [];
       for (let from = 0; from < 2000; from += 100) {
@@ -92,7 +104,7 @@ describe.skipIf(!haveEtcd())(
     it('S2: prevents the old release from creating a second store under the unstripped prefix', async () => {
       const client = store();
       await client('today');
-      await expect(client(FIRST)).rejects.toMatchObject({ code: 'PAWL_STORE_VERSION' });
+      await expect(client(release('0.1.0', '4c317ed'))).rejects.toMatchObject({ code: 'PAWL_STORE_VERSION' });
     });
   },
 );

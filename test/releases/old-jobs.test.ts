@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { client, running, until } from '../server/setup.ts';
 import { haveProgram } from '../support/servers/server-tools.ts';
-import { clientOf, SECOND } from './old-clients.ts';
-import { ROOT } from './release.ts';
+import { clientOf } from './old-clients.ts';
+import { ROOT, release } from './release.ts';
 import { kindsOf, openWith, TODAY } from './stores.ts';
 import { haveStore, KINDS, startStore } from './test-stores.ts';
 
@@ -19,7 +19,7 @@ async function bothReleases() {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-jobs-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const options = { path: join(folder, 'locks.db') };
-  const { pawl: old, engine: oldEngine } = await clientOf(SECOND, 'sqlite', options);
+  const { pawl: old, engine: oldEngine } = await clientOf(release('0.1.0', 'e9f8702'), 'sqlite', options);
   const { pawl } = await clientOf('today', 'sqlite', options);
   const waiting = () => until(async () => (await pawl.inspect('job')).waiting === 1);
   return { old, oldEngine, pawl, waiting };
@@ -77,12 +77,15 @@ describe.each([false, true])(
   },
 );
 
-for (const kind of kindsOf(SECOND, KINDS)) {
+for (const kind of kindsOf(release('0.1.0', 'e9f8702'), KINDS)) {
   it.skipIf(!haveStore(kind))(
     `U3: in ${kind}, the record of a failed run survives writes by 0.1.0 (e9f8702)`,
     async () => {
       await using store = await startStore(kind);
-      const [old, today] = [await openWith(SECOND.name, store), await openWith(TODAY, store)];
+      const [old, today] = [
+        await openWith(release('0.1.0', 'e9f8702').name, store),
+        await openWith(TODAY, store),
+      ];
       try {
         await expect(today.pawl.oncePer('a/ü', EVERY, () => Promise.reject('no \0 disk'))).rejects.toBe(
           'no \0 disk',
@@ -104,7 +107,10 @@ for (const kind of kindsOf(SECOND, KINDS)) {
 
 async function oldServer() {
   const { oldEngine } = await bothReleases();
-  const server = await (await SECOND.load('pawl/server')).serve({ engine: oldEngine, port: 0 });
+  const server = await (await release('0.1.0', 'e9f8702').load('pawl/server')).serve({
+    engine: oldEngine,
+    port: 0,
+  });
   onTestFinished(() => server.close());
   return server;
 }
@@ -135,7 +141,10 @@ it('U3: with a server of 0.1.0 (e9f8702), ticks run, but everyMs and jobs() ask 
 
 it('U1: a failed run by a client of 0.1.0 (e9f8702) is listed as failed with takeOver, and otherwise as unknown', async () => {
   const { server } = await running();
-  const [old, pawl] = [await (await SECOND.load('pawl')).connect(server.url), await client(server.url)];
+  const [old, pawl] = [
+    await (await release('0.1.0', 'e9f8702').load('pawl')).connect(server.url),
+    await client(server.url),
+  ];
   onTestFinished(() => old.close());
   await expect(old.oncePer('a', 1, never)).rejects.toThrow();
   await old.oncePer('b', 1, () => {}, { takeOver: true });

@@ -3,16 +3,16 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { decodeLock, encodeLock } from '../../src/core/records.ts';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { FIRST, LONG, SECOND } from './old-clients.ts';
-import { PREVIOUS } from './release.ts';
+import { LONG } from './old-clients.ts';
+import { PREVIOUS, release } from './release.ts';
 
 /**
  * Runs `use` with a client of 4c317ed, and copies its records into a store of today. The records are the same in every engine.
  * The copies have the same versions, and each of their sessions is alive.
  */
 async function storedBy4c317ed(use) {
-  const oldEngine = (await FIRST.load('pawl/engines/memory')).memoryEngine();
-  const old = (await FIRST.load('pawl')).open(oldEngine);
+  const oldEngine = (await release('0.1.0', '4c317ed').load('pawl/engines/memory')).memoryEngine();
+  const old = (await release('0.1.0', '4c317ed').load('pawl')).open(oldEngine);
   const made = await use(old, oldEngine);
   const entries = await oldEngine.list('', 1000);
   await old.close();
@@ -138,7 +138,7 @@ describe('format numbers', () => {
     expect(() => decodeLock('lock/a', JSON.stringify({ ...free, format: 3 }), 1n)).toThrow(/has format 3/);
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'release %s reads this release’s records and exported leases',
     async (release) => {
       const engine = memoryEngine();

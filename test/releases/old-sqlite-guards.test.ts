@@ -1,11 +1,12 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as today from '../../src/fences/sqlite/index.ts';
-import { FIRST, SECOND } from './old-clients.ts';
-import { PREVIOUS } from './release.ts';
+import { PREVIOUS, release } from './release.ts';
 
 const [first, previous] = await Promise.all(
-  [FIRST, SECOND].map((release) => release.load('pawl/fences/sqlite')),
+  [release('0.1.0', '4c317ed'), release('0.1.0', 'e9f8702')].map((release) =>
+    release.load('pawl/fences/sqlite'),
+  ),
 );
 
 function guardedBy4c317ed() {
@@ -81,7 +82,7 @@ describe('SQLite guards installed by 0.1.0 (4c317ed)', () => {
   });
 });
 
-it.each([SECOND, PREVIOUS])(
+it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
   'release %s reads a guard of this release, and a guard of a newer format is rejected',
   async (release) => {
     const db = new DatabaseSync(':memory:');

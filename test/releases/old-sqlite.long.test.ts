@@ -8,7 +8,8 @@ import { expect, it } from 'vitest';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
 import { SEED } from '../support/seed.ts';
-import { clientOf, FIRST, LONG } from './old-clients.ts';
+import { clientOf, LONG } from './old-clients.ts';
+import { release } from './release.ts';
 
 const KILLS = 50;
 const LOCKS = 3000;
@@ -16,7 +17,7 @@ const ENGINE = new URL('../../src/engines/sqlite/index.ts', import.meta.url);
 
 it('S1, S9: an upgrade of an SQLite store that is killed at a random moment loses nothing', async () => {
   const [running, original, path] = [newPath(), newPath(), newPath()];
-  const { pawl, engine } = await clientOf(FIRST, 'sqlite', { path: running });
+  const { pawl, engine } = await clientOf(release('0.1.0', '4c317ed'), 'sqlite', { path: running });
   const leases = await Promise.all(Array.from({ length: LOCKS }, (_, i) => pawl.acquire(`lock-${i}`, LONG)));
   const before = JSON.stringify(await contentOf(engine));
   using(running, (db) => db.exec(`VACUUM INTO '${original}'`));
@@ -44,7 +45,9 @@ it('S1, S9: an upgrade of an SQLite store that is killed at a random moment lose
     // The child had begun to write. So if the format is the old one, the kill came before its commit.
     if (using(path, (db) => db.prepare('PRAGMA user_version').get().user_version) === 1) {
       inside += 1;
-      const old = await (await FIRST.load('pawl/engines/sqlite')).sqliteEngine({ path });
+      const old = await (await release('0.1.0', '4c317ed').load('pawl/engines/sqlite')).sqliteEngine({
+        path,
+      });
       expect(JSON.stringify(await contentOf(old, true))).toBe(before);
     } else spanMs *= 0.95;
     expect(JSON.stringify(await contentOf(await sqliteEngine({ path }), true))).toBe(JSON.stringify(after));

@@ -1,7 +1,8 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
-import { clientOf, FIRST, LONG, SECOND } from './old-clients.ts';
+import { clientOf, LONG } from './old-clients.ts';
+import { release } from './release.ts';
 
 const HIGH = 2n ** 60n;
 
@@ -17,7 +18,7 @@ function run(path, sql) {
 /** A file in which 4c317ed holds a lock, waits for it, has broken another, and has a session that nobody has cleaned up. */
 async function fileOf4c317ed() {
   const [running, path] = [newPath(), newPath()];
-  const { pawl, engine } = await clientOf(FIRST, 'sqlite', { path: running });
+  const { pawl, engine } = await clientOf(release('0.1.0', '4c317ed'), 'sqlite', { path: running });
   await engine.raiseVersion(HIGH);
   await pawl.breakLock('broken', { token: (await pawl.acquire('broken')).token, reason: 'it hangs' });
   const { token } = await pawl.acquire('held', LONG);
@@ -35,15 +36,17 @@ describe('an SQLite store created by 0.1.0 (4c317ed)', () => {
     async (how) => {
       const { path, token } = await fileOf4c317ed();
       if (how !== 'as it was') {
-        await expect(clientOf(SECOND, 'sqlite', { path })).rejects.toThrow(/no such column: ended/);
+        await expect(clientOf(release('0.1.0', 'e9f8702'), 'sqlite', { path })).rejects.toThrow(
+          /no such column: ended/,
+        );
         expect(run(path, 'PRAGMA user_version')).toEqual([{ user_version: 2 }]);
       }
-      for (const release of ['today', SECOND]) {
-        const { pawl, engine } = await clientOf(release, 'sqlite', { path });
+      for (const from of ['today', release('0.1.0', 'e9f8702')]) {
+        const { pawl, engine } = await clientOf(from, 'sqlite', { path });
         expect(await engine.keepAlive(['ended'])).toEqual(new Set());
         expect(await pawl.inspect('held')).toMatchObject({ holders: [{ token }], waiters: [{}] });
         expect(await pawl.tryAcquire('held')).toBeNull();
-        expect((await pawl.acquire(`of ${release}`)).token).toBeGreaterThan(token);
+        expect((await pawl.acquire(`of ${from}`)).token).toBeGreaterThan(token);
         expect((await pawl.inspect('broken')).lastBreak.reason).toBe('it hangs');
       }
     },
@@ -58,7 +61,7 @@ describe('an SQLite store created by 0.1.0 (4c317ed)', () => {
     await expect(clientOf('today', 'sqlite', { path })).rejects.toMatchObject({
       code: 'PAWL_ENGINE_UNAVAILABLE',
     });
-    const { pawl } = await clientOf(FIRST, 'sqlite', { path });
+    const { pawl } = await clientOf(release('0.1.0', '4c317ed'), 'sqlite', { path });
     expect(await pawl.inspect('held')).toMatchObject({ holders: [{ token }], waiting: 1 });
     await (await pawl.acquire('other')).release();
     await pawl.close();
@@ -75,7 +78,7 @@ describe('an SQLite store created by 0.1.0 (4c317ed)', () => {
 describe('the revision of an SQLite store', () => {
   it('is added while 0.1.0 (e9f8702) holds a lock', async () => {
     const path = newPath();
-    const previous = await clientOf(SECOND, 'sqlite', { path });
+    const previous = await clientOf(release('0.1.0', 'e9f8702'), 'sqlite', { path });
     const lease = await previous.pawl.acquire('a');
     const next = (await clientOf('today', 'sqlite', { path })).pawl.acquire('a');
     expect(run(path, 'SELECT revision FROM meta')).toEqual([{ revision: 1 }]);

@@ -58,29 +58,30 @@ export class Release {
   }
 }
 
-/** All releases, the oldest first. */
-export const RELEASES: readonly Release[] = readFileSync(join(here, 'releases.txt'), 'utf8')
+/** Each line of this file has the commit and the version of a release. */
+const LISTED = readFileSync(join(here, 'releases.txt'), 'utf8')
   .trim()
   .split('\n')
-  .map((name) => new Release(name));
+  .map((line) => line.split(' '));
 
-/** The release `e9f8702`, whose layouts have no revision. */
-export const SECOND = RELEASES[1] as Release;
+/** All releases, the oldest first. */
+export const RELEASES: readonly Release[] = LISTED.map(([commit = '']) => new Release(commit));
 
-/** The release `811f433e`, the last one before 0.2.0. */
-export const THIRD = RELEASES[2] as Release;
+/** Finds a release by its version. Three releases have the version 0.1.0, so they also need their commit. */
+export function release(version: string, commit?: string): Release {
+  const [found, other] = RELEASES.filter(
+    ({ name }, i) => LISTED[i]?.[1] === version && name === (commit ?? name),
+  );
+  if (found === undefined)
+    throw new Error(`releases.txt doesn't list ${commit ?? 'a commit'} for ${version}.`);
+  if (other !== undefined) throw new Error(`Several releases have the version ${version}. Add a commit.`);
+  return found;
+}
 
-/** The release 0.2.0, whose guards and tables differ from those of later releases. */
-export const FOURTH = RELEASES[3] as Release;
-
-/** The release 0.3.0, whose Postgres guards check every row. */
-export const FIFTH = RELEASES[4] as Release;
-
-/** The release 0.4.0. */
-export const SIXTH = RELEASES[5] as Release;
-
-/** The release 0.5.0, whose Postgres `guard` function differs from that of later releases. */
-export const SEVENTH = RELEASES[6] as Release;
+/** The releases from `first` up to and including `last`. */
+export function releasesFrom(first: Release, last = PREVIOUS): readonly Release[] {
+  return RELEASES.slice(RELEASES.indexOf(first), RELEASES.indexOf(last) + 1);
+}
 
 /** The release that must keep running beside today's code. */
 export const PREVIOUS = RELEASES.at(-1) as Release;

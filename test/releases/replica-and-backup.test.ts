@@ -9,7 +9,7 @@ import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { installGuard } from '../../src/fences/postgres/index.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
-import { FOURTH, RELEASES, ROOT, THIRD } from './release.ts';
+import { ROOT, release } from './release.ts';
 import { openWith, TODAY } from './stores.ts';
 
 describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
@@ -74,13 +74,13 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     'U2, U4: a store of 0.1.0 (811f433e) keeps replicating after the upgrade, and its backup can be restored (%s)',
     async (name, scope) => {
       const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair(name);
-      await charge(THIRD.name, source, 1);
+      await charge(release('0.1.0', '811f433').name, source, 1);
       const backup = tool('pg_dump', ['-Fc', source]);
       tool('pg_restore', ['--schema-only', '-d', replica], backup);
       await replicate(scope);
 
       await charge(TODAY, source, 1, 2);
-      await charge(THIRD.name, source, 2, 3);
+      await charge(release('0.1.0', '811f433').name, source, 2, 3);
       await switchOnceReplicaHas(3);
       await charge(TODAY, replica, 1, 2, 3);
       expect(charges).toEqual([1, 2, 3]);
@@ -94,7 +94,7 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
 
   it('U2: a backup of 0.2.0 can be restored after pawl migrate', async () => {
     const { source, charges, charge } = await newPair('migrated');
-    await charge(FOURTH.name, source, 1);
+    await charge(release('0.2.0').name, source, 1);
     const backup = tool('pg_dump', ['-Fc', source]);
     tool(process.execPath, [join(ROOT, 'bin/pawl.js'), 'migrate', '--db', source]);
     tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
@@ -104,7 +104,7 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
 
   it('U2: a backup of 0.2.0 can be restored over a guard or a store that this release created', async () => {
     const { source, replica, charges, charge } = await newPair('guarded');
-    await charge(FOURTH.name, source, 1);
+    await charge(release('0.2.0').name, source, 1);
     const backup = tool('pg_dump', ['-Fc', source]);
     const pool = new Pool({ connectionString: source });
     await installGuard(pool, { table: 'orders', mode: 'enforce', resource: ['a', 'b'] }).finally(() =>
@@ -120,7 +120,11 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     expect(charges).toEqual([1, 2]);
   });
 
-  it.each(RELEASES.slice(0, 2).flatMap(({ name }) => ['running', 'new'].map((program) => [name, program])))(
+  it.each(
+    [release('0.1.0', '4c317ed'), release('0.1.0', 'e9f8702')].flatMap(({ name }) =>
+      ['running', 'new'].map((program) => [name, program]),
+    ),
+  )(
     'U2, S1: a backup of %s can be restored over an upgraded store, and the tokens of a %s program keep increasing',
     async (maker, program) => {
       const { source, charges, charge } = await newPair(`over_${maker}_${program}`);
@@ -169,7 +173,7 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     expect(charges).toEqual([1, 2, 3]);
   });
 
-  it.each([THIRD.name, TODAY])(
+  it.each([release('0.1.0', '811f433').name, TODAY])(
     'once repeats no operation recorded by %s while a backup is restored under a running program',
     async (maker) => {
       const { source, charges, charge } = await newPair(`running_${maker}`);

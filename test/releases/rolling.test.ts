@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, it } from 'vitest';
-import { PREVIOUS, THIRD } from './release.ts';
+import { PREVIOUS, release } from './release.ts';
 import { TODAY } from './stores.ts';
 import { haveStore, KINDS, startStore } from './test-stores.ts';
 
@@ -30,7 +30,7 @@ describe.concurrent.each([
   [TODAY, PREVIOUS.name],
   [PREVIOUS.name, TODAY],
   // docs/upgrading.md tells its users to skip 0.2.0.
-  [THIRD.name, TODAY],
+  [release('0.1.0', '811f433').name, TODAY],
 ])('a store that %s has prepared, and a process of %s that starts later', (firstName, secondName) => {
   for (const kind of KINDS) {
     it.skipIf(!haveStore(kind))(

@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import { RELEASES, type Release } from './release.ts';
+import { RELEASES, type Release, release } from './release.ts';
 
 /* Opens the same store, and the same fence, with the code of any release. */
 
@@ -79,7 +79,7 @@ export async function openWith(name: string, { kind, address, dataFile }: Store)
   }
   const { connect, open } = await load('pawl');
   // In the first release, `connect` takes only the address of a server.
-  const pawl = name === RELEASES[0].name ? open(engine) : await connect(engine);
+  const pawl = name === release('0.1.0', '4c317ed').name ? open(engine) : await connect(engine);
   return {
     pawl,
     raise,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { FIFTH, ROOT } from '../releases/release.ts';
+import { ROOT, release } from '../releases/release.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { Fleet, MINUTE_MS, scrape } from './fleet.ts';
@@ -44,7 +44,10 @@ it.skipIf(!havePackage('prometheus', () => works('promtool', ['--version'])))(
   { timeout: 300_000 },
   async () => {
     const fleet = new Fleet();
-    const urls = [await fleet.server(), await fleet.server((await FIFTH.load('pawl/server')).serve)];
+    const urls = [
+      await fleet.server(),
+      await fleet.server((await release('0.3.0').load('pawl/server')).serve),
+    ];
     const [today, previous] = [[], []];
     await fleet.startHealthy();
     for (let minute = 0; minute <= 245; minute += 1) {

@@ -4,10 +4,9 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
-import { RELEASES, SECOND } from '../releases/release.ts';
+import { RELEASES, release } from '../releases/release.ts';
 import { acquireMessage, client, greeted, running } from './setup.ts';
 
-const [FIRST] = RELEASES;
 vi.setConfig({ testTimeout: 60_000 });
 const soon = (check) => vi.waitFor(check, { timeout: 20_000 });
 
@@ -102,7 +101,7 @@ describe('protocol 1', () => {
     const today = await client(server.url);
     const lease = await today.acquire('x');
     const args = ['run', 'x', '--server', server.url, '--ttl', '60s', '--', 'echo', 'done'];
-    const run = promisify(execFile)(process.execPath, [FIRST.bin, ...args]);
+    const run = promisify(execFile)(process.execPath, [release('0.1.0', '4c317ed').bin, ...args]);
     await soon(async () => expect((await today.inspect('x')).waiting).toBe(1));
     await lease.release();
     expect((await run).stdout).toBe('done\n');
@@ -159,14 +158,17 @@ describe('protocol 1', () => {
 
 describe('a current client', () => {
   it('fails with PAWL_PROTOCOL_VERSION on a server of protocol 1', async () => {
-    await expect(connect((await serverOf(FIRST)).url)).rejects.toMatchObject({
+    await expect(connect((await serverOf(release('0.1.0', '4c317ed'))).url)).rejects.toMatchObject({
       code: 'PAWL_PROTOCOL_VERSION',
       message: expect.stringContaining('upgrade the server'),
     });
   });
 
   it('skips a server of protocol 1, and works with one of 0.1.0 (e9f8702)', async () => {
-    const pawl = await client([(await serverOf(FIRST)).url, (await serverOf(SECOND)).url]);
+    const pawl = await client([
+      (await serverOf(release('0.1.0', '4c317ed'))).url,
+      (await serverOf(release('0.1.0', 'e9f8702'))).url,
+    ]);
     const lease = await pawl.acquire('x');
     const next = pawl.acquire('x');
     await (await pawl.resume(await lease.export())).release();

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { RELEASES, SECOND } from '../releases/release.ts';
+import { RELEASES, release } from '../releases/release.ts';
 import { ask, client, greeted, running, until } from './setup.ts';
 
 const authEntry = (name: string, rights: string[], token = name) => ({
@@ -90,7 +90,12 @@ describe('session ownership', () => {
 
   it('U3: sessions opened by a server of 0.1.0 (e9f8702) have no owner, and that server accepts current sessions', async () => {
     const { engine, one } = await servers();
-    const old = await (await SECOND.load('pawl/server')).serve({ engine, auth, port: 0, graceMs: 0 });
+    const old = await (await release('0.1.0', 'e9f8702').load('pawl/server')).serve({
+      engine,
+      auth,
+      port: 0,
+      graceMs: 0,
+    });
     onTestFinished(() => old.close());
     for (const [opener, releaser, token] of [
       [old.url, one, 'b'],

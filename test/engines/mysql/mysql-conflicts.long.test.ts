@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/index.ts';
 import { commit, mustCommit, put, write } from '../../../src/testing/conformance/subject.ts';
-import { SIXTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
 
 describe.each(MYSQL_SERVERS)('the check for conflicts on $kind', { timeout: 90_000 }, ({ Server }) => {
@@ -40,7 +40,7 @@ describe.each(MYSQL_SERVERS)('the check for conflicts on $kind', { timeout: 90_0
   });
 
   it('U3: grants a lock to one holder at a time while 0.4.0 competes for it', async () => {
-    await using old = await (await SIXTH.load('pawl')).connect(server.address);
+    await using old = await (await release('0.4.0').load('pawl')).connect(server.address);
     await using current = await connect(server.address);
     let last = 0n;
     const callback = async ({ token }) => {

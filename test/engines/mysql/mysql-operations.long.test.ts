@@ -13,7 +13,7 @@ import { connect } from '../../../src/index.ts';
 import { commit, mustCommit, put, valueAt, write } from '../../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../../src/tokens/clock-token.ts';
 import { Bench } from '../../cli/cli.ts';
-import { FOURTH, THIRD } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePackage, works } from '../../support/servers/server-tools.ts';
 import { LONG_MS } from '../expired-session-checks.ts';
 import { ask, MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
@@ -44,8 +44,8 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     const store = mysql.newStore('pawl_');
     return { client, open: (options = {}) => store.open({ client, ...options }) };
   };
-  const previous = async (client: string, release = THIRD, more = {}) => {
-    const engine = await (await release.load('pawl/engines/mysql')).mysqlEngine({ client, ...more });
+  const previous = async (client: string, from = release('0.1.0', '811f433'), more = {}) => {
+    const engine = await (await from.load('pawl/engines/mysql')).mysqlEngine({ client, ...more });
     onTestFinished(() => engine.close());
     return engine;
   };
@@ -162,7 +162,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
     it.runIf(haveDump && kind === 'MySQL')(
       'are repaired if their triggers have a definer from another server',
       async () => {
-        await previous((await newDatabase('here')).client, FOURTH);
+        await previous((await newDatabase('here')).client, release('0.2.0'));
         const store = await newDatabase('there');
         const running = await store.open();
         await restore('there', (await dump('here')).replaceAll('`root`@`localhost`', '`root`@`elsewhere`'));
@@ -195,21 +195,21 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
         await run('mariadb', ['-uowner', 'owned'], await dump('made_today'));
         const engine = await copy.open();
         expect(await warnings(engine, 'renewed_ms')).toEqual([]);
-        for (const each of [engine, await previous(copy.client, FOURTH)])
+        for (const each of [engine, await previous(copy.client, release('0.2.0'))])
           expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
         const page = readFileSync(
           new URL('../../../docs/reference/early-releases.md', import.meta.url),
           'utf8',
         );
         if (kind === 'MySQL') await ask(copy.client, /`(ALTER TABLE pawl_session[^`]+)`/.exec(page)[1]);
-        for (const each of [await previous(copy.client), await previous(store.client, FOURTH)])
+        for (const each of [await previous(copy.client), await previous(store.client, release('0.2.0'))])
           expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
       },
     );
 
     it.runIf(kind === 'MySQL')('with another prefix get their triggers from pawl migrate too', async () => {
       const { client } = await newDatabase('prefixed');
-      const old = await previous(client, THIRD, { prefix: 'mine_' });
+      const old = await previous(client, release('0.1.0', '811f433'), { prefix: 'mine_' });
       await old.openSession('s', LONG_MS);
       expect((await bench.run('migrate', '--db', client)).stderr).toContain(
         'mine_session now has two triggers',

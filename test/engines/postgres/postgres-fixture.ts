@@ -3,7 +3,7 @@ import { Pool, type PoolConfig } from 'pg';
 import type { ConditionalWrite, Engine } from '../../../src/engines/engine.ts';
 import { postgresEngine } from '../../../src/engines/postgres/index.ts';
 import type { Clock } from '../../../src/runtime/clock.ts';
-import { SECOND } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 
 /** A `PostgresDatabase`, or a `PostgresServer` with its default database. */
 interface Database {
@@ -56,7 +56,7 @@ export class PostgresFixture {
  * @returns the name of a database user who may use the store, but not alter its schema
  */
 export async function prepareAsSecondRelease({ admin, schema }: Store): Promise<string> {
-  const old = await SECOND.load('pawl/engines/postgres');
+  const old = await release('0.1.0', 'e9f8702').load('pawl/engines/postgres');
   await (await old.postgresEngine({ pool: admin, schema })).close();
   const user = `app_${randomBytes(6).toString('hex')}`;
   await admin.query(`CREATE ROLE ${user} LOGIN; GRANT USAGE ON SCHEMA ${schema} TO ${user};

@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mustCommit } from '../../../src/testing/conformance/subject.ts';
-import { RELEASES } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { SEED } from '../../support/seed.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
 import { PostgresFixture, put } from './postgres-fixture.ts';
@@ -26,7 +26,7 @@ describe.skipIf(!havePostgres())('a migration in Postgres', () => {
       CREATE EVENT TRIGGER pause ON ddl_command_end EXECUTE FUNCTION pause()`);
     const commands = async () =>
       Number((await admin.query('SELECT last_value FROM commands')).rows[0].last_value);
-    const first = await RELEASES[0].load('pawl/engines/postgres');
+    const first = await release('0.1.0', '4c317ed').load('pawl/engines/postgres');
     const ids = Array.from({ length: SESSIONS }, (_, i) => `s${i}`);
     const write = (old, key) =>
       old.commit([{ guards: [], alive: ids, puts: [{ key, value: key }], deletes: [], wakes: [] }]);

@@ -4,7 +4,7 @@ import { postgresEngine } from '../../../src/engines/postgres/index.ts';
 import { schemaSql } from '../../../src/engines/postgres/schema.ts';
 import { mustCommit } from '../../../src/testing/conformance/subject.ts';
 import { tokenAt } from '../../../src/tokens/clock-token.ts';
-import { THIRD } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { seeEachOther } from '../two-clients.ts';
@@ -20,7 +20,7 @@ describe.skipIf(!havePostgres())('a Postgres store that was restored from a back
   afterAll(() => postgres.stop());
 
   async function previousEngine({ admin, schema }) {
-    const engine = await (await THIRD.load('pawl/engines/postgres')).postgresEngine({
+    const engine = await (await release('0.1.0', '811f433').load('pawl/engines/postgres')).postgresEngine({
       pool: admin,
       schema,
     });

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mustCommit } from '../../../src/testing/conformance/subject.ts';
-import { PREVIOUS, RELEASES, SECOND } from '../../releases/release.ts';
+import { PREVIOUS, release } from '../../releases/release.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { seeEachOther } from '../two-clients.ts';
@@ -29,7 +29,7 @@ describe.skipIf(!havePostgres())('an upgrade in Postgres', () => {
     await seeEachOther(before, after);
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'U3: installing the new revision waits for no table lock, and release %s can still start afterwards',
     async (release) => {
       const store = postgres.newStore();
@@ -61,7 +61,7 @@ describe.skipIf(!havePostgres())('an upgrade in Postgres', () => {
   it('U2: the first release keeps working after a failed migration, and a retry keeps its records and token order', async () => {
     const store = postgres.newStore();
     const { admin, schema } = store;
-    const old = await (await RELEASES[0].load('pawl/engines/postgres')).postgresEngine({
+    const old = await (await release('0.1.0', '4c317ed').load('pawl/engines/postgres')).postgresEngine({
       pool: admin,
       schema,
     });

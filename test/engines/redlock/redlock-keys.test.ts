@@ -2,7 +2,7 @@ import type { Redis } from 'ioredis';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { redlock } from '../../../src/engines/redlock/index.ts';
 import { withRedis } from '../../fences/redis/with-redis.ts';
-import { RELEASES } from '../../releases/release.ts';
+import { RELEASES, release } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 
 describe.skipIf(!haveRedis())('the keys of Redlock', () => {
@@ -21,7 +21,7 @@ describe.skipIf(!haveRedis())('the keys of Redlock', () => {
     return lease.token;
   };
 
-  it.each([...RELEASES.map((release) => [release, {}]), [RELEASES[0], { prefix: 'mine' }]])(
+  it.each([...RELEASES.map((release) => [release, {}]), [release('0.1.0', '4c317ed'), { prefix: 'mine' }]])(
     'U3: are shared with the release %s, options %j',
     async (release, options) => {
       const [old, today] = [await released(release, options), locks(options)];

@@ -18,7 +18,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Bearer } from '../../../src/fences/bearer.ts';
 import { fileFence } from '../../../src/fences/files/index.ts';
-import { PREVIOUS, SECOND } from '../../releases/release.ts';
+import { PREVIOUS, release } from '../../releases/release.ts';
 import { fencedValue } from '../fenced-value.ts';
 
 let folder: string;
@@ -246,7 +246,7 @@ describe('the state file of fileFence', () => {
     db.close();
   };
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'U3: can be shared with release %s, even at a higher revision',
     async (release) => {
       const old = (await release.load('pawl/fences/files')).fileFence(path);

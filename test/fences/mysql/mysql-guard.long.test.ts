@@ -3,7 +3,7 @@ import { createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../../src/fences/mysql/index.ts';
 import { Bench } from '../../cli/cli.ts';
-import { THIRD } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { havePackage, works } from '../../support/servers/server-tools.ts';
@@ -182,7 +182,9 @@ describe.for([
 
   it('U3: accepts the fenced writes of 0.1.0 (811f433e), and rejects an unfenced write after them', async () => {
     await db.guard({ resource: 'ledger' });
-    await (await THIRD.load('pawl/fences/mysql')).mysqlFence().transaction(db.pool, 'ledger', 7n, pay);
+    await (await release('0.1.0', '811f433').load('pawl/fences/mysql'))
+      .mysqlFence()
+      .transaction(db.pool, 'ledger', 7n, pay);
     await expect(pay(db.pool)).rejects.toThrow(noToken);
     expect(await db.paid()).toBe(1);
   });

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { FIFTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { emptyMysql } from '../guarded-databases.ts';
@@ -73,7 +73,7 @@ describe.for([
   it('S7: the report names a guard that 0.3.0 installed with HIGH_NOT_PRECEDENCE, and installing it again fixes it', async () => {
     const { guard, sql, as, db, guards } = await withInvoices(empty);
     const [table, warnings] = [`open_in_${name}`.toLowerCase(), guardWarnings()];
-    const previous = await FIFTH.load('pawl/fences/mysql');
+    const previous = await release('0.3.0').load('pawl/fences/mysql');
     await previous.installGuard(db, { table: 'invoice', mode: 'enforce' });
     await sql(`CREATE TABLE ${table} (id INT)`, "SET sql_mode = 'HIGH_NOT_PRECEDENCE'");
     await previous.installGuard(db, { table, mode: 'enforce' });

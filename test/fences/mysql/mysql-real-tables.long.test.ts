@@ -1,7 +1,7 @@
 import { createConnection, createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { FOURTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { emptyMysql } from '../guarded-databases.ts';
@@ -59,7 +59,7 @@ describe.for([
 
   it.for(['before', 'after'])('accepts fenced writes if 0.2.0 guards another table %s', async (when) => {
     const { guard, db, address, totals } = await withInvoices(empty);
-    const { installGuard } = await FOURTH.load('pawl/fences/mysql');
+    const { installGuard } = await release('0.2.0').load('pawl/fences/mysql');
     if (when === 'after') await guard();
     await installGuard(db, { table: 'customer', mode: 'enforce' });
     if (when === 'before') await guard();
@@ -115,7 +115,7 @@ describe.for([
     const [table, warnings] = [`replaced_in_${name}`.toLowerCase(), guardWarnings()];
     await sql(`CREATE TABLE ${table} (id INT)`);
     await guard({ table });
-    await (await FOURTH.load('pawl/fences/mysql')).installGuard(db, { table, mode: 'enforce' });
+    await (await release('0.2.0').load('pawl/fences/mysql')).installGuard(db, { table, mode: 'enforce' });
     await db.query('SET sql_safe_updates = 1');
     for (const change of [() => {}, guard]) {
       await change();

@@ -7,7 +7,7 @@ import mysql, {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MAX_TOKEN } from '../../../src/fences/index.ts';
 import { columnFence, mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { PREVIOUS, SECOND } from '../../releases/release.ts';
+import { PREVIOUS, release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
 import { databaseFence } from '../database-fences.ts';
@@ -197,7 +197,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     expect(await get(id)).toBe(0);
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'S7: shares its table with release %s, and rejects a newer format',
     async (release) => {
       await pool.query('DROP TABLE IF EXISTS by_old, by_new');

@@ -9,7 +9,7 @@ import { mysqlOnceSql } from '../../../src/fences/once/mysql-store.ts';
 import { postgresOnceSql } from '../../../src/fences/once/postgres-table.ts';
 import { sqliteOnceSql } from '../../../src/fences/once/sqlite-store.ts';
 import { resetWarnings } from '../../../src/runtime/warnings.ts';
-import { FOURTH, THIRD } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbServer } from '../../support/servers/mongodb-server.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';
@@ -17,7 +17,7 @@ import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { expectWarning, warningsOf } from '../../support/warnings.ts';
 
 const { mongodbOnceStore, mysqlOnceStore, postgresOnceStore, sqliteOnceStore } = present;
-const previous = await THIRD.load('pawl/fences/once');
+const previous = await release('0.1.0', '811f433').load('pawl/fences/once');
 const pay = (store, value, key = 'order 7', { once } = present) =>
   once(store, key, () => value, { onCrash: 'refuse' });
 const GONE = 'PAWL_ONCE_RECORDS_GONE';
@@ -200,7 +200,7 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     await pay(open(previous), 1, 'order 7', previous);
     const running = open();
     await pay(running, 2, 'order 8');
-    const mover = await FOURTH.load('pawl/fences/once');
+    const mover = await release('0.2.0').load('pawl/fences/once');
     expect(await pay(open(mover), 3, 'order 8', mover)).toBe(2);
     expect([await pay(running, 3), await kindOf(pool)]).toEqual([1, 'v']);
     const page = readFileSync(new URL('../../../docs/reference/once.md', import.meta.url), 'utf8');

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { FIFTH, FOURTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { expectWarning } from '../../support/warnings.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
@@ -223,7 +223,7 @@ describe.skipIf(!havePostgres())('a Postgres guard whose resources name no colum
     const invoices = await withInvoices(emptyPostgres);
     const { db, guards } = invoices;
     const warnings = guardWarnings();
-    await (await FIFTH.load('pawl/fences/postgres')).postgresFence().migrate(db);
+    await (await release('0.3.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     const install = () =>
       guards.installGuard(owner, { table: 'invoice', mode: 'enforce', resource: ['a', 'b'] });
@@ -241,7 +241,7 @@ describe.skipIf(!havePostgres())('a Postgres guard whose resources name no colum
     const invoices = await withInvoices(emptyPostgres);
     await invoices.guard({ resource: 'ledger' });
     await invoices.sql('DROP TABLE pawl_fence.unfenced');
-    await (await FIFTH.load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
+    await (await release('0.3.0').load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
     await invoices.as('ledger', UPDATE);
     await invoices.sql(`${UPDATE} WHERE id = 99`);
     await expectRejected(invoices, 'no token', UPDATE);
@@ -251,9 +251,9 @@ describe.skipIf(!havePostgres())('a Postgres guard whose resources name no colum
   it('U3: 0.3.0 removes all its triggers from partitions, and what 0.2.0 leaves rejects nothing', async () => {
     expectWarning('PAWL_GUARD_LIMITED', 'public.event is gone');
     const { guards, sql, as, db, forms } = await withPartitions();
-    const previous = await FIFTH.load('pawl/fences/postgres');
+    const previous = await release('0.3.0').load('pawl/fences/postgres');
     expect(await previous.guardReport(db)).toEqual(await guards.guardReport(db));
-    await (await FOURTH.load('pawl/fences/postgres')).removeGuard(db, { table: 'event' });
+    await (await release('0.2.0').load('pawl/fences/postgres')).removeGuard(db, { table: 'event' });
     await as('other', 'UPDATE event_1 SET year = 1');
     await guards.installGuard(db, { table: 'event', mode: 'enforce' });
     for (const table of ['event', 'invoice']) await previous.removeGuard(db, { table });

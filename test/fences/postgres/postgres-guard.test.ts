@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, installGuard, postgresFence, removeGuard } from '../../../src/fences/postgres/index.ts';
-import { THIRD } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { expectWarning } from '../../support/warnings.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
@@ -147,7 +147,7 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
     });
 
     it("U3: reinstalling a guard of 0.1.0 (811f433e) updates its message, and still accepts that release's writes", async () => {
-      const [old, schema] = [await THIRD.load('pawl/fences/postgres'), 'of_a_release'];
+      const [old, schema] = [await release('0.1.0', '811f433').load('pawl/fences/postgres'), 'of_a_release'];
       await old.installGuard(invoices.pool, { table: 'invoices', mode: 'enforce', schema });
       await expect(pay(invoices.pool, 1)).rejects.toThrow('fenced(tx, lease');
       await invoices.guard({ schema });

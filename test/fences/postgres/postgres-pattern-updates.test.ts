@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { SIXTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
 import { REFUSED, withInvoices } from '../real-tables.ts';
@@ -73,7 +73,7 @@ describe.skipIf(!havePostgres())('an update under a Postgres guard with a patter
     async (call) => {
       const invoices = await withInvoices(emptyPostgres);
       const { db, guards, guard } = invoices;
-      const old = await SIXTH.load('pawl/fences/postgres');
+      const old = await release('0.4.0').load('pawl/fences/postgres');
       await old.installGuard(db, GUARD);
       await invoices.as('customer:1', UPDATE);
       expect(await tokenLookups(invoices)).toBe(4);
@@ -94,7 +94,7 @@ describe.skipIf(!havePostgres())('an update under a Postgres guard with a patter
 
   it("U1: a user who can't update the function of 0.4.0 still installs both kinds of guard", async () => {
     const invoices = await withInvoices(emptyPostgres);
-    await (await SIXTH.load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
+    await (await release('0.4.0').load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     await postgresFence().migrate(owner);
     await invoices.guards.installGuard(owner, GUARD);

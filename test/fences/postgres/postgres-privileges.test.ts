@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../../src/engines/memory/index.ts';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
 import { connect } from '../../../src/index.ts';
-import { FIFTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
 import { withInvoices } from '../real-tables.ts';
@@ -10,7 +10,7 @@ import { newRole, WRITER_GRANTS } from './postgres-roles.ts';
 
 async function withFenceOfPrevious() {
   const invoices = await withInvoices(emptyPostgres);
-  await (await FIFTH.load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
+  await (await release('0.3.0').load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
   return invoices;
 }
 

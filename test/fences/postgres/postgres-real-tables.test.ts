@@ -3,7 +3,7 @@ import { Pool } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as inPostgres from '../../../src/fences/postgres/index.ts';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { FOURTH } from '../../releases/release.ts';
+import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
 import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
@@ -56,13 +56,13 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     await install();
     await expect(sql('TRUNCATE part_2')).rejects.toThrow(REFUSED);
     await sql('ALTER TABLE part DETACH PARTITION part_2', 'TRUNCATE part_2');
-    await (await FOURTH.load('pawl/fences/postgres')).removeGuard(db, { table: 'part' });
+    await (await release('0.2.0').load('pawl/fences/postgres')).removeGuard(db, { table: 'part' });
     await sql('TRUNCATE part');
   });
 
   it.each([
     ['this release', async () => inPostgres],
-    ['0.2.0', () => FOURTH.load('pawl/fences/postgres')],
+    ['0.2.0', () => release('0.2.0').load('pawl/fences/postgres')],
   ])('says what to do if a partition already has a guard from %s', async (_, load) => {
     const { guard, sql, guards, db } = await withInvoices(emptyPostgres);
     await sql('CREATE TABLE event_old (year int)');
@@ -137,7 +137,7 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     const invoices = await withInvoices(emptyPostgres);
     const { db, sql, as, guards } = invoices;
     const warnings = guardWarnings();
-    await (await FOURTH.load('pawl/fences/postgres')).postgresFence().migrate(db);
+    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     const install = (resource) => guards.installGuard(owner, { table: 'invoice', mode: 'enforce', resource });
     await expect(install(['a', 'b'])).rejects.toThrow('Run pawl migrate');
@@ -156,7 +156,7 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
       'app',
       `GRANT CREATE ON DATABASE ${new URL(invoices.address).pathname.slice(1)}`,
     );
-    await (await FOURTH.load('pawl/fences/postgres')).postgresFence().migrate(app);
+    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(app);
     await invoices.guard();
     const owners =
       "SELECT DISTINCT proowner FROM pg_proc WHERE pronamespace = 'pawl_fence'::regnamespace AND prosecdef";
@@ -168,7 +168,7 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     const warnings = guardWarnings();
     await guard({ resource: 'ledger' });
     await sql('DROP TABLE pawl_fence.unfenced');
-    await (await FOURTH.load('pawl/fences/postgres')).postgresFence().migrate(db);
+    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
     await expect(sql('DELETE FROM invoice')).rejects.toThrow(REFUSED);
     await guards.guardReport(db);
     expect(warnings).toEqual([expect.stringMatching(/an earlier release.*install again/)]);

@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { redisFence } from '../../../src/fences/redis/index.ts';
-import { PREVIOUS, RELEASES, SECOND } from '../../releases/release.ts';
+import { PREVIOUS, RELEASES, release } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { withRedis } from './with-redis.ts';
 
@@ -28,7 +28,7 @@ describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
     }
   });
 
-  it.each([SECOND, PREVIOUS])(
+  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
     'U3: can be shared with release %s, even one that calls forget',
     async (release) => {
       const [old, fence] = [await released(release), redisFence(redis)];
