@@ -22,7 +22,7 @@ interface History {
 
 /**
  * Notices locks that get more calls than they can serve. The queue of such a lock grows until its first waiter is always about
- * to time out, so grants keep going to callers that have just given up. Timeouts alone would be the wrong signal, because a
+ * to time out, so grants keep coming just as a wait ends. Timeouts alone would be the wrong signal, because a
  * stuck holder causes them too.
  */
 export class OverloadDetector {
@@ -49,8 +49,13 @@ export class OverloadDetector {
       .filter(({ history }) => history.seconds.length >= MIN_SECONDS);
     this.#reportOnce(
       suspects,
-      'it keeps going to callers that have just stopped waiting, so little work gets done. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.',
+      'callers only get it as their wait ends, and many not at all. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.',
     );
+  }
+
+  /** Call this when a grant has reached its caller just as the wait ended. It counts like one that was discarded. */
+  grantCameLate(names: readonly string[]): void {
+    this.grantDiscarded(names, this.#clock.monotonicMs());
   }
 
   /** Call this when a call has been losing the races to join a queue for a long time, and keeps trying. */
@@ -61,7 +66,7 @@ export class OverloadDetector {
     );
   }
 
-  /** Call this when a grant has reached its caller. */
+  /** Call this when a grant has reached its caller in good time. */
   grantUsed(name: string): void {
     const history = this.#locks.get(name);
     if (history === undefined) return;

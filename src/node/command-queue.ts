@@ -25,6 +25,8 @@ class BlockedKeys {
 export class CommandQueue<P extends Pending> {
   readonly #waiting: P[] = [];
   readonly #batches = new Set<readonly P[]>();
+  /** The locks whose commands are held back. */
+  readonly #held = new Set<string>();
   /** The keys of the running batches. They are only collected when another batch is wanted. */
   #running: BlockedKeys | undefined;
   /** The commands at the front that are known to be blocked. Without this, every new command would scan them all again. */
@@ -48,9 +50,21 @@ export class CommandQueue<P extends Pending> {
     this.#skipped = undefined;
   }
 
+  /** Puts back commands on the lock `name`, and keeps them and all later ones from running until {@link resume}. */
+  hold(name: string, items: readonly P[]): void {
+    this.putBack(items);
+    this.#held.add(name);
+  }
+
+  resume(name: string): void {
+    this.#held.delete(name);
+    this.#skipped = undefined;
+  }
+
   /** Takes up to `limit` commands as one batch, without those that must wait for a running batch. Then call {@link done}. */
   take(limit: number): P[] {
-    const batch = this.#batches.size === 0 ? this.#takeFirst(limit) : this.#takeUnblocked(limit);
+    const isUnblocked = this.#batches.size === 0 && this.#held.size === 0;
+    const batch = isUnblocked ? this.#takeFirst(limit) : this.#takeUnblocked(limit);
     if (batch.length === 0) return batch;
     this.#batches.add(batch);
     this.#running = undefined;
@@ -69,6 +83,10 @@ export class CommandQueue<P extends Pending> {
     return this.#waiting.includes(item);
   }
 
+  some(test: (item: P) => boolean): boolean {
+    return this.#waiting.some(test);
+  }
+
   drain(): P[] {
     return this.#takeFirst(this.length);
   }
@@ -85,11 +103,13 @@ export class CommandQueue<P extends Pending> {
     const batch: P[] = [];
     for (let i = skipped.count; i < waiting.length && batch.length < limit; i += 1) {
       const item = waiting[i] as P;
-      if (running.overlaps(item.keySet) || skipped.keys.overlaps(item.keySet)) {
+      const { keySet } = item;
+      const isHeld = this.#held.size > 0 && keySet.names.some((name) => this.#held.has(name));
+      if (isHeld || running.overlaps(keySet) || skipped.keys.overlaps(keySet)) {
         waiting[skipped.count] = item;
         skipped.count += 1;
         // Later commands on the same lock must not overtake this command.
-        skipped.keys.add(item.keySet);
+        skipped.keys.add(keySet);
       } else batch.push(item);
     }
     waiting.splice(skipped.count, batch.length);

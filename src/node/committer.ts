@@ -10,6 +10,7 @@ import type { AcquireHints, Reply } from '../protocol/service.ts';
 import { type Clock, sleep, soon } from '../runtime/clock.ts';
 import { CommandQueue, groupByKeys } from './command-queue.ts';
 import { LastKnown } from './last-known.ts';
+import { Pacer } from './pacer.ts';
 import { type LoadResult, load, whyUnreadable } from './reading.ts';
 import { type Decided, keySetOf, Submission } from './submission.ts';
 
@@ -51,7 +52,8 @@ const MAX_ENDED_SESSIONS = 10_000;
  * next, and some stores allow several batches in flight. Each batch goes through these steps:
  *
  * 1. Split it into groups that share no lock or request. Each group gets its own conditional write, except that uncontended
- *    commands are merged into one. A lone acquire or release tries the fast path instead of steps 1 and 2.
+ *    commands are merged into one. On a lock with a long queue, `Pacer` may hold a group back. A lone acquire or release tries
+ *    the fast path instead of steps 1 and 2.
  * 2. Decide each group from the cached records (`LastKnown`) if possible, or else read its records from the store first.
  * 3. Send all the writes to the engine in one call. Each succeeds or fails on its own.
  * 4. If a write is committed, update the cache and respond to its callers.
@@ -65,6 +67,9 @@ export class Committer {
   readonly #ended = new Set<string>();
   readonly #lastKnown = new LastKnown(HEAD_WINDOW);
   readonly #queue = new CommandQueue<Submission>();
+  readonly #pacer: Pacer;
+  /** Set when the pacer has resumed a lock, whose piled-up commands should then share one batch. */
+  #takesAll = false;
   #pumping = false;
   #closed = false;
 
@@ -72,6 +77,11 @@ export class Committer {
     this.#options = options;
     this.#maxConditions = options.engine.maxConditions ?? Number.POSITIVE_INFINITY;
     this.#maxBatches = options.engine.commitsAtOnce ?? 1;
+    const onResume = () => {
+      this.#takesAll = true;
+      this.#pumpSoon();
+    };
+    this.#pacer = new Pacer({ ...options, queue: this.#queue, onResume });
   }
 
   /** Queues a command. The caller gets the response after the commit. */
@@ -82,6 +92,7 @@ export class Committer {
       return;
     }
     this.#queue.add(submission);
+    this.#pacer.noteAdded(submission);
     this.#pumpSoon();
   }
 
@@ -106,6 +117,7 @@ export class Committer {
 
   close(): void {
     this.#closed = true;
+    this.#pacer.close();
     for (const item of this.#queue.drain()) item.failed(new ClosedError('The connection to the lock store'));
   }
 
@@ -128,8 +140,10 @@ export class Committer {
         MIN_EXTRA_BATCH,
         Math.ceil(this.#queue.length / (maxBatches - this.#queue.inFlight)),
       );
-      const batch = isTooFew ? [] : this.#queue.take(Math.min(MAX_BATCH_SIZE, fairShare));
+      const limit = this.#takesAll ? MAX_BATCH_SIZE : Math.min(MAX_BATCH_SIZE, fairShare);
+      const batch = isTooFew ? [] : this.#queue.take(limit);
       if (batch.length === 0) return;
+      this.#takesAll = false;
       void this.#run(batch);
     }
   }
@@ -161,9 +175,11 @@ export class Committer {
     return decision && { group, decision, isMerged: false };
   }
 
-  async #process(batch: Submission[]): Promise<void> {
+  async #process(taken: Submission[]): Promise<void> {
+    const batch = this.#closed ? taken : this.#pacer.admit(taken);
     const backoffStep = Math.max(...batch.map((item) => item.attempts)) - IMMEDIATE_RETRIES;
-    if (backoffStep > 0) await sleep(this.#options.clock, randomInt(1, 4 * Math.min(backoffStep, 8) + 2));
+    if (backoffStep > 0 && !batch.some((item) => this.#pacer.isHandover(item)))
+      await sleep(this.#options.clock, randomInt(1, 4 * Math.min(backoffStep, 8) + 2));
 
     const plans: Plan[] = [];
     const uncached: Submission[][] = [];
@@ -181,6 +197,7 @@ export class Committer {
     if (uncontended.length > 0) plan(uncontended, uncontended.length > 1);
     if (uncached.length > 0) {
       const { items, loaded } = await this.#load(uncached.flat());
+      this.#pacer.noteLocks(loaded.locks);
       for (const each of groupByKeys(items)) {
         // If a record is corrupt, only the commands that need this record fail.
         const group = each.filter((item) => {
@@ -241,10 +258,13 @@ export class Committer {
     }
     for (const [i, plan] of plans.entries()) {
       const result = results[i];
+      const backsOff = plan.group.some((item) => item.attempts >= IMMEDIATE_RETRIES);
+      this.#pacer.noteWrite(plan.group, result?.kind === 'conflict', backsOff);
       if (result?.kind === 'committed') {
         const records = plan.decision.after(result.version);
         if (writes[i] && changesNothing(writes[i])) this.#lastKnown.confirm(records);
         this.#lastKnown.note(records);
+        this.#pacer.noteLocks(records.locks);
         this.#finish(plan, result.version);
         continue;
       }
@@ -301,8 +321,10 @@ export class Committer {
         this.#queue.putBack(group.slice(half));
         return this.#plan(group.slice(0, half), loaded);
       }
-      for (const item of group)
+      for (const item of group) {
         item.keySet = keySetOf(item.command, [...item.keySet.names, ...decision.missing]);
+        this.#pacer.noteAdded(item);
+      }
       this.#retry(group);
     } catch (error) {
       for (const item of group) item.failed(error);

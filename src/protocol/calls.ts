@@ -7,6 +7,12 @@ import { incident } from './incidents.ts';
 import { jobState, result, tick, time } from './jobs.ts';
 import type { HolderState, LockState } from './lock-state.ts';
 
+/**
+ * From this many waiters on, a queue counts as long: the lock has work for longer than it takes the next callers to join. Only
+ * then do clients use late grants, and nodes space out their writes.
+ */
+export const LONG_QUEUE = 16;
+
 export const mode = k.oneOf('exclusive', 'shared');
 const whole = k.integer(0);
 /**
@@ -203,7 +209,8 @@ export const CALLS = {
    * Removes a request from the queue, or releases its locks if it was granted in the meantime. `orphaned: true` means that the
    * client didn't know about this request until it appeared in the response to a renewal, and the server counts how often that
    * happens. `unused: true` means that the client gave up before it learned that it had the lock. If the request had just been
-   * granted a job's tick, that tick becomes available again.
+   * granted a job's tick, that tick becomes available again. With `keepGrant: true`, a request that has its locks keeps them,
+   * and the response is `held`. Only send that to a server whose `hello` has `supportsKeepGrant`.
    */
   cancel: call(
     {
@@ -211,6 +218,7 @@ export const CALLS = {
       names: k.list(k.name, 1, MAX_LOCKS),
       orphaned: k.optional(k.flag, false),
       unused: k.optional(k.flag),
+      keepGrant: k.optional(k.flag),
     },
     k.variants('kind', { cancelled: { was: k.oneOf('held', 'waiting', 'nothing', 'elsewhere') } }),
   ),

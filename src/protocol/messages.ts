@@ -102,6 +102,8 @@ export const hello = k.object({
   }),
   /** Whether the server applies the `maxWaiters` of an acquire. Servers up to 0.6.0 silently ignore it. */
   supportsMaxWaiters: k.optional(k.flag),
+  /** Whether the server applies the `keepGrant` of a cancel. Servers up to 0.7.0 would release the locks. */
+  supportsKeepGrant: k.optional(k.flag),
 });
 export type Hello = k.ValueOf<typeof hello>;
 

@@ -35,6 +35,8 @@ export interface AcquireHints {
    * @returns whether to keep trying, however often that happens
    */
   readonly onConflict?: (() => boolean) | undefined;
+  /** True if the request has been sent before, so that this call may be fetching its grant. */
+  readonly isRepeat?: boolean | undefined;
 }
 
 /** Answers calls about locks: in this process, or by asking a server. */

@@ -141,6 +141,7 @@ export class ClientConnection {
         guarantees,
         limits: payload,
         supportsMaxWaiters: true,
+        supportsKeepGrant: true,
       }),
     );
   }

@@ -41,7 +41,7 @@ export class Requests {
   #connection: { readonly transport: Transport; readonly outbox: Outbox } | undefined;
   #maxInFlight = 1;
   #frameBytes = 0;
-  #supportsMaxWaiters = false;
+  #hello: Hello | undefined;
   /** Calls that were sent, by their number. When a call is answered, a new call can use its number. */
   #sent: (Pending | undefined)[] = [];
   #freeIds: number[] = [];
@@ -88,11 +88,12 @@ export class Requests {
     });
   }
 
-  connected(transport: Transport, { limits, supportsMaxWaiters = false }: Hello): void {
+  connected(transport: Transport, hello: Hello): void {
+    const { limits } = hello;
     this.#connection = { transport, outbox: new Outbox(transport, limits) };
     this.#maxInFlight = Math.max(1, limits.requestsInFlight - URGENT_RESERVE);
     this.#frameBytes = limits.frameBytes;
-    this.#supportsMaxWaiters = supportsMaxWaiters;
+    this.#hello = hello;
     this.noteActivity();
     this.#pump();
   }
@@ -158,8 +159,9 @@ export class Requests {
   #send(outbox: Outbox, pending: Pending): void {
     const { call } = pending;
     // Only now do we know which server gets the call, because it may have waited for a new connection.
-    if (call.method === 'acquire' && call.maxWaiters !== undefined && !this.#supportsMaxWaiters) {
-      this.#fail(pending, maxWaitersUnsupported());
+    const unsupported = whyUnsupported(call, this.#hello);
+    if (unsupported !== undefined) {
+      this.#fail(pending, unsupported);
       return;
     }
     const number = this.#freeIds.at(-1) ?? this.#sent.length;
@@ -239,11 +241,20 @@ export class Requests {
   }
 }
 
-function maxWaitersUnsupported(): InvalidArgumentError {
-  return invalidArgument(
-    'maxWaiters',
-    "The lock server doesn't support the maxWaiters option. Upgrade the server to 0.7.0 or newer, or leave the option out.",
-  );
+/** The error for a call with an option that the server would silently ignore. */
+function whyUnsupported(call: Call, hello: Hello | undefined): InvalidArgumentError | undefined {
+  if (call.method === 'acquire' && call.maxWaiters !== undefined && hello?.supportsMaxWaiters !== true)
+    return invalidArgument(
+      'maxWaiters',
+      "The lock server doesn't support the maxWaiters option. Upgrade the server to 0.7.0 or newer, or leave the option out.",
+    );
+  // Such a server would release a lock that the client has begun to use (S2).
+  if (call.method === 'cancel' && call.keepGrant === true && hello?.supportsKeepGrant !== true)
+    return invalidArgument(
+      'keepGrant',
+      "The lock server doesn't support keepGrant, which needs 0.8.0 or newer.",
+    );
+  return undefined;
 }
 
 function tooLarge({ method }: Call, frameBytes: number): InvalidArgumentError {

@@ -9,13 +9,14 @@ import {
 } from '../../errors/index.ts';
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
 import { queueTimeout } from '../../errors/timeout-errors.ts';
-import type { CallOf, ResponseOf } from '../../protocol/calls.ts';
+import { type CallOf, LONG_QUEUE, type ResponseOf } from '../../protocol/calls.ts';
 import { rejectionOf } from '../../protocol/rejections.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { ClientContext } from '../context.ts';
 import type { CheckedSettings } from '../options.ts';
 import { isOutage, isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from '../retries.ts';
 import { preempt } from '../takeover/preemption.ts';
+import { LateGrant } from './late-grant.ts';
 import { LockRequest, type RequestSession } from './request.ts';
 import type { RequestEvent } from './request-state.ts';
 import { FIRST_RESPONSE_TIMEOUT_MS, type WaitLimit } from './wait-limit.ts';
@@ -23,12 +24,18 @@ import { FIRST_RESPONSE_TIMEOUT_MS, type WaitLimit } from './wait-limit.ts';
 /** A call that runs out of time blames other processes if it has lost a race this recently, in ms, and otherwise the store. */
 const RECENT_CONFLICT_MS = 1000;
 
+/** On a long queue, a grant is a sign of overload if less than this is left of `waitMs`, in ms. */
+const LATE_MS = 50;
+
 /** A request that gets its locks by the call `acquire`. */
 export class Acquisition extends LockRequest {
   readonly #locks: readonly AskedLock[];
   readonly #limit: WaitLimit;
   #mustLeave: (() => boolean) | undefined;
   #lostRaceAtMs: number | undefined;
+  /** Whether the request uses a grant that comes as its wait ends. */
+  #usesLateGrant = false;
+  #lateGrant: LateGrant | undefined;
   /** One controller per lock, because Node warns about a signal with many listeners. */
   #preemptions: AbortController[] | undefined;
 
@@ -60,6 +67,13 @@ export class Acquisition extends LockRequest {
     const isJob = this.#locks.some(({ tick }) => tick !== undefined);
     const isUnused = isJob && (this.isWaiting || this.phase === 'failed');
     return isUnused ? { ...super.cancelCall, unused: true } : super.cancelCall;
+  }
+
+  /** Tells the client's detector of overload about the grant that this request has just got. */
+  noteGrant(): void {
+    const { overload } = this.context;
+    if (this.#usesLateGrant && this.#limit.leftMs < LATE_MS) overload.grantCameLate(this.names);
+    else for (const { name } of this.#locks) overload.grantUsed(name);
   }
 
   asksFor(locks: readonly AskedLock[]): boolean {
@@ -96,6 +110,7 @@ export class Acquisition extends LockRequest {
       lockDelayMs,
       barging,
       onConflict: () => this.#onConflict(),
+      isRepeat: this.wasQueued,
     } as const;
     // Stays true once an attempt may have succeeded, even if later attempts surely fail.
     let isUnknown = this.session.mayStillHave(request);
@@ -148,6 +163,9 @@ export class Acquisition extends LockRequest {
     if (response.kind === 'granted') {
       this.dispatch({ kind: 'granted', grants: response.grants, isFresh: this.session.isFresh });
     } else if (response.kind === 'queued') {
+      // A recipe has its own rules for giving up. For example, a job's cancel has to reopen its tick.
+      this.#usesLateGrant ||= response.ahead >= LONG_QUEUE && this.settings.isForRecipe !== true;
+      this.#lateGrant?.noteQueued();
       this.dispatch(response);
       // An earlier acquire with the same request id has left this place in the queue.
       if (!this.settings.wait) this.dispatch({ kind: 'giveUp', error: new HeldError(this.#name) });
@@ -187,7 +205,15 @@ export class Acquisition extends LockRequest {
     if (this.isWaiting) return;
     // Drop the closure, which would keep the caller's async context in memory while the lock is held.
     this.#mustLeave = undefined;
+    this.#stopPreempting();
+  }
+
+  #stopPreempting(): void {
     for (const stop of this.#preemptions ?? []) stop.abort();
+  }
+
+  protected override async cancel(): Promise<void> {
+    if (this.#lateGrant?.hasLeftQueue !== true) await super.cancel();
   }
 
   protected get overtimeMs(): number {
@@ -196,9 +222,19 @@ export class Acquisition extends LockRequest {
 
   protected limitWait(giveUp: () => void): Timer {
     // Only a request that was queued knows that another client holds the lock.
-    if (this.wasQueued) return this.context.clock.setTimer(Math.min(this.#limit.leftMs, NEVER_MS), giveUp);
+    if (this.wasQueued) return this.#limitQueued(giveUp);
     const isLimited = this.phase === 'asking' && !this.#isPatient;
     return this.#limit.forResponse(giveUp, isLimited ? FIRST_RESPONSE_TIMEOUT_MS : NEVER_MS);
+  }
+
+  #limitQueued(giveUp: () => void): Timer {
+    const onTimeUp = () => {
+      if (!this.#usesLateGrant || this.phase !== 'queued' || this.#lateGrant !== undefined) return giveUp();
+      this.#stopPreempting();
+      timer = this.#lateGrant = new LateGrant(this, this.#limit, giveUp);
+    };
+    let timer = this.context.clock.setTimer(Math.min(this.#limit.leftMs, NEVER_MS), onTimeUp);
+    return { cancel: () => timer.cancel() };
   }
 
   protected timeoutError(): PawlError {

@@ -154,6 +154,11 @@ export abstract class LockRequest {
 
   protected abstract timeoutError(): PawlError;
 
+  /** Removes the request from the store. Never rejects. */
+  protected cancel(): Promise<void> {
+    return this.session.cancel(this.cancelCall);
+  }
+
   /** Adds what the store knows to the error of an acquire that was cancelled. */
   protected async explain(error: unknown): Promise<unknown> {
     return error;
@@ -315,6 +320,11 @@ export abstract class LockRequest {
     return phase === 'asking' || phase === 'queued' || phase === 'granted';
   }
 
+  /** Whether an acquire call is in flight or about to be retried. */
+  get isAsking(): boolean {
+    return 'call' in this.#state && this.#state.call !== 'none';
+  }
+
   /** Whether the client has the lease and has not begun to release it. Does not check whether the TTL is over. */
   get isHeld(): boolean {
     return this.phase === 'held' || this.phase === 'atRisk';
@@ -459,7 +469,7 @@ export abstract class LockRequest {
         session.renewNow();
         break;
       case 'cancel':
-        this.#removal = session.cancel(this.cancelCall).then(() => session.unlist(this));
+        this.#removal = this.cancel().then(() => session.unlist(this));
         break;
       case 'surrender':
         this.#removal = surrender(this).then(() => session.unlist(this));

@@ -18,6 +18,7 @@ export class WaitLimit {
   /** When the store last showed that it responds, although the acquire has no response yet. */
   #extendedAtMs = Number.NEGATIVE_INFINITY;
   #stepsLeft = GRACE_STEPS;
+  #hasWaitedForLateGrant = false;
 
   /** @param waitMs 0 and `undefined` set no limit: a single attempt may take as long as the store needs */
   constructor(clock: Clock, waitMs: number | undefined) {
@@ -37,7 +38,14 @@ export class WaitLimit {
 
   /** How much of the grace period after `waitMs` the acquire has used, in ms. */
   get graceMs(): number {
-    return (GRACE_STEPS - this.#stepsLeft) * STEP_MS;
+    if (!this.#hasWaitedForLateGrant) return (GRACE_STEPS - this.#stepsLeft) * STEP_MS;
+    return Math.min(GRACE_STEPS * STEP_MS, Math.max(0, this.#clock.monotonicMs() - this.#untilMs));
+  }
+
+  /** Calls `giveUp` at the end of the grace period. It is one timer, because on a busy event loop every step would be late (L5). */
+  forLateGrant(giveUp: () => void): Timer {
+    this.#hasWaitedForLateGrant = true;
+    return this.#clock.setTimer(GRACE_STEPS * STEP_MS - this.graceMs, giveUp);
   }
 
   /** Gives the store its full time for a response again, as far as `waitMs` allows. */

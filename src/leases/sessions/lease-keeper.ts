@@ -94,7 +94,7 @@ export class LeaseKeeper {
           throw error;
         }
         this.#begin(request, settings.maxHoldMs);
-        for (const lock of locks) this.#context.overload.grantUsed(lock.name);
+        request.noteGrant();
         if (emitter.hasListeners('acquired')) {
           const waitedMs = clock.monotonicMs() - startedAtMs;
           for (const grant of request.grants)
