@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/index.ts';
-import { memoryEngine } from '../../src/testing/index.ts';
+import { MemoryStore, memoryEngine } from '../../src/testing/index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-fake-timers-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -36,3 +36,18 @@ describe.each([
       expect(vi.getTimerCount()).toBe(0);
     }));
 });
+
+it('with fake timers, clients that race to join a long queue all get the lock, while no time passes', () =>
+  inTest.run(true, async () => {
+    const store = new MemoryStore();
+    const clients = await Promise.all([0, 1, 2].map(() => connect(memoryEngine({ store }))));
+    const lease = await clients[0].acquire('x');
+    const [calls, turn] = [[], () => new Promise((resolve) => process.nextTick(resolve))];
+    for (const joiners of [Array(20).fill(clients[0]), clients, clients]) {
+      calls.push(...joiners.map((pawl) => pawl.withLock('x', () => 'ran')));
+      await turn();
+    }
+    await lease.release();
+    expect(await Promise.all(calls)).toEqual(Array(26).fill('ran'));
+    await Promise.all(clients.map((pawl) => pawl.close()));
+  }));

@@ -4,11 +4,17 @@ import { SimulatedClock } from '../../src/testing/index.ts';
 import { BusyLock } from './busy-lock.ts';
 
 describe('a lock that gets five times the calls that it can serve', () => {
-  it('serves almost nobody without maxWaiters, and the log names it', async () => {
+  it('keeps serving callers without maxWaiters, and the log names it', async () => {
     const lock = new BusyLock(8);
     await lock.offer(150, 4, () => ({ waitMs: 1000 }));
-    expect(await lock.offer(150, 8, () => ({ waitMs: 1000 }))).toBeLessThan(3);
+    expect(await lock.offer(150, 8, () => ({ waitMs: 1000 }))).toBeGreaterThan(15);
     expect(lock.entries[0]).toMatchObject({ level: 'warn', locks: ['busy'] });
+  });
+
+  it('is named in the log even if all calls come from one client, whose grants arrive just in time', async () => {
+    const lock = new BusyLock(1);
+    await lock.offer(100, 10, () => ({ waitMs: 1000 }));
+    expect(lock.entries).toMatchObject([{ locks: ['busy'] }]);
   });
 
   it('L6: keeps serving callers with maxWaiters, and logs nothing', async () => {

@@ -49,6 +49,7 @@ describe('the queue of commands', () => {
   it('returns the same batches as a scan of all commands, for any sequence of calls', () => {
     const [chance, queue, running] = [new Chance(SEED), new CommandQueue<Pending>(), []];
     const anyName = () => String(chance.from(0, 8));
+    const held = new Set<string>();
     let waiting: Pending[] = [];
     const add = () => {
       const item = chance.happens(0.25) ? promote(anyName(), anyName()) : promote(anyName());
@@ -57,7 +58,7 @@ describe('the queue of commands', () => {
     };
     const take = () => {
       const limit = chance.from(1, 9);
-      const blocked = new Set(running.flat().flatMap(({ keySet }) => keySet.names));
+      const blocked = new Set([...held, ...running.flat().flatMap(({ keySet }) => keySet.names)]);
       const free = waiting.filter(({ keySet: { names } }) => {
         const isBlocked = names.some((name) => blocked.has(name));
         if (isBlocked) for (const name of names) blocked.add(name);
@@ -73,12 +74,21 @@ describe('the queue of commands', () => {
       const [batch] = running.splice(chance.from(0, running.length), 1);
       if (batch === undefined) return;
       if (chance.happens(0.25)) {
-        queue.putBack(batch);
+        const [name] = batch[0].keySet.names;
+        if (chance.happens(0.5)) queue.putBack(batch);
+        else {
+          queue.hold(name, batch);
+          held.add(name);
+        }
         waiting.unshift(...batch);
       }
       queue.done(batch);
     };
-    for (let step = 0; step < 10_000; step += 1) chance.pick([add, take, finish])();
+    const resume = () => {
+      const name = anyName();
+      if (held.delete(name)) queue.resume(name);
+    };
+    for (let step = 0; step < 10_000; step += 1) chance.pick([add, take, finish, resume])();
   });
 
   it("doesn't look at the blocked commands again for each new one, even while other locks are used", () => {

@@ -213,6 +213,12 @@ const OF_THE_LOCKS: readonly Mutation[] = [
     from: "else if (outcome.kind !== 'queued') this.#waitingRoom",
     to: "else if (outcome.kind === 'queued') this.#claim(waiter);\n      else this.#waitingRoom",
   },
+  {
+    defect: 'the cancel at the end of a wait releases a grant that its client uses',
+    file: 'node/lock-node.ts',
+    from: 'keepGrant: true,',
+    to: '',
+  },
 ];
 
 export const MUTATIONS: readonly Mutation[] = [

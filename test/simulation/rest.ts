@@ -1,4 +1,5 @@
 import { checkHistory, checkLinearizable, HistoryUndecidedError } from '../../src/testing/index.ts';
+import { CROWDED_LOCK } from './crowd.ts';
 import type { StoreWatcher } from './invariants.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { WatchedStore } from './stored-acquires.ts';
@@ -99,7 +100,7 @@ async function expectAllFree(options: RestOptions): Promise<void> {
   const { processes, watcher, pass } = options;
   await pass(FREE_AFTER_MS);
   const leases = [];
-  for (const [i, name] of [...LOCKS, ...Array<string>(PERMITS).fill('permits')].entries()) {
+  for (const [i, name] of [...LOCKS, CROWDED_LOCK, ...Array<string>(PERMITS).fill('permits')].entries()) {
     const pawl = processes[i % processes.length]?.pawl;
     const attempt = name === 'permits' ? pawl?.semaphore(name, PERMITS).tryAcquire() : pawl?.tryAcquire(name);
     const lease = await settled(options, Promise.resolve(attempt));

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SEED } from '../support/seed.ts';
+import { allowWarning } from '../support/warnings.ts';
 import { FAULT_KINDS } from './fault-kinds.ts';
 import { MUTATIONS, mutated } from './mutations.ts';
 import { simulate } from './simulation.ts';
@@ -14,9 +15,16 @@ describe('the simulation', () => {
   it(
     'S1–S8, L1, C1, C4, C6, F1, F2: finds no broken promise under any kind of fault',
     async () => {
+      allowWarning('PAWL_LOCK_OVERLOADED', /^The lock "crowded"/);
       const until = performance.now() + FOR_MS;
       let [grants, operations] = [0, 0];
-      const missing = new Set<string>([...FAULT_KINDS, 'lostRelease', 'askedToFinish', 'queueFull']);
+      const missing = new Set<string>([
+        ...FAULT_KINDS,
+        'lostRelease',
+        'askedToFinish',
+        'queueFull',
+        'lateGrant',
+      ]);
       const goesOn = () => performance.now() < until + (missing.size > 0 ? EXTRA_MS : 0);
       for (let seed = SEED; goesOn(); seed += 1) {
         const result = await simulate({ seed, steps: STEPS });

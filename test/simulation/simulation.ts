@@ -1,6 +1,7 @@
 import { newRequestId } from '../../src/leases/requests/request.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { Chance, drawIdsFrom } from './chance.ts';
+import { CROWD_SIZE, Crowd } from './crowd.ts';
 import { type FaultKind, faultsOf } from './fault-kinds.ts';
 import { FinishRequests } from './finish-requests.ts';
 import { Injuries } from './injuries.ts';
@@ -65,6 +66,7 @@ class Run {
   readonly #watcher = new StoreWatcher(this.#store);
   readonly #workload: Workload;
   readonly #finishRequests: FinishRequests;
+  readonly #crowd: Crowd;
   readonly #processes: SimulatedProcess[] = [];
   readonly #injuries: Injuries;
   #started = 0;
@@ -85,6 +87,7 @@ class Run {
     };
     this.#workload = new Workload({ ...shared, limitsQueues: options.seed % 4 === 2 });
     this.#finishRequests = new FinishRequests(shared, this.#faults);
+    this.#crowd = new Crowd(shared);
     this.#injuries = new Injuries({
       ...shared,
       faults: this.#faults,
@@ -143,6 +146,9 @@ class Run {
     // In every second run, so that the other runs spend all their time on the locks themselves.
     if (this.#options.seed % 2 === 0)
       this.#workload.start(process, 1, (client) => this.#finishRequests.step(process, client));
+    // Only in some runs, because a long queue makes them several times slower.
+    if (this.#options.seed % 8 === 3)
+      this.#workload.start(process, CROWD_SIZE, (client) => this.#crowd.step(process, client));
     return process;
   }
 

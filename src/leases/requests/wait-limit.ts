@@ -65,7 +65,7 @@ export class WaitLimit {
     };
     const stepUnlessExtended = () => {
       const restMs = Math.min(this.leftMs, this.#extendedAtMs + maxMs - this.#clock.monotonicMs());
-      if (restMs > 0) timer = this.#clock.setTimer(restMs, stepUnlessExtended);
+      if (restMs >= 1) timer = this.#clock.setTimer(restMs, stepUnlessExtended);
       else step();
     };
     let timer = this.#clock.setTimer(Math.min(this.leftMs, maxMs), stepUnlessExtended);
