@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
+import { join, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
   importCircles,
@@ -9,6 +10,7 @@ import {
   wrongErrorName,
   wrongImports,
   wrongLockfile,
+  wrongPaths,
   wrongRecipe,
   wrongShape,
   wrongTime,
@@ -48,6 +50,7 @@ const rules: [string, (file: SourceFile) => string[], SourceFile][] = [
   ['the core is pure', wrongCore, core(`import { readFileSync } from 'node:fs';`)],
   ['a file is one concept, named by it', wrongShape, { path: 'src/node/utils.ts', text: '' }],
   ['no word that does not belong in the tree', wrongWords, core(`// TO${'DO'}: later`)],
+  ['no absolute path leads into one machine', wrongPaths, core(`// See ${join(sep, 'people/ada/.cache')}`)],
   [
     'the lock file has no download addresses',
     wrongLockfile,

@@ -180,20 +180,33 @@ export function wrongShape({ path }: SourceFile): string[] {
 }
 
 // These words are written in parts. Otherwise this file would break its own rule.
-const FORBIDDEN = [
-  `/wo${'rk/'}`,
-  `/ro${'ot/'}`,
-  `/home${'/'}`,
-  `npm${'js'}`,
-  `TO${'DO'}`,
-  `FIX${'ME'}`,
-  `@ts-${'ignore'}`,
-  `biome-${'ignore'}`,
-];
+const FORBIDDEN = [`npm${'js'}`, `TO${'DO'}`, `FIX${'ME'}`, `@ts-${'ignore'}`, `biome-${'ignore'}`];
 
-/** Finds paths of one machine, addresses of package registries, open tasks, and checks that are switched off. */
+/** Finds addresses of package registries, open tasks, and checks that are switched off. */
 export function wrongWords({ path, text }: SourceFile): string[] {
   return FORBIDDEN.filter((word) => text.includes(word)).map((word) => `${path}: contains ${word}`);
+}
+
+/** A path with at least two parts. The lookahead skips regular expressions with flags, such as `/drain/i`. */
+const ABSOLUTE_PATH = /(?<=^|[\s"'`=(,]|file:\/\/)\/([\w-]+)\/(?![dgimsuvy]+(?![\w/-]))[.]?[\w-]+\b(?!\()/gm;
+/** How an absolute path may begin. Any other folder probably exists only on the machine of whoever wrote the path. */
+const PATH_ROOTS = new Set([
+  // Folders that every Linux system has, and the one of the Docker image.
+  ...['bin', 'dev', 'etc', 'lib', 'proc', 'run', 'srv', 'sys', 'tmp', 'usr', 'var', 'app'],
+  // Placeholders.
+  ...['path', 'some', 'nowhere', 'p'],
+  // Routes of the lock server, the site and the examples, and keys in a store.
+  ...['v1', 'v2', 'api', 'dashboard', 'docs', 'pawl', 'locks', 'zookeeper', 'workerd', 'fenced'],
+  ...['accounts', 'carts', 'chats', 'orders', 'reports', 'wallets'],
+]);
+
+/** Finds absolute paths that would only work on one machine, such as those into a home folder or a checkout. */
+export function wrongPaths({ path, text }: SourceFile): string[] {
+  return [...text.matchAll(ABSOLUTE_PATH)]
+    .filter(([, root = '']) => !PATH_ROOTS.has(root))
+    .map(
+      ([found]) => `${path}: contains ${found}. Make it relative, or add a route to PATH_ROOTS in tidy.ts`,
+    );
 }
 
 /** The lock file must not have download addresses, because users may have different package registries. */
