@@ -95,7 +95,7 @@ function referencePage(): string {
     ...optionTable(Object.entries(COMMON)),
     '## Values and files',
     '',
-    '- A TIME has a unit, such as `500ms`, `10s`, `5min`, `1h30m` or `1d`.',
+    '- Write a TIME with its unit, such as `500ms`, `10s`, `5min`, `1h30m` or `1d`. `0` needs no unit, and any other bare number is a deprecated way to write milliseconds.',
     '- A DATE is a date (which means midnight UTC), a time with its time zone, or a whole number. [Some ticks are rejected](jobs.md#wrong-ticks).',
     "- A STORE can be a file name, but pawl won't create a new file whose name looks like a mistake: a host, a connection string, a quoted value, an unexpanded variable, `undefined` or `null`. If you do want such a name, start it with `./`. In a URL, percent-encode the password.",
     '- Text files can be UTF-8 or UTF-16, and may have a BOM or CRLF line endings. In JSON files, an unknown or duplicate field is an error. Certificates and keys can be PEM or DER.',

@@ -44,7 +44,8 @@ export const EXIT_MEANINGS: Readonly<Record<keyof typeof EXIT, string>> = {
   failed:
     'nobody holds the lock with that token, a fence rejected the token, a once operation is still within its runMs, or the demo failed',
   usage: 'usage error',
-  unavailable: 'the store or server is unusable or did not respond, or Node.js is too old',
+  unavailable:
+    'the store or server is unusable or did not respond, a file such as --config cannot be read or parsed, or Node.js is too old',
   internal: 'a bug in pawl; please report it',
   notAcquired: 'the lock was not acquired in time',
   forbidden: 'your access token does not allow this',

@@ -97,7 +97,8 @@ export async function withinWait<T>(
   }
 }
 
-function noResponse(place: Place): EngineUnavailableError {
+/** The error for a store or server that has let a deadline pass. */
+export function noResponse(place: Place): EngineUnavailableError {
   const message = `${storeName(place)} did not respond in time, so the lock was not acquired. Check that it is running and reachable, or use a longer --wait.`;
   return new EngineUnavailableError(message, 'indefinite');
 }
