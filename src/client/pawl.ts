@@ -207,7 +207,19 @@ export class Pawl implements AsyncDisposable {
    * Pawl may use the functions from any one of those callers. While callers wait, they read again every second. A
    * computed value is returned even if the lease was lost.
    *
-   * With `singleUse`, each input is passed to `compute` at most once, no matter what fails.
+   * With `singleUse`, each input is passed to `compute` at most once, no matter what fails, and even with `failOpen`.
+   * If you get `PAWL_ONCE_UNFINISHED` and find out that the input is unspent, call
+   * `store.forget(error.resource, error.run)`.
+   *
+   * `waitMs` starts after the first `read`, and doesn't limit the caller's own `compute`. A call that arrives while
+   * `compute` is running gets its value, even if you have changed the underlying data since that run began.
+   *
+   * If `compute` returns `undefined`, Pawl calls `read` to get the value. If it throws after its lease was lost or its
+   * write was rejected, Pawl reads again and retries once, unless you use `singleUse`. If it runs without the lock and
+   * reaches `maxHoldMs`, the call throws `PAWL_ENGINE_UNAVAILABLE`.
+   *
+   * A call for the same name from inside `compute` only reads, and throws `PAWL_REENTRANT_ACQUIRE` if it finds nothing.
+   * From inside `read`, it always throws that error.
    *
    * @param name the name of the lock. Don't put secrets in it.
    * @throws whatever `read` or `compute` throws.
@@ -416,7 +428,7 @@ export class Pawl implements AsyncDisposable {
 
   /**
    * Yields the current state of a lock, and then each new state, until `settings.signal` aborts. A watch that has
-   * already started keeps running while the client drains.
+   * already started keeps running while the client drains. It polls, so it can miss a state that lasts only a moment.
    *
    * @throws EngineUnavailableError if the first read fails. If a later read fails, the client retries it.
    * @throws ClosedError once the client is closed.
@@ -470,6 +482,9 @@ export class Pawl implements AsyncDisposable {
 
   /**
    * Takes over a lease that another process exported. The lease gets a higher token, unless the lock is shared.
+   *
+   * It keeps whatever was left of its `maxHoldMs`. This client's `defaults.maxHoldMs` doesn't apply, so call
+   * `extendHold` if you need a limit.
    *
    * @throws NotHeldError if the lease has ended, or someone has already taken it over.
    * @throws LeaseLostError if the TTL runs out first.

@@ -19,6 +19,8 @@ import {
  * - The check and the write are one atomic step, so no other write can come between them.
  * - A new holder can call `raise` before it first reads the data. From then on, no earlier holder can write.
  *
+ * Create the fence once, and use that same object for every write, because a new fence accepts any token.
+ *
  * The idea comes from Chubby's sequencers (Burrows, "The Chubby lock service", OSDI 2006, §2.4), and the name comes from
  * Kleppmann ("How to do distributed locking", 2016).
  */

@@ -261,6 +261,10 @@ abstract class Held implements AsyncDisposable {
    * If the lease is lost, Pawl cancels the source, and the next read fails with the error. The reader doesn't see the
    * end of the stream until the lock has been released.
    *
+   * With a lease from `acquire`, call this last, because it leaves the release to Pawl. A drain only ends streams that
+   * were never read. If a reentrant call is waiting for the stream, it may go ahead once the stream has been unread for
+   * 2 seconds, or its source has produced nothing for 5.
+   *
    * @returns a new response with the same status and headers, or a new stream. Use it instead of the original.
    * @throws InvalidArgumentError if the body is already being read.
    * @deprecated Pass {@link waitUntil} a promise that settles when your code has finished producing the response.
@@ -435,6 +439,8 @@ export class Lease extends Held {
    * to `pawl.resume` before the TTL runs out, because nobody renews the lease in between.
    *
    * Keep the string secret, since anyone who has it can take over the lease.
+   *
+   * Until the lease is resumed, `close()` doesn't release it, and `extendHold` doesn't lengthen its TTL.
    *
    * @throws EngineUnavailableError if the store can't be reached. In that case, this client still holds the lease.
    * @throws the same errors as {@link release}.

@@ -29,6 +29,7 @@ const pages = [
   'CHANGELOG.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
+  'examples/fenced-multi.md',
   ...pagesUnder('docs'),
   ...pagesUnder('clients/python'),
   ...pagesUnder('test/failure-catalog'),

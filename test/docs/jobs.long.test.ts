@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,18 +29,18 @@ describe.skipIf(!havePostgres())('the loop of docs/reference/schedulers.md, on t
   });
 
   /**
-   * Starts three instances of the program, with a shorter interval than the page has.
+   * Starts instances of the program, with a shorter interval than the page has.
    *
    * @returns their output, line by line
    */
-  function start(program = ''): string[] {
+  function start(program = '', count = 3): string[] {
     const file = join(folder, `${replicas.length}.js`);
     const text = program.replace('everyMs = 2000', 'everyMs = 500');
     expect(text).toContain('everyMs = 500');
     saveProgram(file, text);
     const lines: string[] = [];
     const env = { ...process.env, DATABASE_URL: address, PAWL_DB: address };
-    for (const _ of [1, 2, 3]) {
+    for (let i = 0; i < count; i += 1) {
       const replica = spawn(process.execPath, ['--conditions=pawl-source', file], { env });
       replica.stdout.on('data', (said) => lines.push(...String(said).trim().split('\n')));
       replicas.push(replica);
@@ -52,5 +53,13 @@ describe.skipIf(!havePostgres())('the loop of docs/reference/schedulers.md, on t
     await until(() => lines.length > 6);
     expect(new Set(lines).size).toBe(lines.length);
     for (const line of lines) expect(line).toMatch(/\.[05]00Z$/);
+  });
+
+  it('C8: the loop exits on SIGTERM', async () => {
+    const lines = start(loop, 1);
+    await until(() => lines.length > 0);
+    const replica = replicas.at(-1);
+    replica.kill('SIGTERM');
+    expect(await once(replica, 'exit')).toEqual([0, null]);
   });
 });

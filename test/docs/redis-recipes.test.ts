@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { programsOf } from '../samples/assemble.ts';
 import { RedisCluster } from '../support/servers/redis-cluster.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { documentedPrograms, runProgram } from '../support/servers/server-tools.ts';
@@ -10,7 +11,7 @@ describe.skipIf(!haveRedis())('the Redis recipes of the manual', { timeout: 60_0
     const redis = new RedisServer();
     onTestFinished(() => redis.stop());
     await redis.start();
-    const program = documentedPrograms('databases/redis').find((text) => text.includes('fencedMulti'));
+    const [{ text: program }] = programsOf('examples/fenced-multi.md');
     expect(runProgram(program, { REDIS_URL: `redis://127.0.0.1:${redis.port}` })).toBe('log 1\n');
   });
 

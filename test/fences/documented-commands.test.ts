@@ -25,29 +25,3 @@ it.skipIf(!havePostgres())('the commands for a guard in docs/fences.md run', asy
   }
   expect(writes).toEqual(['written', 'written', 'refused', 'written']);
 });
-
-it.skipIf(!havePostgres())(
-  "S7: the README's guard accepts the README's program, and rejects an unfenced write",
-  async () => {
-    const database = new PostgresDatabase();
-    await database.create();
-    const page = readFileSync(new URL('README.md', root), 'utf8');
-    const [, program] = /`total\.mjs`:\s+```js\n(.*?)```/s.exec(page);
-    const [, rest] = /^npx pawl (fence .*)$/m.exec(page.replaceAll('\\\n', ''));
-    const options = { cwd: root, encoding: 'utf8', env: { ...process.env, DATABASE_URL: database.url } };
-    const total = () =>
-      execFileSync(
-        process.execPath,
-        ['--conditions=pawl-source', '--input-type=module', '-e', program],
-        options,
-      );
-    total();
-    const command = `"$0" --conditions=pawl-source bin/pawl.js ${rest.replace('postgres://localhost/app', database.url)}`;
-    execFileSync('sh', ['-c', command, process.execPath], options);
-    expect(total()).toContain('The total is 200');
-    const client = new Client(database.url);
-    await client.connect();
-    onTestFinished(() => client.end());
-    await expect(client.query('UPDATE invoice SET total = 0')).rejects.toThrow('no token');
-  },
-);

@@ -505,7 +505,14 @@ const shards: Row = {
     const listAccountIds = async () => (await pool.query("SELECT 'ada' AS id")).rows.map(({ id }) => id);
     const loadCursor = async (tx) => (await tx.query('SELECT max(number) FROM page')).rows[0].max ?? 0;
     const savePage = (tx, _id, number) => tx.query('INSERT INTO page (number) VALUES ($1)', [number]);
-    const feed = { nextPage: (_id, cursor, { signal }) => outside(cursor, signal).then(() => sleep(500, cursor + 1)) };
+    const feed = {
+      async nextPage(_id, cursor, { signal, timeoutMs }) {
+        const timeout = new AbortController();
+        const timer = setTimeout(() => timeout.abort(new Error('The feed timed out.')), timeoutMs);
+        await outside(cursor, AbortSignal.any([signal, timeout.signal])).finally(() => clearTimeout(timer));
+        return sleep(500, cursor + 1);
+      },
+    };
     // sample: pawl.spread`,
   shorten: { '30_000': '8000' },
   // Every page is saved once, and in order.
@@ -608,6 +615,9 @@ const service: Row = {
   frame: `
     const pool = openPool();
     const sendReport = async () => {};
+    async function lead(lease) {
+      while (!lease.signal.aborted) await new Promise((resolve) => setTimeout(resolve, 100));
+    }
     async function debit(lease, id) {
       const { rows } = await lease.transaction(pool, (tx) => tx.query('SELECT debits FROM wallet'));
       await outside(id);

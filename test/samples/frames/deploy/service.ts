@@ -10,5 +10,8 @@ async function work(what: string) {
 }
 const debit = (_lease: Lease, id: string) => work(`debit ${id}`);
 const sendReport = (tick: number) => work(`report ${tick}`);
+async function lead({ signal }: Lease) {
+  while (!signal.aborted) await sleep(100);
+}
 
 // sample: Fastify(

@@ -9,4 +9,7 @@ const reserveItem = async (lease: import('pawl').Lease) => ({ reserved: lease.na
 const responses = await Promise.all(Array.from({ length: 15 }, () => handleOrder(1)));
 const count = (code: number) => responses.filter(({ status }) => status === code).length;
 console.log(count(200), count(503)); // prints: 11 4
+
+await pawl.acquire('item:2');
+console.log((await handleOrder(2)).status); // prints: 503
 await pawl.close();

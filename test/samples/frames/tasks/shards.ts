@@ -10,7 +10,7 @@ const loadCursor = async (tx: PoolClient, id: string): Promise<number> =>
 const savePage = (tx: PoolClient, id: string, page: number) =>
   tx.query('UPDATE feed SET cursor = $2 WHERE account = $1', [id, page]);
 const feed = {
-  async nextPage(_id: string, cursor: number, _options: { signal: AbortSignal }) {
+  async nextPage(_id: string, cursor: number, _options: { signal: AbortSignal; timeoutMs: number }) {
     if (cursor === 2) void pawl.close({ drainMs: 25_000 });
     return cursor + 1;
   },

@@ -1,4 +1,0 @@
-// sample: createPawl
-
-console.log(await pawl.withLock('report', () => 'done')); // prints: done
-await pawl.close();
