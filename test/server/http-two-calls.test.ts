@@ -104,7 +104,7 @@ describe('a sessionless HTTP acquire', () => {
     expect(await holders()).toEqual([]);
   });
 
-  it('S6: promptly releases a later grant if the client disconnected before it was queued', async () => {
+  it('S6: leaves the queue immediately if the client disconnected before it was queued', async () => {
     const clock = new SimulatedClock();
     const faults = new MemoryFaults();
     const { url, holders, opened } = await server({ clock, engine: memoryEngine({ clock, faults }) });
@@ -117,7 +117,7 @@ describe('a sessionless HTTP acquire', () => {
     await expect(gone).rejects.toThrow();
     await untilNoticed(url);
     await clock.advance(100);
-    expect((await pawl.inspect('x')).waiting).toBe(1);
+    expect((await pawl.inspect('x')).waiting).toBe(0);
     await held.release();
     await clock.advance(2000);
     expect(await holders()).toEqual([]);
