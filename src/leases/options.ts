@@ -40,7 +40,10 @@ export interface AcquireSettings {
    * losing the lock.
    */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for the lock, in ms. 0 means one attempt without waiting. Default: no limit, as with `Infinity`. */
+  /**
+   * How long to wait for the lock, in ms. 0 means one attempt without waiting. You can still get the lock a moment after this
+   * time, so use `signal` for a strict deadline. Default: no limit, as with `Infinity`.
+   */
   readonly waitMs?: number | undefined;
   /**
    * Throws QueueFullError instead of waiting if this many callers are already waiting, in any process. At least 1. A

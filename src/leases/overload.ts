@@ -49,7 +49,7 @@ export class OverloadDetector {
       .filter(({ history }) => history.seconds.length >= MIN_SECONDS);
     this.#reportOnce(
       suspects,
-      'callers only get it as their wait ends, and many not at all. Pass a small maxWaiters to every call for this lock, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.',
+      'callers only get it as their wait ends, and many not at all. Give every call for this lock a small maxWaiters, or lower the limit that it has, so that the excess calls fail immediately and the rest succeed. To choose the limit, see docs/reference/scaling.md.',
     );
   }
 

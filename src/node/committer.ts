@@ -4,6 +4,7 @@ import { type Command, keyOf, type OutcomeOf } from '../core/commands.ts';
 import { type Decision, decide } from '../core/decide.ts';
 import { type Loaded, type LoadedLock, type LoadedRequest, NO_REQUEST } from '../core/draft.ts';
 import { decideFastPath } from '../core/fast-path.ts';
+import type { Holder } from '../core/records.ts';
 import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors/index.ts';
 import type { AcquireHints, Reply } from '../protocol/service.ts';
@@ -107,6 +108,11 @@ export class Committer {
         failed,
       });
     });
+  }
+
+  /** Who holds a lock. Only call this in the response to a command that has just changed the lock. */
+  holdersAfterWrite(name: string): readonly Holder[] {
+    return this.#lastKnown.holdersOf(name);
   }
 
   /** Remembers that a session has ended, so that it gets no more locks. */

@@ -8,6 +8,7 @@ import {
   NO_REQUEST,
   type StoredRecords,
 } from '../core/draft.ts';
+import type { Holder } from '../core/records.ts';
 import type { Pending } from './submission.ts';
 
 /** The maximum number of locks in the cache. The number of requests has the same limit. */
@@ -56,6 +57,11 @@ export class LastKnown {
   /** The cached record of a lock. An unknown lock counts as free. `undefined` if the store must be read, as after a conflict. */
   cachedLock(name: string): LoadedLock | undefined {
     return this.#readsDue.has(name) ? undefined : (this.#locks.get(name) ?? NO_LOCK);
+  }
+
+  /** Who holds a lock, as far as the cache knows. That is only reliable right after a write to the lock. */
+  holdersOf(name: string): readonly Holder[] {
+    return this.#locks.get(name)?.record?.holders ?? [];
   }
 
   request(key: string): LoadedRequest {

@@ -3,6 +3,7 @@ import type { EngineGuarantees } from '../engines/engine.ts';
 import type { Token } from '../tokens/token.ts';
 import type { grant, LockCall, ResponseOf } from './calls.ts';
 import type { ValueOf } from './codecs.ts';
+import type { HolderState } from './lock-state.ts';
 import type { SessionEvent } from './messages.ts';
 
 export type { HolderState, LockState } from './lock-state.ts';
@@ -38,6 +39,9 @@ export interface AcquireHints {
   /** True if the request has been sent before, so that this call may be fetching its grant. */
   readonly isRepeat?: boolean | undefined;
 }
+
+/** A node in the same process adds who holds the request's first lock, which saves a timeout the two round trips of `inspect`. */
+export type LateCancelResponse = ResponseOf<'cancel'> & { readonly holders?: readonly HolderState[] };
 
 /** Answers calls about locks: in this process, or by asking a server. */
 export interface LockService {

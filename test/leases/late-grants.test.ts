@@ -80,6 +80,16 @@ describe('a call whose waitMs runs out behind a long queue', () => {
     expect(call.runs).toEqual([]);
   });
 
+  it('names the holder in its error', async () => {
+    let error;
+    const keepError = (...given) => lock(...given).catch((thrown) => (error = thrown));
+    const call = await nextInLine({ call: keepError });
+    await call.world.settle(call.outcome);
+    const { holders } = await call.world.settle(call.other.pawl.inspect('x'));
+    expect(error.holders).toEqual(holders);
+    expect(error.message).toContain(`token ${holders[0].token}`);
+  });
+
   it('gives its grant back if it joined behind only 15 waiters', async () => {
     const call = await nextInLine({ ahead: 15 });
     await call.release();
@@ -164,9 +174,10 @@ describe('a call whose waitMs runs out behind a long queue', () => {
   });
 
   it.each([
-    ['in the same write as the cancel', 60],
-    ['after the cancel', 0],
-  ])('S6: cancels again if it has repeated its acquire %s', async (_, busyMs) => {
+    ['in the same write as the cancel', 60, false],
+    ['after the cancel', 0, false],
+    ['after the cancel, and the response is lost', 0, true],
+  ])('S6: cancels again if it has repeated its acquire %s', async (_, busyMs, isLost) => {
     let deliverStale;
     // An earlier call with the same ID is granted and aborted. The late message about that makes the next call ask again.
     const prepare = async ({ world, other, client }) => {
@@ -186,6 +197,12 @@ describe('a call whose waitMs runs out behind a long queue', () => {
       call.pawl.tryAcquire('x', { ttlMs }).catch(() => {});
     }
     await call.until(0);
+    const joins = (writes) => writes.some(({ puts }) => puts.some(({ key }) => key.startsWith('wait/')));
+    if (isLost)
+      call.link.onCommit = (commit, writes) => {
+        if (joins(writes)) call.faults.failNext('commit', { kind: 'lost' });
+        return commit();
+      };
     deliverStale();
     expect(await call.world.settle(call.outcome)).toBe('PAWL_ACQUIRE_TIMEOUT');
     await call.world.advance(100);

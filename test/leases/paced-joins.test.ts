@@ -94,6 +94,20 @@ describe('a node that keeps losing races on a long queue', () => {
     await world.settle(lease.release(), 2 * PROMPT_MS);
   });
 
+  it("lets a release through while another lock's commit is slow", async () => {
+    const { store, world, pawl, link, lease, join } = await afterLostRaces();
+    // With this many commands waiting, the node starts a second commit next to the slow one.
+    times(30, () => outcomeOf(join()));
+    await world.advance(1);
+    link.onCommit = (commit) => {
+      link.onCommit = (next) => next();
+      return store.sleep(1000).then(commit);
+    };
+    pawl.withLock('slow', { ttlMs }, () => {}).catch(() => {});
+    await world.advance(5);
+    await world.settle(lease.release(), PROMPT_MS);
+  });
+
   it('lets a call with a request ID fetch its grant', async () => {
     // The other client holds the lock, and our call is the first waiter.
     const prepare = async ({ world, other, lease, pawl }) => {

@@ -215,9 +215,9 @@ const OF_THE_LOCKS: readonly Mutation[] = [
   },
   {
     defect: 'the cancel at the end of a wait releases a grant that its client uses',
-    file: 'node/lock-node.ts',
-    from: 'keepGrant: true,',
-    to: '',
+    file: 'node/cancels.ts',
+    from: 'keepGrant: true }',
+    to: 'keepGrant: false }',
   },
 ];
 

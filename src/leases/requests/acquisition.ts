@@ -239,7 +239,7 @@ export class Acquisition extends LockRequest {
 
   protected timeoutError(): PawlError {
     const { waitMs = 0 } = this.settings;
-    if (this.wasQueued) return queueTimeout(this.names, waitMs);
+    if (this.wasQueued) return queueTimeout(this.names, waitMs, this.#lateGrant?.holders);
     if (this.#isLosingRaces)
       return new EngineUnavailableError(
         `The request for lock "${this.#name}" could not join its queue in time, because too many processes are changing the same lock at the same time. Pawl is canceling the request. Raise waitMs, or connect these processes to a lock server.`,
@@ -256,7 +256,7 @@ export class Acquisition extends LockRequest {
 
   /** After a timeout, the error says who holds the lock, if the store names them. */
   protected override async explain(error: unknown): Promise<unknown> {
-    if (!(error instanceof AcquireTimeoutError)) return error;
+    if (!(error instanceof AcquireTimeoutError) || this.#lateGrant?.holders !== undefined) return error;
     const name = this.#name;
     const state = await this.context.service.ask({ method: 'inspect', name }).catch(() => undefined);
     return queueTimeout(this.names, error.waitedMs, state?.holders);

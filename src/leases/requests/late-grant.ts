@@ -1,3 +1,4 @@
+import type { HolderState, LateCancelResponse } from '../../protocol/service.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { LockRequest } from './request.ts';
 import type { WaitLimit } from './wait-limit.ts';
@@ -16,6 +17,8 @@ const GRANT_MESSAGE_MS = 50;
 export class LateGrant implements Timer {
   /** True if the store has confirmed that nothing is left of the request, so that it needs no other cancel. */
   hasLeftQueue = false;
+  /** Who held the first lock when the request left its queue, if the response says so. */
+  holders: readonly HolderState[] | undefined;
   readonly #request: LockRequest;
   readonly #giveUp: () => void;
   readonly #graceTimer: Timer;
@@ -45,12 +48,16 @@ export class LateGrant implements Timer {
   async #leaveQueue(): Promise<void> {
     const request = this.#request;
     const { service, clock } = request.context;
-    const { was } = await service.ask({ ...request.cancelCall, keepGrant: true });
+    const { was, holders }: LateCancelResponse = await service.ask({
+      ...request.cancelCall,
+      keepGrant: true,
+    });
     if (this.#isOver) return;
     if (was === 'held') {
       this.#messageTimer = clock.setTimer(GRANT_MESSAGE_MS, () => request.dispatch({ kind: 'outOfSync' }));
       return;
     }
+    this.holders = holders;
     this.hasLeftQueue = !this.#wasQueuedAgain && !request.isAsking;
     this.#giveUp();
   }
