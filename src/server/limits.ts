@@ -64,7 +64,7 @@ const TIMEOUTS = {
   slowReaderMs: 15_000,
   /**
    * How long a waiting HTTP client has to repeat its acquire after its connection breaks. After that, it loses its place in the
-   * queue.
+   * queue. A client without a session or a request UUID loses it immediately.
    */
   reconnectMs: 1000,
   /** How long `/readyz` waits for the store. */
