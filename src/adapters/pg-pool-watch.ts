@@ -30,7 +30,17 @@ interface Loan {
 }
 
 const watchedPools = new WeakSet<Pool>();
-const loans = new WeakMap<object, Loan>();
+
+/** Unlike a `WeakMap`, a property also shows through the new proxy that a wrapper around the pool may lend each time. */
+const WATCH = Symbol('watch');
+
+interface Watch {
+  loan: Loan;
+}
+
+function watchOf(client: object): Watch | undefined {
+  return Reflect.get(client, WATCH);
+}
 
 /** Watches each connection that a `pg` pool lends from now on. It ignores any other object. */
 export function watchPool(pool: unknown): void {
@@ -45,11 +55,16 @@ export function watchLoan(client: unknown): void {
   if (!hasQueryTimeout(client)) return;
   // Prisma 6 never returns a connection after a failed `ROLLBACK`, so only that statement can free the transaction's rows.
   keepRollbacks(client);
-  const previous = loans.get(client);
-  loans.set(client, { hasBegun: false, isUnconfirmed: false });
-  if (previous === undefined) watchStatements(client);
+  const loan = { hasBegun: false, isUnconfirmed: false };
+  const watch = watchOf(client);
+  if (watch === undefined) {
+    watchStatements(client, { loan });
+    return;
+  }
+  const { isUnconfirmed } = watch.loan;
+  watch.loan = loan;
   // Before version 3.6, `pg-pool` has no `release` event, so the connection is still open.
-  else if (previous.isUnconfirmed) queueRollback(client).catch(() => {});
+  if (isUnconfirmed) queueRollback(client).catch(() => {});
 }
 
 /**
@@ -58,16 +73,17 @@ export function watchLoan(client: unknown): void {
  * @returns whether it has closed the connection
  */
 export function closeIfUnconfirmed(client: unknown): boolean {
-  if (!has<{ end(): Promise<unknown> }>(client, 'end') || !loans.get(client)?.isUnconfirmed) return false;
+  if (!has<{ end(): Promise<unknown> }>(client, 'end') || !watchOf(client)?.loan.isUnconfirmed) return false;
   client.end().catch(() => {});
   return true;
 }
 
-function watchStatements(client: PgClient): void {
+function watchStatements(client: PgClient, watch: Watch): void {
+  Reflect.set(client, WATCH, watch);
   const { query } = client;
   client.query = (...args) => {
     const text = textOf(args[0]);
-    const loan = loans.get(client) as Loan;
+    const { loan } = watch;
     loan.hasBegun ||= BEGIN.test(text);
     if (!loan.hasBegun || !(BEGIN.test(text) || COMMIT.test(text) || ROLLBACK.test(text)))
       return query.apply(client, args);

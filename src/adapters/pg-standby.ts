@@ -12,6 +12,7 @@ export const SHOWS_WARNINGS = "set_config('client_min_messages', 'warning', true
 export const WAIT_CANCELLED = 'the wait for its synchronous standby was cancelled';
 
 interface Client {
+  readonly connection?: object;
   on(event: 'notice', listener: (notice: { routine?: string | undefined }) => void): unknown;
 }
 
@@ -38,9 +39,11 @@ export function cancelledWaits(handle: PooledHandle): number {
   const owner = handle.driverPool?.() ?? handle.owner;
   if (!has<Client & Pool>(owner, 'on', 'connect')) return 0;
   const driver = withoutOverlay(owner);
-  if (!counts.has(driver)) {
+  // A wrapper around the pool may lend a new proxy each time, but all proxies of a client show the same protocol connection.
+  const key = has(driver, 'getTypeParser') && has(driver.connection, 'on') ? driver.connection : driver;
+  if (!counts.has(key)) {
     const count = { cancels: 0 };
-    counts.set(driver, count);
+    counts.set(key, count);
     const watchedClients = new WeakSet<Client>();
     const listen = (client: Client) => {
       if (!watchedClients.has(client)) onCancelledWait(client, () => count.cancels++);
@@ -49,5 +52,5 @@ export function cancelledWaits(handle: PooledHandle): number {
     if ('totalCount' in driver) driver.on('acquire', listen);
     else listen(driver);
   }
-  return counts.get(driver)?.cancels ?? 0;
+  return counts.get(key)?.cancels ?? 0;
 }

@@ -1,14 +1,18 @@
+import { once } from 'node:events';
+import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { PGlite } from '@electric-sql/pglite';
 import { Kysely, PostgresDialect } from 'kysely';
 import pg from 'pg';
 import postgresJs from 'postgres';
-import { describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { interceptMethods } from '../../src/adapters/adapter.ts';
+import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { behindProxy, inOptions, inUrl } from './behind-proxy.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm } from './clients/mikro-orm.ts';
-import { writing } from './clients/sql.ts';
+import { newPool, wrapped } from './clients/pool-wrappers.ts';
+import { READ, writing } from './clients/sql.ts';
 import { postgres } from './databases/postgres.ts';
 import { setUp } from './set-up.ts';
 
@@ -21,6 +25,10 @@ const FORWARDING = {
   'rewrites only what looks like a string': (client, text, values) =>
     client.query(text.trim?.() ?? text, values),
   'chains on the promise': (client, text, values) => client.query(text, values).finally(() => {}),
+  'logs in the background': (client, text, values) => {
+    void (async () => text.trim())();
+    return client.query(text, values);
+  },
   'uses callbacks': (client, text, values) => promisify(client.query).call(client, text, values),
 };
 
@@ -34,20 +42,6 @@ const LIBRARIES = {
   MikroORM: (address, pool) =>
     mikroOrm({ ...address, options: { driverOptions: new PostgresDialect({ pool }) } }),
 };
-
-function newPool({ url }) {
-  return new pg.Pool({ connectionString: url }).on('error', () => {});
-}
-
-function wrapped(pool, query) {
-  return {
-    end: () => pool.end(),
-    async connect() {
-      const client = await pool.connect();
-      return { query: (...args) => query(client, ...args), release: () => client.release() };
-    },
-  };
-}
 
 /** Lets the idle timeout close a transaction's connection. Without the workaround, that is an uncaught exception. */
 async function expectToSurviveLoss(open) {
@@ -79,26 +73,66 @@ describe.skipIf(!postgres.have())("on the application's own Kysely dialect", () 
       'C6: survives the idle timeout behind a pool wrapper that %s',
       (_, query) => expectToSurviveLoss((address, pool) => open(address, wrapped(pool, query))),
     );
+
+    // `pg` warns of that only once in each process, so we look at its queue.
+    it.each(Object.entries(FORWARDING))(
+      'U1: lets no statements pile up in pg behind a pool wrapper that %s',
+      async (_, query) => {
+        let queued = 0;
+        const counting = (client, ...args) => {
+          queued = Math.max(queued, client._queryQueue.length);
+          return query(client, ...args);
+        };
+        const { db, pawl } = await setUp(postgres, (address) =>
+          open(address, wrapped(newPool(address), counting)),
+        );
+        await pawl.transaction('invoice', db, () => {});
+        expect(queued).toBe(0);
+      },
+    );
+
+    it('U1: sends no statement to an ordinary pool to find out its driver', async () => {
+      const query = vi.spyOn(pg.Client.prototype, 'query');
+      onTestFinished(() => query.mockRestore());
+      const { db, pawl } = await setUp(postgres, (address) => open(address, newPool(address)));
+      await postgresFence().migrate(db);
+      // Each new fence sets itself up in the same way, so the two counts differ only by what the adapter does on first use.
+      const countStatements = async () => {
+        query.mockClear();
+        await pawl.withLock('invoice', (lease) =>
+          postgresFence().transaction(db, 'invoice', lease, () => {}),
+        );
+        return query.mock.calls.filter(([text]) => typeof text === 'string').length;
+      };
+      expect(await countStatements()).toBe(await countStatements());
+    });
+
+    it('C6: survives a lost connection if pg is connected to a server that calls itself PGlite', async () => {
+      let socket: Socket;
+      const { client, db, pawl } = await setUp(postgres, (address) => {
+        const pool = newPool(address, { options: '-c search_path=public,pg_catalog' });
+        pool.on('acquire', ({ connection }) => {
+          socket = connection.stream;
+        });
+        return open(address, pool);
+      });
+      await client.run(db, "CREATE FUNCTION version() RETURNS text LANGUAGE sql AS $$SELECT 'PGlite'$$");
+      await expect(
+        pawl.transaction('invoice', db, () => once(socket.destroy(), 'close')),
+      ).rejects.toMatchObject({
+        code: 'PAWL_TRANSACTION_ENDED',
+      });
+    });
   });
 
-  it.each(
-    Object.entries({
-      PGlite() {
-        const db = new PGlite();
-        return { query: (text, values) => db.query(text, values), end: () => db.close() };
-      },
-      'postgres.js'({ url }) {
-        const sql = postgresJs(url, { max: 1, onnotice() {} });
-        return {
-          query: async (text, values) => ({ rows: await sql.unsafe(text, values) }),
-          end: () => sql.end(),
-        };
-      },
-    }),
-  )('U1: MikroORM works on a hand-written pool for %s', async (_, openDriver) => {
+  it('U1: MikroORM works on a hand-written pool for postgres.js', async () => {
     const { db, pawl } = await setUp(postgres, (address) => {
-      const { query, end } = openDriver(address);
-      return LIBRARIES.MikroORM(address, { end, connect: async () => ({ query, release() {} }) });
+      const sql = postgresJs(address.url, { max: 1, onnotice() {} });
+      const query = async (text, values) => ({ rows: await sql.unsafe(text, values) });
+      return LIBRARIES.MikroORM(address, {
+        end: () => sql.end(),
+        connect: async () => ({ query, release() {} }),
+      });
     });
     expect(await pawl.transaction('a', db, (em) => em.execute('SELECT 1 AS one'))).toEqual([{ one: 1 }]);
     await pawl.withLock('a', (lease) => db.transactional((em) => lease.fence(em)));
@@ -141,5 +175,41 @@ describe.skipIf(!postgres.have())("on the application's own Kysely dialect", () 
     await context.expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow();
     (await held).resume();
     await expectNothingOpen([0]);
+  });
+});
+
+describe.skipIf(!postgres.have())('on a hand-written pool for PGlite', () => {
+  let pglite: PGlite;
+  beforeAll(async () => {
+    pglite = await PGlite.create();
+    await pglite.exec(
+      'CREATE TABLE invoice (id int PRIMARY KEY, total int); INSERT INTO invoice VALUES (1, 0)',
+    );
+  }, 600_000);
+  afterAll(() => pglite.close());
+
+  const INT8 = 20;
+  const QUERIES = {
+    'passes statements on': (text, values) => pglite.query(text, values),
+    'calls a string method': (text, values) => FORWARDING['calls a string method'](pglite, text, values),
+    'returns large integers as strings, as pg does': (text, values) =>
+      pglite.query(text, values, { parsers: { [INT8]: String } }),
+  };
+
+  describe.each(Object.entries(LIBRARIES))('%s', (_, open) => {
+    describe.each(Object.entries(QUERIES))('if the pool %s', (_, query) => {
+      it.each(['transaction', 'fence'])('U1: lease.%s commits', async (call) => {
+        await pglite.exec(writing(0));
+        const pool = { end() {}, connect: async () => ({ query, release() {} }) };
+        const { client, db, pawl } = await setUp(postgres, (address) => open(address, pool));
+        const write = (tx) => client.run(tx, writing(50));
+        await pawl.withLock('invoice', (lease) =>
+          call === 'fence'
+            ? client.transaction((tx) => lease.fence(tx).then(() => write(tx)))
+            : lease.transaction(db, write),
+        );
+        expect((await pglite.query(READ)).rows).toEqual([{ total: 50 }]);
+      });
+    });
   });
 });

@@ -1,4 +1,5 @@
 import { databaseError } from '../../adapters/errors.ts';
+import type { KyselyHandle } from '../../adapters/kysely-drivers.ts';
 import { BEGIN_ON_PRIMARY, ON_PRIMARY } from '../../adapters/pgpool.ts';
 import type { RunOutside, SqlHandle, SqlStatements, SqlTransaction } from '../../adapters/sql.ts';
 import { dropOldest } from '../../collections/caches.ts';
@@ -88,13 +89,15 @@ export class PostgresTokens {
     let isNested = false;
     const steps: Steps = {
       prepare: async () => {
-        if (this.#installed?.isLasting) return;
-        // The calling code may have a transaction open in which `lease.fence` created the tables. Our setup would wait
-        // for that transaction forever, so we have to detect the nesting before we start.
-        const fenced = await findFencedByCaller('postgres', checks, (call) => isOpen(handle, call));
-        if (fenced !== undefined && (await this.#wouldWait(handle, fenced)))
-          throw nestedTransactionError(fenced);
-        await this.#prepare(handle);
+        if (!this.#installed?.isLasting) {
+          // The calling code may have a transaction open in which `lease.fence` created the tables. Our setup would wait
+          // for that transaction forever, so we have to detect the nesting before we start.
+          const fenced = await findFencedByCaller('postgres', checks, (call) => isOpen(handle, call));
+          if (fenced !== undefined && (await this.#wouldWait(handle, fenced)))
+            throw nestedTransactionError(fenced);
+          await this.#prepare(handle);
+        }
+        await this.#patchDriver(handle);
       },
       wouldWait: (inside, resource) => this.#wouldWait(inside, resource),
       isOpen,
@@ -147,6 +150,7 @@ export class PostgresTokens {
         handle,
         [inStore, handle.outside].filter((each) => each !== undefined),
       );
+      await this.#patchDriver(handle);
       const request = this.#requestFor(check);
       const response = (value: string) => `PERFORM set_config('${RESULT_SETTING}', '${value}', true);`;
       const guarded =
@@ -202,6 +206,11 @@ export class PostgresTokens {
     if (this.#hasLookedForGuards) return;
     this.#hasLookedForGuards = true;
     warnOfGuards(await vanishedGuards(client, this.schema));
+  }
+
+  /** Must follow `#prepare`, which finds out whether the server is PGlite. */
+  #patchDriver(handle: KyselyHandle): Promise<void> | undefined {
+    return handle.patchDriver?.(this.#installed?.canLimitIdleTime === false);
   }
 
   /**
