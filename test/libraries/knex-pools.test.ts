@@ -10,6 +10,8 @@ import { postgres } from './databases/postgres.ts';
 import { setUp } from './set-up.ts';
 
 const mariadb = newMariadb();
+/** The default of `pg`, `mysql2` and Knex. */
+const POOL_SIZE = 10;
 
 function expectAdvice() {
   resetWarnings();
@@ -36,6 +38,42 @@ describe.each([
       // The table outlasts the rollback only if another connection has created it.
       const tokens = db(deployment === postgres ? 'pawl_fence.token' : 'pawl_fence');
       expect(await tokens.where({ resource: 'a' })).toEqual([]);
+    },
+  );
+
+  it.each(Object.entries(pools))(
+    'S7: lease.transaction commits, and rejects an earlier lease, on a pool from %s',
+    async (_, open) => {
+      const { client, db, pawl, database } = await setUp(deployment, open);
+      await using stale = await pawl.acquire('invoice');
+      await stale.transaction(db, (tx) => client.write(tx, 50));
+      await database.raise('invoice', stale.token + 1n);
+      await expect(stale.transaction(db, (tx) => client.write(tx, 100))).rejects.toMatchObject({
+        code: 'PAWL_STALE_TOKEN',
+      });
+      expect(await database.value()).toBe(50);
+    },
+  );
+
+  it.each(Object.entries(pools))(
+    'H3: maxHoldMs stops a statement of lease.transaction although the pool from %s is full',
+    { timeout: 120_000 },
+    async (_, open) => {
+      const { client, db, pawl, database } = await setUp(deployment, open);
+      await pawl.transaction('first use', db, () => {});
+      const others = await Promise.all(
+        Array.from({ length: POOL_SIZE - 1 }, () => db.client.acquireConnection()),
+      );
+      const lease = await pawl.acquire('invoice', { maxHoldMs: 1000 });
+      const call = lease.transaction(db, async (tx) => {
+        await client.write(tx, 50);
+        await tx.raw(deployment === postgres ? 'SELECT pg_sleep(600)' : 'SELECT SLEEP(600)');
+      });
+      await expect(call).rejects.toThrow('maxHoldMs');
+      // This waits until the transaction has ended.
+      await database.raise('invoice', lease.token + 1n);
+      await Promise.all(others.map((connection) => db.client.releaseConnection(connection)));
+      expect(await database.value()).toBe(0);
     },
   );
 
