@@ -8,7 +8,15 @@ import type { SqlHandle, WithConnection } from './sql.ts';
  * and it has no connection settings, so a connection that it opens itself goes to the driver's default database.
  */
 
-/** Keeps the loss of a borrowed connection from crashing the process. A `pg` pool repeats the error once it has the connection back. */
+/**
+ * Keeps the loss of a borrowed connection from crashing the process. A `pg` pool repeats the error once it has the connection back.
+ *
+ * Relies on this test in `knex-assumptions.test.ts`:
+ * - "doesn't listen for the errors of a connectionPool"
+ *
+ * Relies on this test in `pg-assumptions.test.ts`:
+ * - "only listens for errors of idle connections, and repeats them"
+ */
 export function muteExternalPool(pool: object | undefined, connection: unknown): void {
   if (!pool) return;
   ignoreErrorEvents(pool);
@@ -17,6 +25,9 @@ export function muteExternalPool(pool: object | undefined, connection: unknown):
 
 /**
  * Opens spare connections to the pool's database.
+ *
+ * Relies on this test in `knex-assumptions.test.ts`:
+ * - "has no connection settings with a connectionPool"
  *
  * @param borrowed returns one of the pool's connections. We copy its settings if the pool has none, as with a pool from `tarn`.
  */

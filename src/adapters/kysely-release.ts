@@ -24,6 +24,9 @@ const ALREADY_ENDED =
  *
  * So we roll back once more, and hide the error from Kysely if it proves that the transaction is gone, or will be before the
  * next statement. After any other error the transaction may still be open, and nobody else may get its connection.
+ *
+ * Relies on this test in `kysely-assumptions.test.ts`:
+ * - "MikroORM's Kysely keeps a connection until a ROLLBACK succeeds"
  */
 export async function releaseConnection(tx: ControlledTransaction): Promise<void> {
   if (tx.isCommitted || tx.isRolledBack) return;

@@ -42,7 +42,14 @@ function watchOf(client: object): Watch | undefined {
   return Reflect.get(client, WATCH);
 }
 
-/** Watches each connection that a `pg` pool lends from now on. It ignores any other object. */
+/**
+ * Watches each connection that a `pg` pool lends from now on. It ignores any other object.
+ *
+ * Relies on these tests in `pg-assumptions.test.ts`:
+ * - "lends a connection again with its transaction open"
+ * - "announces each loan, but its end only since 3.6"
+ * - "discards a connection that a release listener has ended"
+ */
 export function watchPool(pool: unknown): void {
   if (!has<Pool>(pool, 'on', 'connect') || !('totalCount' in pool) || watchedPools.has(pool)) return;
   watchedPools.add(pool);

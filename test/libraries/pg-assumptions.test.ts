@@ -1,0 +1,147 @@
+import { once } from 'node:events';
+import { PGlite } from '@electric-sql/pglite';
+import pg from 'pg';
+import oldestPg from 'pg-oldest';
+import OldestPool from 'pg-pool-oldest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { plainPostgres, SHORT_TIMEOUT_MS } from './databases/plain-postgres.ts';
+
+/*
+ * What the workarounds in `src/adapters` assume about `pg`. These tests don't use Pawl. If one fails after an upgrade, search the
+ * adapters for its title to find the workaround that is now wrong, or can go.
+ */
+
+const server = plainPostgres();
+const TYPES = "SELECT 1::int8 AS one, ''::bytea AS bytes";
+
+describe.skipIf(!server.have).each(Object.entries({ pg, 'the oldest pg': oldestPg }))('%s', (_, driver) => {
+  async function connected(options = {}) {
+    const client = new driver.Client({ connectionString: server.url(), ...options });
+    await client.connect();
+    onTestFinished(() => void client.on('error', () => {}).end());
+    return client;
+  }
+
+  /** A client whose first statement has timed out, and goes on waiting until `unblock` is called. */
+  async function timedOut() {
+    const client = await connected({ query_timeout: SHORT_TIMEOUT_MS });
+    const { statement, unblock } = await server.blocker();
+    await expect(client.query(`BEGIN; ${statement}`)).rejects.toThrow(/^Query read timeout$/);
+    return {
+      client,
+      async isOpenAfterwards() {
+        await unblock();
+        client.connectionParameters.query_timeout = 0;
+        return (await client.query('SELECT now() <> statement_timestamp() AS open')).rows[0].open;
+      },
+    };
+  }
+
+  it("throws a connection's loss through the protocol connection", async () => {
+    const { connection, processID } = await connected();
+    const emit = connection.emit.bind(connection);
+    const thrownBy = [];
+    connection.emit = (event, ...args) => {
+      try {
+        emit(event, ...args);
+      } catch {
+        thrownBy.push(event);
+      }
+    };
+    await Promise.all([
+      once(connection.stream, 'close'),
+      server.pool().query('SELECT pg_terminate_backend($1)', [processID]),
+    ]);
+    expect(thrownBy).toContain('errorMessage');
+    expect(['error', 'errorMessage', 'end']).toEqual(expect.arrayContaining(thrownBy));
+  });
+
+  it.each([false, true])('passes the protocol connection to handleError (pipeline: %s)', async (pipeline) => {
+    const client = await connected({ pipeline });
+    const { promise, resolve } = Promise.withResolvers();
+    client.query({ submit: () => new Error('not a query'), handleError: (_, wire) => resolve(wire) });
+    expect(await promise).toBe(client.connection);
+  });
+
+  it('returns a custom query, and is busy until its handleError', async () => {
+    const client = await connected();
+    const { promise, resolve } = Promise.withResolvers();
+    const query = { submit: vi.fn(() => new Error('not a query')), handleError: resolve };
+    expect(client.query(query)).toBe(query);
+    expect([query.submit.mock.calls.length, client.readyForQuery]).toEqual([1, false]);
+    await promise;
+    expect(client.readyForQuery).toBe(true);
+  });
+
+  it('drops a queued statement that times out', async () => {
+    const { client, isOpenAfterwards } = await timedOut();
+    await expect(client.query('ROLLBACK')).rejects.toThrow('Query read timeout');
+    expect(await isOpenAfterwards()).toBe(true);
+  });
+
+  it('reads query_timeout when it queues a statement', async () => {
+    const { client, isOpenAfterwards } = await timedOut();
+    client.connectionParameters.query_timeout = 0;
+    const rollback = client.query('ROLLBACK');
+    client.connectionParameters.query_timeout = SHORT_TIMEOUT_MS;
+    await expect(client.query('SELECT 1')).rejects.toThrow('Query read timeout');
+    expect(await isOpenAfterwards()).toBe(false);
+    await rollback;
+  });
+
+  it('lets a custom query stop its timer', async () => {
+    const { client, isOpenAfterwards } = await timedOut();
+    const ignore = () => {};
+    const handlers = { callback: ignore, handleCommandComplete: ignore, handleReadyForQuery: ignore };
+    client.query({ submit: (wire) => void wire.query('ROLLBACK'), ...handlers }).callback();
+    await expect(client.query('SELECT 1')).rejects.toThrow('Query read timeout');
+    expect(await isOpenAfterwards()).toBe(false);
+  });
+
+  it('returns an int8 as a string and a bytea as a Buffer', async () => {
+    const { rows } = await (await connected()).query(TYPES);
+    expect([rows[0].one, Buffer.isBuffer(rows[0].bytes)]).toEqual(['1', true]);
+  });
+});
+
+describe.skipIf(!server.have)("pg's pool", () => {
+  it('only listens for errors of idle connections, and repeats them', async () => {
+    const pool = server.pool();
+    const client = await pool.connect();
+    expect(client.listenerCount('error')).toBe(0);
+    client.release();
+    client.connection.stream.destroy();
+    expect((await once(pool, 'error'))[0].message).toContain('Connection terminated');
+  });
+
+  it('lends a connection again with its transaction open', async () => {
+    const pool = server.pool();
+    await pool.query('BEGIN');
+    await expect(pool.query('SAVEPOINT only_in_a_transaction')).resolves.toBeDefined();
+  });
+
+  it('discards a connection that a release listener has ended', async () => {
+    const pool = server.pool().on('release', (_error, client) => client.end());
+    (await pool.connect()).release();
+    expect(pool.totalCount).toBe(0);
+  });
+
+  it.each([
+    ['the current version', pg.Pool, ['acquire', 'release']],
+    ['the oldest version', OldestPool, ['acquire']],
+  ])('announces each loan, but its end only since 3.6: %s', async (_, Pool, expected) => {
+    const pool = server.pool({ Client: pg.Client }, Pool);
+    const events = [];
+    for (const name of ['acquire', 'release']) pool.on(name, () => events.push(name));
+    (await pool.connect()).release();
+    expect(events).toEqual(expected);
+  });
+});
+
+it('PGlite has other result types than pg, and fails the statement after a query object', async () => {
+  await using db = await PGlite.create();
+  const { rows } = await db.query(TYPES);
+  expect([rows[0].one, Buffer.isBuffer(rows[0].bytes)]).toEqual([1, false]);
+  await expect(db.query(Object(''))).rejects.toThrow();
+  await expect(db.query('SELECT 1')).rejects.toThrow('insufficient data');
+});
