@@ -16,7 +16,7 @@ import { typeorm } from './clients/typeorm.ts';
 
 type Lacks = FenceConformanceOptions['lacks'];
 
-/** One library on one database. `docs/reference/libraries.md` has the same table. */
+/** One library on one database. `libraries.md` and `known-issues.md` in `docs/reference` have the same tables. */
 export interface Cell {
   readonly library: string;
   readonly database: string;

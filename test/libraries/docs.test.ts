@@ -14,15 +14,20 @@ import { sqlite } from './databases/sqlite.ts';
 const run = promisify(execFile);
 const here = import.meta.dirname;
 const read = (path: string) => readFileSync(join(here, path), 'utf8');
-const page = read('../../docs/reference/libraries.md');
 
 const folder = mkdtempSync(join(here, '.snippets-'));
 symlinkSync(join(here, 'generated/postgresql'), join(folder, 'generated'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-const examples = ['reference/libraries', 'fences'].flatMap((name) =>
-  documentedPrograms(name).map((program, index) => {
-    const file = `${name.replace('/', '-')}-${index + 1}.ts`;
+const PROGRAMS = {
+  libraries: documentedPrograms('reference/libraries'),
+  fences: documentedPrograms('fences'),
+  conformance: [read('conformance-example.ts')],
+};
+
+const examples = Object.entries(PROGRAMS).flatMap(([name, programs]) =>
+  programs.map((program, index) => {
+    const file = `${name}-${index + 1}.ts`;
     writeFileSync(join(folder, file), program);
     return { file, program };
   }),
@@ -30,13 +35,11 @@ const examples = ['reference/libraries', 'fences'].flatMap((name) =>
 
 describe.concurrent('docs/reference/libraries.md and docs/fences.md', () => {
   it('lists the tested libraries exactly as `node test/libraries/cell-table.ts` prints them', () => {
-    expect(page).toContain(cellTables().join('\n\n'));
+    expect(read('../../docs/reference/libraries.md')).toContain(cellTables()[0]);
   });
 
-  it('names the oldest tested version of each library', () => {
-    const aliases = [...read('package.json').matchAll(/-oldest": "npm:(.+)@(.+)"/g)];
-    expect(aliases.length).toBeGreaterThan(0);
-    for (const [, name, version] of aliases) expect(page).toContain(`\`${name}\` ${version}`);
+  it('lists the known issues exactly as `node test/libraries/cell-table.ts` prints them', () => {
+    expect(read('../../docs/reference/known-issues.md')).toContain(cellTables()[1]);
   });
 
   it("tx has each library's own type, other objects fail to compile, and the examples compile", async () => {
