@@ -172,6 +172,7 @@ export class PostgresTokens {
     await this.#retryIfDropped(async () => {
       // Create the tables before the transaction starts, so that a rollback does not remove them.
       await this.#prepare(connection);
+      await this.#patchDriver(connection);
       try {
         await this.#checkInOwnTransaction({ ...connection, script }, check, [BEGIN_ON_PRIMARY]);
       } catch (error) {
