@@ -4,12 +4,12 @@ import { ClosedError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { isError } from '../../runtime/builtins.ts';
 import { type Clock, sleep, within } from '../../runtime/clock.ts';
+import { TaskLimit } from '../../runtime/task-limit.ts';
 import { RESPONSE_TIMEOUT_MS, unavailable, withResponseTimeout } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
 import { Reconnection } from '../reconnection.ts';
 import { Eviction, STALLED_MS } from './eviction.ts';
 import { isAborted, isConflict, isNotPrimary, isRejection, isTransient, toPawlError } from './failures.ts';
-import { Limiter } from './limiter.ts';
 import { ownClient } from './own-client.ts';
 import { SERVER_TIMEOUT_MS, send, TIMEOUT_MARGIN_MS } from './send.ts';
 
@@ -63,8 +63,8 @@ export class Connection {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #clients: Reconnection<MongoClient>;
-  readonly #limiter = new Limiter(MAX_CONCURRENT_TRANSACTIONS);
-  readonly #commitLimiter = new Limiter(1);
+  readonly #taskLimit = new TaskLimit(MAX_CONCURRENT_TRANSACTIONS);
+  readonly #commitLimit = new TaskLimit(1);
   readonly #lastResponse: LastResponse;
   readonly #inTransaction = new Set<ClientSession>();
   #client: MongoClient | undefined;
@@ -159,7 +159,7 @@ export class Connection {
    * cannot respond.
    */
   transaction<T>(callback: (transaction: Transaction) => Promise<T>): Promise<T> {
-    return this.#untilNoConflict(this.#limiter, callback);
+    return this.#untilNoConflict(this.#taskLimit, callback);
   }
 
   /**
@@ -167,7 +167,7 @@ export class Connection {
    * conflict.
    */
   commit<T>(callback: (transaction: Transaction) => Promise<T>): Promise<T> {
-    return this.#untilNoConflict(this.#commitLimiter, callback);
+    return this.#untilNoConflict(this.#commitLimit, callback);
   }
 
   /** @param last a command that should reach the server first. */
@@ -182,13 +182,13 @@ export class Connection {
    * server is responding, so each retry gets the full timeout.
    */
   async #untilNoConflict<T>(
-    limiter: Limiter,
+    taskLimit: TaskLimit,
     callback: (transaction: Transaction) => Promise<T>,
   ): Promise<T> {
     const fromMs = this.#clock.monotonicMs();
     for (let conflicts = 0; ; conflicts += 1) {
       try {
-        return await this.#call((client, call) => limiter.run(() => this.#attempt(client, call, callback)));
+        return await this.#call((client, call) => taskLimit.run(() => this.#attempt(client, call, callback)));
       } catch (error) {
         const blockedMs = this.#clock.monotonicMs() - fromMs;
         const isHopeless = conflicts >= MIN_CONFLICT_RETRIES && blockedMs >= RESPONSE_TIMEOUT_MS;

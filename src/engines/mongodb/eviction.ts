@@ -3,8 +3,8 @@ import type { Driver } from '../../adapters/mongodb.ts';
 import { abortOther } from '../../adapters/mongodb-abort.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { type Clock, sleep } from '../../runtime/clock.ts';
+import { TaskLimit } from '../../runtime/task-limit.ts';
 import { codeOf, UNAUTHORIZED } from './failures.ts';
-import { Limiter } from './limiter.ts';
 import { send } from './send.ts';
 
 /** A transaction that has waited this long for its client, in ms, counts as stalled. The work of a slow server does not count. */
@@ -107,15 +107,15 @@ export class Eviction {
     ];
     const { cursor } = await send(client, database, { aggregate: collection, pipeline, cursor: {} });
     const ids: unknown[] = cursor.firstBatch.map(({ _id }: Document) => _id);
-    const limiter = new Limiter(MAX_CONCURRENT_PROBES);
+    const taskLimit = new TaskLimit(MAX_CONCURRENT_PROBES);
     // No command returns a session's latest transaction number, but the error for aborting a higher number includes it.
     const rejections = await Promise.all(
-      ids.map((id) => limiter.run(() => abort(client, id, Number.MAX_SAFE_INTEGER))),
+      ids.map((id) => taskLimit.run(() => abort(client, id, Number.MAX_SAFE_INTEGER))),
     );
     await sleep(clock, STALLED_MS);
     const aborts = ids.map((id, i) => {
       const number = /active transaction number is (\d+)/.exec(rejections[i] ?? '')?.[1];
-      return number && limiter.run(() => abort(client, id, Number(number)));
+      return number && taskLimit.run(() => abort(client, id, Number(number)));
     });
     await Promise.all(aborts);
   }

@@ -1,11 +1,11 @@
 import type { Document } from 'mongodb';
 import type { Clock } from '../../runtime/clock.ts';
+import { TaskLimit } from '../../runtime/task-limit.ts';
 import type { Message, Version } from '../engine.ts';
 import { withResponseTimeout } from '../failures.ts';
 import { ChannelInboxes, ignoreMessagingError } from '../inboxes.ts';
 import { Reconnection } from '../reconnection.ts';
 import type { Collection } from './collection.ts';
-import { Limiter } from './limiter.ts';
 import { send } from './send.ts';
 
 /** An element of the field `messages`, which any new or replaced document can have. */
@@ -71,9 +71,9 @@ export class Inboxes extends ChannelInboxes {
     super();
     this.#collection = collection;
     this.#clock = clock;
-    const limiter = new Limiter(1);
+    const taskLimit = new TaskLimit(1);
     // Wait for a microtask, so that subscriptions that are made together share one stream.
-    const open = () => Promise.resolve().then(() => limiter.run(() => this.#open()));
+    const open = () => Promise.resolve().then(() => taskLimit.run(() => this.#open()));
     this.#streams = new Reconnection({ clock, open, isNeeded: () => this.#inboxes.size > 0 });
   }
 

@@ -1,4 +1,5 @@
 import { InvalidArgumentError, TtlTooShortError } from '../../errors/index.ts';
+import { TaskLimit } from '../../runtime/task-limit.ts';
 import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { ZooKeeperConnection } from './connection.ts';
 import { dial } from './dial.ts';
@@ -255,26 +256,5 @@ export class ZooKeeperSessions {
     const connection = this.#connections.get(id);
     this.#connections.delete(id);
     void connection?.closeSession();
-  }
-}
-
-class TaskLimit {
-  #free: number;
-  readonly #waiting: (() => void)[] = [];
-
-  constructor(limit: number) {
-    this.#free = limit;
-  }
-
-  async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
-      return await task();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free += 1;
-      else next();
-    }
   }
 }

@@ -1,5 +1,5 @@
 /** Lets a limited number of tasks run at the same time. The others wait in the order in which they came. */
-export class Limiter {
+export class TaskLimit {
   readonly #waiting: (() => void)[] = [];
   #free: number;
 
