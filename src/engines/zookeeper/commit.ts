@@ -147,7 +147,11 @@ export class Commits {
     const { main, folders, counters } = this.#options;
     try {
       for (const path of transaction.created) folders.prepare(path);
-      const { zxid, results } = await main.multi(transaction.operations);
+      // After a restore, a counter can reach its cached data version again through other writes. So don't send a transaction
+      // that was built before a reconnect. The next round builds it again.
+      const reply = await main.multiUnlessReconnected(transaction.operations);
+      if (reply === undefined) return;
+      const { zxid, results } = reply;
       const rejection = rejectionOf(results);
       if (rejection === undefined) {
         const ownZxid = cacheCommitted(transaction, results, zxid, floor, counters);

@@ -7,7 +7,17 @@ import { sleep } from '../../runtime/clock.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';
 import { Frames, frame } from './frames.ts';
-import { decodeWelcome, EMPTY, encodeHello, NEW_SESSION, type ZkSession } from './protocol.ts';
+import {
+  ANY_VERSION,
+  checkOperation,
+  decodeWelcome,
+  EMPTY,
+  encodeHello,
+  encodeMulti,
+  NEW_SESSION,
+  OPERATION,
+  type ZkSession,
+} from './protocol.ts';
 import type { Access, Server } from './servers.ts';
 
 const FIRST_DELAY_MS = 50;
@@ -28,9 +38,12 @@ export interface DialOptions extends ConnectionOptions {
 /** The server is running, but it does not accept sessions now. */
 class NotServingError extends Error {}
 
+/** The server has closed the connection instead of accepting the session. It never says why. */
+class RejectedError extends NotServingError {}
+
 /**
  * Opens a connection to the first server that accepts the session. A server rejects a client that has seen newer data than the
- * server has. So a client never reads older data than before.
+ * server has. So a client never reads older data than before, unless ZooKeeper has lost the newer data.
  *
  * @returns `expired` if the session that should continue has expired.
  * @throws EngineUnavailableError
@@ -41,15 +54,20 @@ export async function dial(options: DialOptions): Promise<ZooKeeperConnection | 
   for (let delayMs = FIRST_DELAY_MS; ; delayMs = Math.min(delayMs * 2, MAX_DELAY_MS)) {
     let failure: unknown;
     let shouldRetry = false;
+    const rejecting: Server[] = [];
     for (const server of access.servers.inOrder()) {
       try {
         return await dialOne(server, options);
       } catch (error) {
         access.servers.passOver(server);
         shouldRetry ||= error instanceof NotServingError;
+        if (error instanceof RejectedError) rejecting.push(server);
         failure = toUnreachableError(server, error);
       }
     }
+    // After a restore, the servers would reject this client forever.
+    for (const server of rejecting)
+      if (await hasLostData(server, options)) return dial({ ...options, lastZxid: 0n });
     if (!shouldRetry || clock.monotonicMs() + delayMs > untilMs) throw failure;
     await sleep(clock, delayMs);
   }
@@ -73,6 +91,26 @@ export async function dialNew(
   return connection;
 }
 
+/**
+ * Whether ZooKeeper has lost transactions that this client has seen, as it does in a restore.
+ *
+ * A read can't tell, because a member that lags or is cut off has old data too. So this sends a transaction that changes nothing.
+ * Whether its check passes or not, a majority must commit it, and it gets a higher id than every transaction that they have.
+ */
+async function hasLostData(server: Server, options: DialOptions): Promise<boolean> {
+  const { access, clock, timeoutMs, welcomeTimeoutMs, lastZxid } = options;
+  if (lastZxid === 0n) return false;
+  const limits = { timeoutMs, welcomeTimeoutMs, responseTimeoutMs: welcomeTimeoutMs, retryForMs: 0 };
+  const newClient = { access, clock, session: NEW_SESSION, lastZxid: 0n, ...limits };
+  const probe = await dialOne(server, newClient).catch(() => undefined);
+  if (probe === undefined || probe === 'expired') return false;
+  const transaction = encodeMulti([checkOperation('/', ANY_VERSION)]);
+  const reply = await probe.request(OPERATION.multi, transaction).catch(() => undefined);
+  void probe.closeSession();
+  // A reply without results means that the server didn't run the transaction.
+  return reply !== undefined && reply.body.left > 0 && reply.zxid <= lastZxid;
+}
+
 async function dialOne(server: Server, options: DialOptions): Promise<ZooKeeperConnection | 'expired'> {
   const connection = await handshake(server, options);
   const { auth } = options.access;
@@ -94,11 +132,11 @@ function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConne
   socket.setNoDelay(true);
   let connection: ZooKeeperConnection | undefined;
   let hasSentHello = false;
-  const fail = (error: Error) => {
+  const fail = (error: Error, Reason = NotServingError) => {
     timer.cancel();
     socket.destroy();
     if (connection !== undefined) connection.drop(error.message);
-    else reject(hasSentHello ? new NotServingError(error.message) : error);
+    else reject(hasSentHello ? new Reason(error.message) : error);
   };
   const late = () => fail(new Error(`no response within ${welcomeTimeoutMs} ms`));
   const timer = clock.setTimer(welcomeTimeoutMs, late, { keepProcess: false });
@@ -130,8 +168,8 @@ function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConne
       fail(new Error(`it sent invalid data: ${messageOf(error)}`));
     }
   });
-  socket.on('error', fail);
-  socket.on('close', () => fail(new Error('it closed the connection')));
+  socket.on('error', (error) => fail(error, RejectedError));
+  socket.on('close', () => fail(new Error('it closed the connection'), RejectedError));
   return promise;
 }
 

@@ -12,6 +12,7 @@ import { Inboxes } from './inboxes.ts';
 import { Layout } from './layout.ts';
 import { MainConnection } from './main-connection.ts';
 import { readZooKeeperOptions, type ZooKeeperEngineOptions } from './options.ts';
+import { repairIfRestored } from './restore.ts';
 import { ZooKeeperSessions } from './sessions.ts';
 import { WriteCounters } from './write-counters.ts';
 
@@ -37,6 +38,11 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
   const commits = new Commits({ main, layout, counters, folders: new Folders(main, layout) });
   const onFloor: (floor: Commits['floor']) => void = (floor) => {
     commits.floor = floor;
+  };
+  main.onReconnect = async (connection, lastZxid) => {
+    const highest = lastZxid + (commits.floor?.offset ?? 0n);
+    commits.floor = readOnly ? undefined : await repairIfRestored(main, connection, layout, highest);
+    counters.clear();
   };
   const sessions = new ZooKeeperSessions({ main, layout, maxSessions, engine: guarantees.engine });
   const expiredSessions = new ExpiredSessions(main, layout, prepare);

@@ -60,6 +60,12 @@ export interface MultiReply {
 export class MainConnection {
   readonly clock: Clock;
   readonly access: Access;
+  /**
+   * Runs on each connection after the first, before any call uses it. If it rejects, the attempt to connect has failed.
+   *
+   * @param lastZxid the latest transaction that the previous connection has seen.
+   */
+  onReconnect: ((connection: ZooKeeperConnection, lastZxid: bigint) => Promise<void>) | undefined;
   readonly #watchers = new Map<Watcher, Promise<void>>();
   #session: ZkSession = NEW_SESSION;
   #lastZxid = 0n;
@@ -110,6 +116,19 @@ export class MainConnection {
   }
 
   /**
+   * Like {@link multi}, for operations that rely on what the current connection has read.
+   *
+   * @returns `undefined` if that connection has ended, in which case nothing was sent.
+   */
+  async multiUnlessReconnected(operations: readonly Operation[]): Promise<MultiReply | undefined> {
+    const request = checkSize('write', encodeMulti(operations));
+    const connection = this.#connection;
+    if ((await this.#connected()) !== connection) return undefined;
+    const reply = await connection.request(OPERATION.multi, request);
+    return { zxid: reply.zxid, results: resultsOfMulti(reply) };
+  }
+
+  /**
    * Reads several nodes from one snapshot. The snapshot contains everything that was committed before this call.
    *
    * @throws EngineUnavailableError, and InvalidArgumentError if the request is too large.
@@ -118,13 +137,7 @@ export class MainConnection {
     const request = checkSize('query', encodeMulti(operations));
     for (let left = READ_ATTEMPTS; ; left -= 1) {
       try {
-        const connection = await this.#connected();
-        const path = new JuteWriter().text('/').bytes();
-        const synced = connection.request(OPERATION.sync, path);
-        const read = connection.request(OPERATION.multiRead, request);
-        const [, { zxid, code, body }] = await Promise.all([synced, read]);
-        if (code !== CODE.ok) throw errorForCode(code);
-        return { zxid, results: partsOf(body) };
+        return await readSnapshot(await this.#connected(), request);
       } catch (error) {
         const broken = error instanceof EngineUnavailableError && error.outcome === 'indefinite';
         if (!broken || left <= 1 || this.#closed) throw error;
@@ -187,12 +200,20 @@ export class MainConnection {
     let connection = await this.#dialAs(this.#session);
     if (connection === 'expired') connection = await this.#dialAs(NEW_SESSION);
     if (connection === 'expired') throw unavailable('it rejected a new session', 'definite');
+    this.#session = connection.session;
+    try {
+      if (this.#lastZxid > 0n && !this.#closed) await this.onReconnect?.(connection, this.#lastZxid);
+    } catch (error) {
+      connection.drop();
+      // The calls that are waiting for this connection have sent nothing yet.
+      const isIndefinite = error instanceof EngineUnavailableError && error.outcome === 'indefinite';
+      throw isIndefinite ? new EngineUnavailableError(error.message, 'definite', { cause: error }) : error;
+    }
     if (this.#closed) {
       void connection.closeSession();
       throw unavailable('the engine was closed', 'definite');
     }
     if (!connection.open) throw unavailable('the connection broke immediately', 'definite');
-    this.#session = connection.session;
     this.#connection = connection;
     this.#pingAgain(connection);
     for (const watcher of this.#watchers.keys()) {
@@ -230,7 +251,7 @@ export class MainConnection {
     if (connection === undefined || connection.open) return;
     this.#connection = undefined;
     this.#pinger?.cancel();
-    if (connection.lastZxid > this.#lastZxid) this.#lastZxid = connection.lastZxid;
+    this.#lastZxid = connection.lastZxid;
     this.#reconnection.lost();
   }
 
@@ -245,6 +266,15 @@ export class MainConnection {
     };
     this.#pinger = this.clock.setTimer(connection.timeoutMs / 3, ping, { keepProcess: false });
   }
+}
+
+/** Sends an encoded `multiRead` request, after the server has caught up with its leader. @throws EngineUnavailableError */
+export async function readSnapshot(connection: ZooKeeperConnection, request: Buffer): Promise<MultiReply> {
+  const synced = connection.request(OPERATION.sync, new JuteWriter().text('/').bytes());
+  const read = connection.request(OPERATION.multiRead, request);
+  const [, { zxid, code, body }] = await Promise.all([synced, read]);
+  if (code !== CODE.ok) throw errorForCode(code);
+  return { zxid, results: partsOf(body) };
 }
 
 /** Reads the reply to a `multi` request. @throws EngineUnavailableError if the reply has no valid results. */

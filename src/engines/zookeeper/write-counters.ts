@@ -24,6 +24,10 @@ interface CachedCounter {
 export class WriteCounters {
   readonly #cache = new Map<number, CachedCounter>();
 
+  clear(): void {
+    this.#cache.clear();
+  }
+
   /** The counter's data version, or `undefined` if it is not in the cache. */
   dataVersion(counter: number): number | undefined {
     return this.#cache.get(counter)?.dataVersion;

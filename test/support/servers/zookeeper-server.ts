@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   lackForZooKeeper,
@@ -46,7 +47,21 @@ export class ZooKeeperServer extends PlainZooKeeper {
     this.#member = member;
   }
 
-  override async start(): Promise<void> {
+  /** Copies the server's data, which is safe while nobody writes. */
+  async backUp(): Promise<void> {
+    await rm(join(this.folder, 'backup'), { recursive: true, force: true });
+    await cp(join(this.folder, 'version-2'), join(this.folder, 'backup'), { recursive: true });
+  }
+
+  /** Kills the server, and replaces its data with the backup or with nothing. */
+  async killAndRestore(data: 'backup' | 'nothing'): Promise<void> {
+    await this.kill();
+    await rm(join(this.folder, 'version-2'), { recursive: true });
+    if (data === 'backup')
+      await cp(join(this.folder, 'backup'), join(this.folder, 'version-2'), { recursive: true });
+  }
+
+  override async start(settings: Readonly<Record<string, unknown>> = {}): Promise<void> {
     if (this.#member !== undefined) writeFileSync(join(this.folder, 'myid'), `${this.#member.id}`);
     const members = (this.#member?.ports ?? []).map(([quorum, election], i) => [
       `server.${i + 1}`,
@@ -59,6 +74,7 @@ export class ZooKeeperServer extends PlainZooKeeper {
       syncLimit: 20,
       maxSessionTimeout: MAX_TTL_MS,
       '4lw.commands.whitelist': '*',
+      ...settings,
     });
   }
 }
