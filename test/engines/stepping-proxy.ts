@@ -38,13 +38,20 @@ export async function steppingProxy(port: number) {
       [server, client],
     ]) {
       sockets.add(from);
-      from.on('error', () => {}).on('close', () => to.end());
+      from.on('error', () => {});
+      from.on('close', () => {
+        sockets.delete(from);
+        to.end();
+      });
     }
   });
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const proxy = {
     port: listener.address().port,
     refusesConnections: false,
+    get isIdle() {
+      return sockets.size === 0;
+    },
     /** Starts `call`, and holds its request number `step`. `held` is `undefined` if the call needs fewer requests. */
     async stopAt<T>(
       step: number,

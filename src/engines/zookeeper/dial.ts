@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls';
 import { EngineUnavailableError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
-import { sleep } from '../../runtime/clock.ts';
+import { pause } from '../../runtime/clock.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';
 import { Frames, frame } from './frames.ts';
@@ -69,7 +69,7 @@ export async function dial(options: DialOptions): Promise<ZooKeeperConnection | 
     for (const server of rejecting)
       if (await hasLostData(server, options)) return dial({ ...options, lastZxid: 0n });
     if (!shouldRetry || clock.monotonicMs() + delayMs > untilMs) throw failure;
-    await sleep(clock, delayMs);
+    await pause(clock, delayMs, access.closed);
   }
 }
 
@@ -126,6 +126,7 @@ async function dialOne(server: Server, options: DialOptions): Promise<ZooKeeperC
 
 function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConnection | 'expired'> {
   const { access, clock, session, timeoutMs, lastZxid, welcomeTimeoutMs } = options;
+  if (access.closed?.aborted) return Promise.reject(unavailable('the engine was closed', 'definite'));
   const { promise, resolve, reject } = withResolvers<ZooKeeperConnection | 'expired'>();
   const socket =
     access.tls === undefined ? connectPlain({ ...server }) : connectTls({ ...access.tls, ...server });
@@ -169,7 +170,12 @@ function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConne
     }
   });
   socket.on('error', (error) => fail(error, RejectedError));
-  socket.on('close', () => fail(new Error('it closed the connection'), RejectedError));
+  const abort = () => fail(new Error('the engine was closed'));
+  access.closed?.addEventListener('abort', abort);
+  socket.on('close', () => {
+    access.closed?.removeEventListener('abort', abort);
+    fail(new Error('it closed the connection'), RejectedError);
+  });
   return promise;
 }
 

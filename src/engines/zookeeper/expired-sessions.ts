@@ -90,11 +90,6 @@ export class ExpiredSessions implements EndedSessions {
     return free.filter((_, i) => claimed[i]);
   }
 
-  /** Closes the connection for claims. The claims last some seconds longer. */
-  close(): void {
-    this.#claimer?.then((connection) => connection.drop()).catch(() => {});
-  }
-
   async #claimConnection(): Promise<ZooKeeperConnection> {
     const nowMs = this.#main.clock.monotonicMs();
     const last = await this.#claimer?.catch(() => undefined);

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { preparingOnce } from '../../collections/caches.ts';
 import { BaseEngine } from '../base-engine.ts';
 import type { Engine } from '../engine.ts';
@@ -31,7 +32,9 @@ export type { Acl } from './protocol.ts';
 export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
   const { access, clock, root, acl, minTtlMs, maxSessions, readOnly } = readZooKeeperOptions(options);
   const guarantees = zookeeperGuaranteesFor(minTtlMs);
-  const main = new MainConnection(access, clock);
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  const main = new MainConnection({ ...access, closed: closing.signal }, clock);
   const layout = new Layout(root, acl);
   const counters = new WriteCounters();
   const prepare = preparingOnce(() => layout.prepare(main, readOnly));
@@ -60,10 +63,10 @@ export function zookeeperEngine(options: ZooKeeperEngineOptions): Engine {
     raiseVersion: (version) => raiseFloor(main, layout, version),
     check: () => zookeeperFindings(main, engine),
     close: async () => {
-      expiredSessions.close();
       inboxes.close();
       sessions.close();
       await main.close();
+      closing.abort();
     },
   });
   return engine;

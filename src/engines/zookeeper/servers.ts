@@ -12,6 +12,8 @@ export interface Access {
   readonly servers: Servers;
   readonly tls: ConnectionOptions | undefined;
   readonly auth: { readonly scheme: string; readonly credentials: string } | undefined;
+  /** Aborts when the engine has closed, and then destroys all of its sockets, including those that are still connecting. */
+  readonly closed?: AbortSignal;
 }
 
 const DEFAULT_PORT = 2181;

@@ -2,6 +2,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
 import { counterOf, Layout } from '../../../src/engines/zookeeper/layout.ts';
 import { readZooKeeperOptions } from '../../../src/engines/zookeeper/options.ts';
+import { SimulatedClock } from '../../../src/testing/index.ts';
+import { holdingProxy } from '../../support/holding-proxy.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
 import {
   haveZooKeeper,
@@ -58,6 +60,22 @@ describe.skipIf(!have)('with a ZooKeeper server', () => {
     await expect(engine.openSession('long', MAX_TTL_MS + 1)).rejects.toThrow(invalid);
     await expect(engine.openSession('longer', 2 ** 31)).rejects.toThrow(invalid);
     expect(await engine.keepAlive(['short', 'long', 'longer'])).toEqual(new Set());
+  });
+
+  it('close() ends a connection that is still waiting for its session', async () => {
+    let isSilent = false;
+    const proxy = await holdingProxy(stores.server.port, () =>
+      isSilent ? new Promise(() => {}) : undefined,
+    );
+    // This clock stands still, so no timeout ends the connection.
+    const engine = stores.openEngine(stores.newStore(proxy.port), { clock: new SimulatedClock() });
+    await engine.list('', 1);
+    isSilent = true;
+    const opening = engine.openSession('s', 60_000).catch((error) => error.code);
+    await expect.poll(() => proxy.clients.size).toBe(2);
+    await engine.close();
+    await expect.poll(() => proxy.clients.size).toBe(0);
+    expect(await opening).toBe('PAWL_ENGINE_UNAVAILABLE');
   });
 
   it('more sessions than maxSessions are rejected', async () => {
