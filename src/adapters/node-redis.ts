@@ -19,7 +19,11 @@ interface Client {
   readonly _keyPrefix?: string | Buffer;
 }
 
-type Duplicate = NodeRedisSubscriber & Client & { select(database: number): Promise<unknown> };
+type Duplicate = NodeRedisSubscriber &
+  Client & {
+    select(database: number): Promise<unknown>;
+    on(event: 'connect' | 'reconnecting' | 'error', listener: () => void): unknown;
+  };
 
 export interface NodeRedisSubscriber {
   connect(): Promise<unknown>;
@@ -114,8 +118,8 @@ function subscriberOf(
   const { connected, close } = inBackground(pendingClient);
   return {
     subscribe: async (channel) =>
-      (await connected).subscribe(channel, (message) => onMessage(channel, message)),
-    unsubscribe: async (channel) => (await connected).unsubscribe(channel),
+      (await connected()).subscribe(channel, (message) => onMessage(channel, message)),
+    unsubscribe: async (channel) => (await connected()).unsubscribe(channel),
     close,
   };
 }
@@ -123,7 +127,7 @@ function subscriberOf(
 function connectionOf(pendingClient: Promise<Duplicate>, database: number | undefined): OwnConnection {
   const { connected, close } = inBackground(pendingClient, database);
   return {
-    send: async (command, options) => senderOf(await connected)(command, options),
+    send: async (command, options) => senderOf(await connected())(command, options),
     close,
   };
 }
@@ -131,22 +135,63 @@ function connectionOf(pendingClient: Promise<Duplicate>, database: number | unde
 function inBackground(
   pendingClient: Promise<Duplicate>,
   database?: number,
-): { connected: Promise<Duplicate>; close(): void } {
-  const connected = pendingClient.then(async (client) => {
+): { connected(): Promise<Duplicate>; close(): void } {
+  let isClosed = false;
+  let destroy = () => {};
+  const checkOpen = () => {
+    if (isClosed) throw new Error('The connection is closed');
+  };
+  const connecting = pendingClient.then(async (client) => {
+    checkOpen();
     // Without a listener, an error event would end the process.
     client.on('error', () => {});
     client.unref?.();
-    await client.connect();
+    destroy = destroyerOf(client);
+    await client.connect().finally(() => {
+      // A cluster client (6.3) goes on to connect to its nodes if it was destroyed while it looked for them.
+      if (isClosed) destroy();
+    });
     // A database in the client's URL would win over an option of `duplicate`.
     if (database !== undefined && !kindOf(client).isSentinel) await client.select(database);
     return client;
   });
-  connected.catch(() => {});
-  const close = () => {
-    // From version 5, `destroy` throws if the connection has already ended.
-    pendingClient
-      .then((client) => (client.destroy ? client.destroy() : client.disconnect?.()))
-      .catch(() => {});
+  connecting.catch(() => {});
+  return {
+    async connected() {
+      const client = await connecting;
+      // A Sentinel client (6.3) would open a connection for a subscription even after it was destroyed.
+      checkOpen();
+      return client;
+    },
+    close() {
+      isClosed = true;
+      destroy();
+    },
   };
-  return { connected, close };
+}
+
+/**
+ * Returns a function that destroys a client, which must be about to connect. A single client (4.0 to 6.4) that is destroyed
+ * while it opens its socket goes on to use that socket, so the function waits until the socket is open or has failed.
+ */
+function destroyerOf(client: Duplicate): () => void {
+  const { isCluster, isSentinel } = kindOf(client);
+  let dialing: Promise<void> | undefined;
+  if (!isCluster && !isSentinel) {
+    let endDialing = () => {};
+    const startDialing = () => {
+      dialing = new Promise((resolve) => {
+        endDialing = resolve;
+      });
+    };
+    startDialing();
+    client.on('reconnecting', startDialing);
+    for (const event of ['connect', 'error'] as const) client.on(event, () => endDialing());
+  }
+  const destroy = async () => {
+    await dialing;
+    await (client.destroy ? client.destroy() : client.disconnect?.());
+  };
+  // From version 5, `destroy` throws if the connection has already ended.
+  return () => void destroy().catch(() => {});
 }
