@@ -63,7 +63,8 @@ async function connectToAny(urls: readonly string[], dialer: Dialer, clock: Cloc
   try {
     let timeoutMs = CONNECT_TIMEOUT_MS;
     connected = await within(clock, CONNECT_TIMEOUT_MS, firstReady());
-    if (connected === undefined && attempts < urls.length) {
+    // If no server remains, the first attempt at the last one may have only just begun, so it gets the extra time too.
+    if (connected === undefined && attempts <= urls.length) {
       // Each one gets the whole list, because the one that we keep may have to fail over later.
       for (let i = attempts; i < urls.length; i += 1)
         services.push(new RemoteService({ urls: [...urls.slice(i), ...urls.slice(0, i)], dialer, clock }));
