@@ -148,7 +148,7 @@ function inBackground(
     client.unref?.();
     destroy = destroyerOf(client);
     await client.connect().finally(() => {
-      // A cluster client (6.3) goes on to connect to its nodes if it was destroyed while it looked for them.
+      // A cluster client (4.7 to 6.3) goes on to connect to its nodes if it was destroyed while it looked for them.
       if (isClosed) destroy();
     });
     // A database in the client's URL would win over an option of `duplicate`.
@@ -171,7 +171,7 @@ function inBackground(
 }
 
 /**
- * Returns a function that destroys a client, which must be about to connect. A single client (4.0 to 6.4) that is destroyed
+ * Returns a function that destroys a client, which must be about to connect. A single client (4.7 to 6.3) that is destroyed
  * while it opens its socket goes on to use that socket, so the function waits until the socket is open or has failed.
  */
 function destroyerOf(client: Duplicate): () => void {
