@@ -1,5 +1,6 @@
 import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
+import { printable } from '../runtime/printable.ts';
 
 /**
  * Tells you whether a failed operation may have happened anyway. `definite` means that it didn't happen, and `indefinite` means
@@ -23,7 +24,8 @@ export abstract class PawlError extends Error {
   readonly [brand] = true;
 
   constructor(message: string, options?: ErrorOptions) {
-    super(message, options);
+    // JavaScript lets a caller pass anything as the message.
+    super(typeof message === 'string' ? printable(message) : message, options);
     this.name = new.target.name;
   }
 

@@ -1,5 +1,8 @@
+import { printable } from '../runtime/printable.ts';
+
 /** Replaces the message of an error, also in its stack. */
-export function restate(error: Error, message: string): void {
+export function restate(error: Error, text: string): void {
+  const message = printable(text);
   if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
   error.message = message;
 }

@@ -1,4 +1,5 @@
 import { isError } from '../runtime/builtins.ts';
+import { printable } from '../runtime/printable.ts';
 import type { Token } from '../tokens/token.ts';
 import type { Grants } from './requests/request-state.ts';
 
@@ -32,7 +33,7 @@ export class FinishSignal {
   abort(name: string): void {
     if (this.signal.aborted) return;
     this.#controller.abort(
-      new DOMException(`The holder of lock "${name}" was asked to finish.`, 'AbortError'),
+      new DOMException(`The holder of lock "${printable(name)}" was asked to finish.`, 'AbortError'),
     );
   }
 }

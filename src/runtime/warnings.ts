@@ -1,4 +1,5 @@
 import { dropOldest } from '../collections/caches.ts';
+import { printable } from './printable.ts';
 
 const MAX_REMEMBERED = 1000;
 
@@ -17,7 +18,7 @@ export class Warnings {
     if (this.#emitted.has(key)) return;
     this.#emitted.add(key);
     dropOldest(this.#emitted, MAX_REMEMBERED);
-    this.#emit(code, message);
+    this.#emit(code, printable(message));
   }
 
   reset(): void {

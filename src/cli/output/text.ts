@@ -1,17 +1,9 @@
 import type { Owner } from '../../core/records.ts';
 import { ownerText as plainOwnerText, timeText } from '../../errors/holder-text.ts';
 import type { HolderState } from '../../protocol/service.ts';
+import { printable, UNPRINTABLE } from '../../runtime/printable.ts';
 
-const UNPRINTABLE = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
-
-/**
- * Makes text from other people safe to print. Characters that could move the cursor or change the terminal are written as codes.
- */
-export function printable(text: string): string {
-  return text.replace(UNPRINTABLE, (each) => {
-    return `\\u{${each.codePointAt(0)?.toString(16)}}`;
-  });
-}
+export { printable };
 
 /**
  * Describes a client that holds a lock or waits for a lock, in one line. Host and process come first, then the other fields of
