@@ -1,4 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { open } from '../../src/client/open.ts';
+import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { EngineUnavailableError } from '../../src/errors/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { warnOnce } from '../../src/runtime/warnings.ts';
 import { expectWarning } from '../support/warnings.ts';
@@ -47,6 +50,56 @@ describe('the log of a client', () => {
     expect(entries.filter(({ event }) => event === 'leaseLost')).toMatchObject([
       { level: 'error', cause, message, locks: ['x'], count: 1, token: String(lease.token) },
     ]);
+  });
+
+  function onOwnEngine() {
+    const [world, entries] = [new World(), []];
+    const clock = world.time.clock();
+    const engine = memoryEngine({ clock });
+    const pawl = open(engine, { clock, log: (entry) => entries.push(entry) }, () => engine.close());
+    onTestFinished(() => world.settle(pawl.close()));
+    return { world, entries, clock, engine, pawl };
+  }
+
+  /** Makes a call that fails after a pause of the process, as one does whose timeout has run out in the meantime. */
+  const failAfterPause = async (all) => {
+    const { world, pawl, clock, engine } = all;
+    const read = vi.spyOn(engine, 'read').mockImplementation(async () => {
+      await sleep(clock, 5000);
+      throw new EngineUnavailableError('no response within 5000 ms', 'definite');
+    });
+    const call = pawl.inspect('x').catch(() => {});
+    await world.advance(1);
+    await pauseFor(all, 12_000);
+    await world.settle(call);
+    read.mockRestore();
+  };
+
+  it("C7: doesn't log a pause of the process as an outage of the store", async () => {
+    const all = onOwnEngine();
+    for (const _ of [1, 2]) {
+      await failAfterPause(all);
+      await all.world.settle(all.pawl.inspect('x'));
+    }
+    expect(all.entries).toEqual([]);
+  });
+
+  it('C7: logs an outage even if the process keeps pausing during it', async () => {
+    const all = onOwnEngine();
+    for (const _ of [1, 2]) await failAfterPause(all);
+    expect(all.entries).toMatchObject([{ event: 'storeUnavailable' }]);
+  });
+
+  it("C7: escapes control characters of a lock's name in messages, but not in fields", async () => {
+    const { world, pawl, other, entries } = setup();
+    const name = 'a\r\nINFO \x1b[2J';
+    const message = expect.stringContaining('"a\\u{d}\\u{a}INFO \\u{1b}[2J"');
+    const lease = await world.settle(pawl.acquire(name, { maxHoldMs: 1000 }));
+    for (const waitMs of [0, 50])
+      expect(await world.failure(other.acquire(name, { waitMs }))).toMatchObject({ message, lock: name });
+    await world.advance(5000);
+    expect(lease.signal.reason).toMatchObject({ message, lock: name });
+    expect(entries).toMatchObject([{ event: 'leaseLost', message, locks: [name] }]);
   });
 
   it('C7: combines repeated failures into one entry with a count', async () => {
