@@ -125,7 +125,7 @@ export class QueueFullError extends PawlError {
 
   constructor(lock: string, limit: number) {
     super(
-      `Lock "${lock}" already has ${limit} waiters, which is the limit. Try again later. If this keeps happening, hold the lock for less time or spread the work over more locks. A higher maxWaiters (in a server: limits.waitersPerLock) only helps if the lock can serve that many callers before they time out.`,
+      `Lock "${lock}" already has at least ${limit} waiters, which is the limit. Try again later. If this keeps happening, hold the lock for less time or spread the work over more locks. A higher maxWaiters (in a server: limits.waitersPerLock) only helps if the lock can serve that many callers before they time out.`,
     );
     this.lock = lock;
     this.limit = limit;

@@ -32,7 +32,7 @@ describe('L6: the maxWaiters option of a call', () => {
       lock: 'x',
       limit: 2,
       outcome: 'definite',
-      message: expect.stringContaining('hold the lock for less time'),
+      message: expect.stringMatching(/has at least 2 waiters.*hold the lock for less time/),
     });
     expect(await engine.list('', 100)).toEqual(before);
     await engine.close();
