@@ -27,8 +27,13 @@ export interface Locks {
   >;
   readonly isDraining: boolean;
   readonly isClosed: boolean;
-  /** Checks the options of a new call, and fills in the client's defaults. @throws ClosedError while the client is drained */
-  check(settings: AcquireSettings): CheckedSettings;
+  /**
+   * Checks the options of a new call, and fills in the client's defaults.
+   *
+   * @param names the valid names of options, if they differ from those of an acquire
+   * @throws ClosedError while the client is drained
+   */
+  check(settings: AcquireSettings, names?: Readonly<Record<keyof AcquireSettings, 1>>): CheckedSettings;
   /**
    * @param isNeeded whether the request stays in the queue during a drain. By default, it stays while a running callback waits
    *   for it.

@@ -4,7 +4,7 @@ import type { EngineGuarantees } from '../engines/engine.ts';
 import { describeArgument } from '../errors/describe.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
 import { invalidArgument } from '../errors/invalid-argument.ts';
-import { checkOptions } from '../errors/unknown-option.ts';
+import { checkOptions, UnknownOptionError } from '../errors/unknown-option.ts';
 import {
   checkDuration,
   checkFlag,
@@ -132,6 +132,11 @@ export const NO_LIMITS = { waitMs: Number.POSITIVE_INFINITY, maxHoldMs: Number.P
 export function checkDefaults(defaults: Defaults = {}): Defaults {
   if (typeof defaults !== 'object' || defaults === null)
     throw new InvalidArgumentError('defaults', 'an object, such as { maxHoldMs: 60_000 }', defaults);
+  if (Object.keys(defaults).includes('maxWaiters'))
+    throw new UnknownOptionError(
+      'maxWaiters',
+      'There is no option "maxWaiters" in defaults. Pass it to each call. Without a lock server, you can also pass it to connect, next to defaults, where it applies to jobs and elections too.',
+    );
   checkOptions(defaults, { ttlMs: 1, waitMs: 1, maxHoldMs: 1, owner: 1 });
   const { ttlMs, owner } = defaults;
   if (ttlMs !== undefined) checkDuration('defaults.ttlMs', ttlMs, 1);

@@ -11,6 +11,16 @@ const HINTS = [
     hint: 'Pass ttlMs, waitMs, maxHoldMs and owner to each call, or set them for the whole client, as in { defaults: { ttlMs: 30_000 } }.',
   },
   {
+    pattern: /^maxWaiters$/,
+    besides: 'defaults',
+    hint: 'With a lock server, pass maxWaiters to each call, or set limits.waitersPerLock on the server.',
+  },
+  {
+    pattern: /^sign$/,
+    besides: 'defaults',
+    hint: 'A lock server signs the tokens itself, if you start it with --sequencer-key.',
+  },
+  {
     pattern: /^(token|tls|ssl|user|password|host|port|url)/i,
     besides: 'sign',
     hint: "A database's host, credentials and TLS settings go into its connection string.",
@@ -36,6 +46,13 @@ const HINTS = [
     hint: "Pawl doesn't schedule the job, so pass the time zone to your scheduler.",
   })),
 ];
+
+/** Copies `validNames`, so that {@link unknownOption} lets the `hidden` names pass but never suggests them. */
+export function withoutSuggesting<T extends object>(validNames: T, hidden: readonly (keyof T)[]): T {
+  const names = { ...validNames };
+  for (const name of hidden) Object.defineProperty(names, name, { enumerable: false });
+  return names;
+}
 
 /**
  * Finds a name in `options` that is not valid. In TypeScript the compiler finds such mistakes, but JavaScript and JSON have no

@@ -40,3 +40,26 @@ it.each([
     detail: expect.stringContaining(`did you mean ${right}?`),
   });
 });
+
+it("elect doesn't suggest the options that it rejects", async () => {
+  await using pawl = await connect(memoryEngine());
+  const { message } = await pawl.elect('x', { fenced: true }, () => {}).catch((error) => error);
+  expect(message).toContain('use one of these: ttlMs');
+  expect(message).not.toMatch(/maxWaiters|preemptAfterMs/);
+});
+
+it('says where maxWaiters goes if it is in defaults', async () => {
+  await expect(connect(memoryEngine(), { defaults: { maxWaiters: 10 } })).rejects.toMatchObject({
+    code: 'PAWL_UNKNOWN_OPTION',
+    parameter: 'maxWaiters',
+    message: expect.stringContaining('Pass it to each call'),
+  });
+});
+
+it.each([
+  ['maxWaiters', 'limits.waitersPerLock'],
+  ['sign', '--sequencer-key'],
+])("names the server's setting if a client of a lock server gets %s", async (option, setting) => {
+  const { server } = await running();
+  await expect(connect(server.url, { [option]: 10 })).rejects.toThrow(setting);
+});

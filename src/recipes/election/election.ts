@@ -6,8 +6,15 @@ import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { UnknownOptionError } from '../../errors/unknown-option.ts';
 import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
-import { type AcquireSettings, askedLock, type CheckedSettings, NO_LIMITS } from '../../leases/options.ts';
+import {
+  ACQUIRE_OPTIONS,
+  type AcquireSettings,
+  askedLock,
+  type CheckedSettings,
+  NO_LIMITS,
+} from '../../leases/options.ts';
 import { loggable } from '../../objects/as-json.ts';
+import { withoutSuggesting } from '../../objects/option-names.ts';
 import { MAX_OWNER_BYTES } from '../../protocol/arguments.ts';
 import type { LockState } from '../../protocol/service.ts';
 import { pause } from '../../runtime/clock.ts';
@@ -81,7 +88,8 @@ export async function elect<T>(
 
 /** @throws InvalidArgumentError, UnknownOptionError, TtlTooShortError, ClosedError */
 function checkElection(locks: Locks, settings: AcquireSettings): CheckedSettings {
-  locks.check(settings);
+  // These two get errors of their own below.
+  locks.check(settings, withoutSuggesting(ACQUIRE_OPTIONS, ['maxWaiters', 'preemptAfterMs']));
   if ('maxWaiters' in settings)
     throw new UnknownOptionError(
       'maxWaiters',
