@@ -1,6 +1,8 @@
 import { nameProblem } from '../core/names.ts';
 import { isObject } from '../core/record-shapes.ts';
+import { describe } from '../errors/describe.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
+import { invalidArgument } from '../errors/invalid-argument.ts';
 import { RIGHTS } from './principal.ts';
 
 type Checks = Readonly<Record<string, readonly [expected: string, isValid: (value: unknown) => boolean]>>;
@@ -65,8 +67,13 @@ function checkFields(entry: unknown, checks: Checks, place: string, parameter?: 
     );
   for (const [field, [wanted, isValid]] of Object.entries(checks)) {
     if (isValid(entry[field])) continue;
-    const shown = field === 'sha256' ? redacted(entry[field]) : entry[field];
-    throw new InvalidArgumentError(parameter ?? `auth.${field}`, `${wanted} (at ${place}.${field})`, shown);
+    const [name, value] = [parameter ?? `auth.${field}`, entry[field]];
+    const rule = `${wanted} (at ${place}.${field})`;
+    if (field === 'rights' && Array.isArray(value)) {
+      const wrong = value.find((right) => !RIGHTS.includes(right));
+      throw invalidArgument(name, `${name} must be ${rule}, but it contains ${describe(wrong)}.`);
+    }
+    throw new InvalidArgumentError(name, rule, field === 'sha256' ? redacted(value) : value);
   }
 }
 

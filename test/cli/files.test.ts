@@ -1,9 +1,11 @@
+import { execFile } from 'node:child_process';
 import { createPrivateKey, createSecretKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { inspect } from 'node:util';
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { inspect, promisify } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
+import { followAuthFile } from '../../src/cli/serve/serve.ts';
 import { serveConfig } from '../../src/cli/serve/serve-config.ts';
 import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { verifySequencer } from '../../src/fences/sequencer.ts';
@@ -139,6 +141,13 @@ describe('keys and certificates', () => {
     );
   });
 
+  it("--client-ca without --auth says that it needs --auth, and doesn't blame the address", async () => {
+    const files = Object.entries({ ...TLS, 'client-ca': pem('ca') });
+    const args = files.flatMap(([option, content]) => [`--${option}`, file(option, content)]);
+    const { code, stderr } = await bench.run('serve', '--port', '0', ...args);
+    expect([code, stderr]).toEqual([64, expect.stringMatching(/^pawl: --client-ca .* --auth FILE/)]);
+  });
+
   it('a key that is passed in place of its file is not shown', async () => {
     const { stderr } = await bench.run('serve', `--sequencer-key=${pem('server-key')}`);
     expect(stderr).toContain('PEM text instead of a path');
@@ -161,7 +170,12 @@ describe('config and auth files', () => {
           'auth[1].permissions[0].ttl',
         ],
         ['auth', `[${entry.replace('"name"', '"expires":1,"name"')}]`, 'auth[0].expires'],
-        ['auth', `[${entry.replace('admin', 'write')}]`, 'auth[0].permissions[0].rights'],
+        [
+          'auth',
+          `[${entry.replace('admin', 'write')}]`,
+          'auth[0].permissions[0].rights), but it contains "write"',
+        ],
+        ['config', '{"auth":"auth.json"}', 'pass that file as --auth'],
         [
           'auth',
           `[${entry.replace('"rights"', '"prefix":"a","rights"')}]`,
@@ -171,6 +185,42 @@ describe('config and auth files', () => {
     ),
   )('an error in %s names the file and the place', (_, option, text, place) => {
     for (const part of [bench.path(option), place]) expect(() => settings({ [option]: text })).toThrow(part);
+  });
+
+  const serveWith = (option: string, path: string) =>
+    serveConfig(parseCommand('serve', [`--${option}`, path]).options);
+  const tooLarge = { code: 'PAWL_STORE_UNUSABLE', message: expect.stringContaining('limit of 32 MiB') };
+
+  it.each(['config', 'auth', 'sequencer-key'])('a --%s file of 1 GB is rejected for its size', (option) => {
+    truncateSync(file('huge', ''), 1e9);
+    expect(() => serveWith(option, bench.path('huge'))).toThrow(expect.objectContaining(tooLarge));
+  });
+
+  /** Reads `content` as a config file from a pipe, which reports no size. */
+  async function configFromPipe(content: string) {
+    const pipe = bench.path(`pipe-${content.length}`);
+    await promisify(execFile)('mkfifo', [pipe]);
+    // The writer fails if the reader stops early.
+    execFile('sh', ['-c', 'cat "$0" > "$1"', file('piped', content), pipe], () => {});
+    return serveWith('config', pipe);
+  }
+
+  it('a pipe is read to its end', async () => {
+    expect(await configFromPipe(`${' '.repeat(200_000)}{"port":1}`)).toMatchObject({ port: 1 });
+  });
+
+  it('a pipe is rejected once it has delivered too much', async () => {
+    await expect(configFromPipe(`${' '.repeat(2 ** 25)}{}`)).rejects.toMatchObject(tooLarge);
+  });
+
+  it('a running server keeps its permissions if the --auth file grows too large', async ({
+    onTestFinished,
+  }) => {
+    truncateSync(file('grown', ''), 1e9);
+    const [changeAuth, entries] = [vi.fn(), []];
+    onTestFinished(followAuthFile(bench.path('grown'), { changeAuth }, (each) => entries.push(each)));
+    await expect.poll(() => entries).toMatchObject([{ event: 'authNotChanged', problem: tooLarge.message }]);
+    expect(changeAuth).not.toHaveBeenCalled();
   });
 
   it('a randomly corrupted file is either parsed as JSON or rejected without leaking a secret', () => {

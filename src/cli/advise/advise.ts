@@ -15,6 +15,9 @@ import { priceTtls } from './price.ts';
 import { repeatableRandom } from './repeatable-random.ts';
 import { type AdviceReport, adviceText } from './report.ts';
 
+/** A file of measured pauses can be large, but its text has to fit into one string. */
+const MAX_PAUSES_BYTES = 500 * 2 ** 20;
+
 /** Runs `pawl advise`: measures the pauses of this machine, and advises a TTL. @returns the exit code. */
 export async function adviseTtl({ options }: Parsed<'advise'>): Promise<number> {
   const { for: forMs, work: workMs, crashes, pauses, json, db } = options;
@@ -114,7 +117,7 @@ function usableTtls(ttlsMs: readonly number[], { engine }: AdviseOptions): reado
 function readPauses(path: string): number[] {
   const invalidFile = (problem: string) =>
     new InvalidArgumentError('pauses', `a file of numbers (${problem})`, path);
-  const lines = linesOf(decodeText(readFileOf('--pauses', path, invalidFile), invalidFile));
+  const lines = linesOf(decodeText(readFileOf('--pauses', path, invalidFile, MAX_PAUSES_BYTES), invalidFile));
   const pauses = lines.flatMap((line, i) => {
     if (line.trim() === '') return [];
     const pause = Number(line);

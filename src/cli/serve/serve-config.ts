@@ -1,5 +1,6 @@
 import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError, isPawlError } from '../../errors/index.ts';
+import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { signSequencer } from '../../fences/sequencer.ts';
 import { fileErrorFactory, fileOf, readFileOf } from '../../input/file.ts';
@@ -63,7 +64,7 @@ const CHECKS: Readonly<Record<keyof ConfigFile, (key: string, value: unknown) =>
   tlsCert: checkText,
   tlsKey: checkText,
   clientCa: checkText,
-  auth: (_, value) => checkClients(value),
+  auth: checkAuth,
   insecure: checkFlag,
   limits: (key, value) => withErrorPrefix(key, () => checkLimits(value as Partial<Limits>)),
   sequencerKey: checkText,
@@ -115,6 +116,16 @@ function readConfig(path: string): ConfigFile {
     for (const [key, check] of Object.entries(CHECKS)) if (key in file) check(key, file[key]);
   });
   return file;
+}
+
+function checkAuth(key: string, value: unknown): void {
+  // Don't show the string, in case it is an access token.
+  if (typeof value === 'string')
+    throw invalidArgument(
+      key,
+      `${key} must be the list of clients itself, but was a string. To read the list from another file, pass that file as --auth.`,
+    );
+  checkClients(value);
 }
 
 function checkText(key: string, value: unknown): void {
