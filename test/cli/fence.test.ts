@@ -143,6 +143,8 @@ describe('pawl fence clean', () => {
     const { stdout } = await bench.run('fence', 'clean', '--db', path);
     expect(stdout).toContain('of 0 resources');
     expect(stdout).not.toContain('below 1 ');
+    const json = await bench.run('fence', 'clean', '--db', path, '--json');
+    expect(JSON.parse(json.stdout)).toEqual({ removed: 0, below: '8' });
   });
 
   it('L1: the fence still accepts the next holder after cleaning against the wrong lock store', async () => {
