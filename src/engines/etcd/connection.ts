@@ -226,7 +226,11 @@ export class EtcdConnection {
       if (!FAILOVER_CODES.has(code)) return;
       const { target, secure } = this.#endpoints[member] ?? { target: 'it', secure: false };
       const silent = `no response within ${CONNECT_TIMEOUT_MS} ms`;
-      throw new UnreachableError(target, code === STATUS.UNAVAILABLE ? detailsOf(error) : silent, secure);
+      const details = code === STATUS.UNAVAILABLE ? detailsOf(error) : silent;
+      // If the environment names a proxy for this member, the channel's target is that proxy.
+      const dialed = client.getChannel().getTarget();
+      const proxy = dialed.endsWith(target) ? undefined : dialed.replace(/^dns:/, '');
+      throw new UnreachableError(target, details, secure, proxy);
     }
   }
 

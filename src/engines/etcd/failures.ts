@@ -40,6 +40,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ];
 const ENABLE_TLS_ADVICE = 'If etcd requires TLS, use https:// in endpoints, and set tls.';
 const DISABLE_TLS_ADVICE = 'If etcd does not use TLS, use http:// in endpoints, and do not set tls.';
+const PROXY_ADVICE =
+  "gRPC uses the proxy in grpc_proxy, https_proxy or http_proxy. To connect directly, add etcd's host to no_proxy.";
 const CHECK_MEMBERS = 'Check that most of its members are running and accept writes.';
 
 /** After these errors, etcd has done nothing. After any other error, the operation may have happened. */
@@ -62,11 +64,18 @@ export class UnreachableError extends Error {
   /**
    * @param details the error text of gRPC.
    * @param secure whether Pawl tried to use TLS.
+   * @param proxy the address of the HTTP proxy that gRPC used, if any.
    */
-  constructor(target: string, details: string, secure: boolean) {
+  constructor(target: string, details: string, secure: boolean, proxy?: string) {
     const message = reasonIn(details);
-    super(`${target} cannot be reached: ${message}`);
-    this.advice = adviceFor(message, secure);
+    const through = proxy === undefined ? '' : ` through the proxy ${proxy}`;
+    // If a proxy rejects the connection, @grpc/grpc-js 1.14 gives "undefined" as the reason.
+    super(
+      `${target} cannot be reached${through}: ${message === 'undefined' ? 'the connection was rejected' : message}`,
+    );
+    const advice = adviceFor(message, secure);
+    if (proxy === undefined) this.advice = advice;
+    else this.advice = advice === CHECK_MEMBERS ? PROXY_ADVICE : `${advice} ${PROXY_ADVICE}`;
   }
 }
 

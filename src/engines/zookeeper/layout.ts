@@ -148,13 +148,17 @@ export class Layout {
   }
 
   async #createAll(main: MainConnection): Promise<void> {
+    let code: number = CODE.ok;
     for (let at = this.root.indexOf('/', 1); ; at = this.root.indexOf('/', at + 1)) {
       const path = at < 0 ? this.root : this.root.slice(0, at);
       // The parent folders may exist already. Then this client does not need permission to create them.
-      await main.operate(this.create(path), CODE.nodeExists, CODE.noAuth);
-      if (at < 0) break;
+      const accepted = [CODE.nodeExists, CODE.noAuth, ...(code === CODE.noAuth ? [CODE.noNode] : [])];
+      code = await main.operate(this.create(path), ...accepted);
+      if (at < 0 || code === CODE.noNode) break;
     }
-    const { zxid } = await main.multiRead([dataOperation(this.root)]);
+    const { zxid, results } = await main.multiRead([dataOperation(this.root)]);
+    // A folder is missing that this client wasn't allowed to create.
+    if (results[0]?.code === CODE.noNode) throw errorForCode(CODE.noAuth);
     await createOnce(main, [
       this.create(this.#format, Buffer.from(`${FORMAT}`)),
       this.#createRevision(),

@@ -26,6 +26,7 @@ export const CODE = {
   noAuth: -102,
   badVersion: -103,
   nodeExists: -110,
+  invalidAcl: -114,
 } as const;
 
 const CODE_NAMES: Readonly<Record<number, string>> = {

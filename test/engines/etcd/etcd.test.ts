@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../../src/client/open.ts';
 import { etcdEngine } from '../../../src/engines/etcd/index.ts';
@@ -19,6 +22,28 @@ describe.skipIf(!have)('a single etcd member', () => {
   it('S1, S2, L2: two clients see each other’s locks, queues and tokens', async () => {
     const prefix = newPrefix();
     await seeEachOther(await engineOn(prefix), await engineOn(prefix));
+  });
+
+  it('C5: names the HTTP proxy from the environment if that rejects the connection', async ({
+    onTestFinished,
+  }) => {
+    const proxy = createServer().on('connect', (_, socket) =>
+      socket.on('error', () => {}).end('HTTP/1.1 403 Forbidden\r\n\r\n'),
+    );
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    // gRPC would print each failed attempt, including one after the test has ended.
+    setLogVerbosity(logVerbosity.NONE);
+    onTestFinished(() => {
+      proxy.close();
+      vi.unstubAllEnvs();
+    });
+    const address = `127.0.0.1:${proxy.address().port}`;
+    for (const name of ['grpc_proxy', 'https_proxy', 'no_grpc_proxy', 'no_proxy']) vi.stubEnv(name, '');
+    vi.stubEnv('http_proxy', `http://${address}`);
+    await expect(engineOn(newPrefix())).rejects.toMatchObject({
+      code: 'PAWL_ENGINE_UNAVAILABLE',
+      message: expect.stringMatching(`through the proxy ${address}: .* no_proxy`),
+    });
   });
 
   it('C6: messages of other programs in an inbox are ignored', async () => {

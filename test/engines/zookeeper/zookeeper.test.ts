@@ -78,6 +78,19 @@ describe.skipIf(!have)('with a ZooKeeper server', () => {
     expect(await opening).toBe('PAWL_ENGINE_UNAVAILABLE');
   });
 
+  it.each([0, 1, 2])(
+    'C5: names a missing permission on a folder %i levels above its path',
+    async (levels) => {
+      const connect = `127.0.0.1:${stores.server.port}/theirs${levels}`;
+      const readOnly = new Layout(pathOf(connect), [{ permissions: 1, scheme: 'world', id: 'anyone' }]);
+      await stores.openMainConnection().operate(readOnly.create(pathOf(connect)));
+      await expect(stores.openEngine(connect + '/a'.repeat(levels)).list('', 1)).rejects.toMatchObject({
+        code: 'PAWL_ENGINE_UNAVAILABLE',
+        message: expect.stringContaining('A permission is missing'),
+      });
+    },
+  );
+
   it('more sessions than maxSessions are rejected', async () => {
     const engine = stores.openEngine(stores.newStore(), { maxSessions: 2 });
     for (const id of ['a', 'b']) expect(await engine.openSession(id, 60_000)).toBe(true);
