@@ -7,6 +7,7 @@ import ssl
 from datetime import date, timedelta
 from functools import partial
 
+from ._tls import default_context
 from ._max_waiters import check_max_waiters, explain_unsupported
 from .errors import InvalidArgumentError, PawlError
 from .jobs import explain_earlier_server, run_of
@@ -37,7 +38,7 @@ class Client:
         servers = servers or os.environ.get("PAWL_SERVER") or "http://127.0.0.1:7295"
         urls = servers.split(",") if isinstance(servers, str) else list(servers)
         if tls is None and any(url.strip().lower().startswith("https:") for url in urls):
-            tls = ssl.create_default_context(cafile=os.environ.get("PAWL_SERVER_CA"))
+            tls = default_context()
         self._servers = Servers(urls, token or os.environ.get("PAWL_SERVER_TOKEN"), tls)
 
     def acquire(

@@ -1,6 +1,10 @@
 """Typical mistakes get an error that says what to do."""
 
+import os
+import ssl
+import tempfile
 import unittest
+from unittest import mock
 
 import pawl
 
@@ -21,6 +25,13 @@ class MistakesTest(unittest.TestCase):
     def test_c5_a_database_url_points_to_pawl_serve(self) -> None:
         for url in ("postgres://db/app", "redis://cache", "locks.db"):
             self.assertRaisesRegex(pawl.InvalidArgumentError, "pawl serve", pawl.Client, url)
+
+    def test_c5_an_unusable_ca_file_is_named_with_its_variable(self) -> None:
+        url = self.server.url.replace("http:", "https:")
+        with tempfile.NamedTemporaryFile() as empty:
+            for path, kind in ((empty.name, ssl.SSLError), (f"{empty.name}-missing", FileNotFoundError)):
+                with mock.patch.dict(os.environ, PAWL_SERVER_CA=path):
+                    self.assertRaisesRegex(kind, f"PAWL_SERVER_CA .*{path}", pawl.Client, url)
 
     def test_u1_a_lease_does_not_look_like_an_async_context_manager(self) -> None:
         # An `__aenter__` could explain `async with`, but helpers that accept both kinds of context manager would call it.
