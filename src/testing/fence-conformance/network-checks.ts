@@ -63,7 +63,8 @@ export async function disconnectDuringCallback(
       transact(lease, client.db, async (tx) => {
         await client.write(tx, 100);
         proxy.cut();
-        await wait(200);
+        // The client needs several turns of the event loop to notice the cut. After a stall, one long timer would fire first.
+        for (let turn = 0; turn < 10; turn += 1) await wait(20);
         return client.write(tx, 1);
       }),
     ),
