@@ -69,6 +69,26 @@ describe.skipIf(!postgres.have())("on the application's own Kysely dialect", () 
       },
     );
 
+    it('C6: survives the loss of its connection while the first fence is being set up', async () => {
+      let armed = false;
+      // The first statement only reads the catalog. The connection breaks during the next.
+      const cutting = (client, text, values) => {
+        if (armed && typeof text === 'string') {
+          armed = false;
+          client.connection.stream.destroy();
+        } else armed ||= String(text).includes('to_regprocedure') && String(text).includes('first_use');
+        return client.query(text, values);
+      };
+      const { client, pawl } = await setUp(postgres, (address) => {
+        const pool = wrapped(newPool(address), cutting);
+        // MikroORM never returns a connection whose rollback has failed, so the pool would wait for it forever.
+        return open(address, { ...pool, end: () => void pool.end() });
+      });
+      await using lease = await pawl.acquire('invoice');
+      const fence = postgresFence({ schema: 'first_use' });
+      await expect(client.transaction((tx) => fence.fenced(tx, 'invoice', lease))).rejects.toThrow();
+    });
+
     it.each(Object.entries(FORWARDING))(
       'C6: survives the idle timeout behind a pool wrapper that %s',
       (_, query) => expectToSurviveLoss((address, pool) => open(address, wrapped(pool, query))),

@@ -188,11 +188,13 @@ export interface Installed {
   readonly canLimitIdleTime: boolean;
 }
 
+const IS_PGLITE = "version() ~* 'emscripten|wasm|pglite'";
+
 async function installed(client: SqlStatements, schema: string): Promise<Installed> {
   const text = `SELECT concat_ws(' ', coalesce((SELECT format FROM ${schema}.meta), 0),
       coalesce(has_function_privilege(to_regprocedure('${schema}.admit(text, bigint, int)'), 'EXECUTE'), false),
       EXISTS (SELECT FROM pg_proc WHERE oid = to_regprocedure('${schema}.honour(text, bigint, bigint)') AND strpos(prosrc, 'transaction_isolation') > 0),
-      txid_current_if_assigned() IS NULL, ${hasLowest(schema)}, version() !~* 'emscripten|wasm|pglite', ${commentOf(schema)}) AS state`;
+      txid_current_if_assigned() IS NULL, ${hasLowest(schema)}, NOT (${IS_PGLITE}), ${commentOf(schema)}) AS state`;
   const state = firstText(schema, await client.rows(text)) ?? '';
   const [, format, flags] = /^(\d+)((?: [tf]){5})/.exec(state) ?? [];
   if (format === undefined || flags === undefined) throw noFormat(schema);
@@ -214,16 +216,20 @@ export function hasLowest(schema: string): string {
   return `EXISTS (SELECT FROM ${schema}.token WHERE resource = '')`;
 }
 
+type OnServer = (isPglite: boolean) => Promise<void> | undefined;
+
 /** @returns what is installed, if all tables exist; and whether an earlier fence has lost its tokens */
 async function inspectSchema(
   client: SqlStatements,
   schema: string,
+  onServer: OnServer | undefined,
 ): Promise<{ found?: Installed; hasLost: boolean }> {
   const text = `SELECT concat_ws(' ', ${hasTables(schema)}, to_regclass('${schema}.token') IS NULL AND
-    to_regprocedure('${schema}.honour(text, bigint)') IS NOT NULL, ${hasTables(schema, LOCK_TABLES)}, ${commentOf(schema)}) AS state`;
+    to_regprocedure('${schema}.honour(text, bigint)') IS NOT NULL, ${hasTables(schema, LOCK_TABLES)}, ${IS_PGLITE}, ${commentOf(schema)}) AS state`;
   const state = firstText(schema, await client.rows(text)) ?? '';
   if (!/^[tf] [tf]/.test(state))
     throw unreadable(schema, "the client did not return the database's response");
+  await onServer?.(/^. . . t/.test(state));
   if (/^. . t/.test(state)) await rejectSchemaOfLocks(client, schema);
   checkFormat(schema, state);
   if (state.startsWith('f')) return { hasLost: state.startsWith('f t') };
@@ -252,15 +258,17 @@ async function rejectSchemaOfLocks(client: SqlStatements, schema: string): Promi
  *
  * @param outside other connections to use if `client` is in a transaction. If none of them works, the changes become
  *   part of that transaction.
+ * @param onServer called after the first statement, and before any that can take long
  * @throws FenceVersionError if a newer version of Pawl created the fence; FenceUsageError if the user lacks a privilege
  */
 export async function prepareSchema(
   client: SqlStatements,
   schema: string,
   outside: readonly RunOutside[] = [],
+  onServer?: OnServer,
 ): Promise<Installed> {
   try {
-    const { found, hasLost } = await inspectSchema(client, schema);
+    const { found, hasLost } = await inspectSchema(client, schema, onServer);
     if (found !== undefined && found.revision >= REVISION && found.hasFormat && found.hasLowest) return found;
     if (!(await setUpOutside(client, schema, outside))) await client.change(encodeScript(setUp(schema)));
     if (hasLost) warnOfLostTokens(`The table ${schema}.token`);

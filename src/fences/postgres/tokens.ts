@@ -89,15 +89,13 @@ export class PostgresTokens {
     let isNested = false;
     const steps: Steps = {
       prepare: async () => {
-        if (!this.#installed?.isLasting) {
-          // The calling code may have a transaction open in which `lease.fence` created the tables. Our setup would wait
-          // for that transaction forever, so we have to detect the nesting before we start.
-          const fenced = await findFencedByCaller('postgres', checks, (call) => isOpen(handle, call));
-          if (fenced !== undefined && (await this.#wouldWait(handle, fenced)))
-            throw nestedTransactionError(fenced);
-          await this.#prepare(handle);
-        }
-        await this.#patchDriver(handle);
+        if (this.#installed?.isLasting) return this.#patchDriver(handle);
+        // The calling code may have a transaction open in which `lease.fence` created the tables. Our setup would wait
+        // for that transaction forever, so we have to detect the nesting before we start.
+        const fenced = await findFencedByCaller('postgres', checks, (call) => isOpen(handle, call));
+        if (fenced !== undefined && (await this.#wouldWait(handle, fenced)))
+          throw nestedTransactionError(fenced);
+        await this.#prepare(handle);
       },
       wouldWait: (inside, resource) => this.#wouldWait(inside, resource),
       isOpen,
@@ -150,7 +148,6 @@ export class PostgresTokens {
         handle,
         [inStore, handle.outside].filter((each) => each !== undefined),
       );
-      await this.#patchDriver(handle);
       const request = this.#requestFor(check);
       const response = (value: string) => `PERFORM set_config('${RESULT_SETTING}', '${value}', true);`;
       const guarded =
@@ -172,7 +169,6 @@ export class PostgresTokens {
     await this.#retryIfDropped(async () => {
       // Create the tables before the transaction starts, so that a rollback does not remove them.
       await this.#prepare(connection);
-      await this.#patchDriver(connection);
       try {
         await this.#checkInOwnTransaction({ ...connection, script }, check, [BEGIN_ON_PRIMARY]);
       } catch (error) {
@@ -201,15 +197,18 @@ export class PostgresTokens {
     return firstText(resource, await client.rows(text)) === 'locked';
   }
 
-  async #prepare(client: SqlStatements, outside?: readonly RunOutside[]): Promise<void> {
-    if (this.#installed?.isLasting !== true)
-      this.#installed = await prepareSchema(client, this.schema, outside);
+  async #prepare(client: KyselyHandle, outside?: readonly RunOutside[]): Promise<void> {
+    if (this.#installed?.isLasting === true) await this.#patchDriver(client);
+    // The setup can take long, and losing an unpatched connection meanwhile would crash the process.
+    else
+      this.#installed = await prepareSchema(client, this.schema, outside, (isPglite) =>
+        client.patchDriver?.(isPglite),
+      );
     if (this.#hasLookedForGuards) return;
     this.#hasLookedForGuards = true;
     warnOfGuards(await vanishedGuards(client, this.schema));
   }
 
-  /** Must follow `#prepare`, which finds out whether the server is PGlite. */
   #patchDriver(handle: KyselyHandle): Promise<void> | undefined {
     return handle.patchDriver?.(this.#installed?.canLimitIdleTime === false);
   }
