@@ -31,8 +31,11 @@ interface Loan {
 
 const watchedPools = new WeakSet<Pool>();
 
-/** Unlike a `WeakMap`, a property also shows through the new proxy that a wrapper around the pool may lend each time. */
-const WATCH = Symbol('watch');
+/**
+ * Unlike a `WeakMap`, a property also shows through the new proxy that a wrapper around the pool may lend each time. Its
+ * key is no symbol, because a tracing proxy may put every key into a string.
+ */
+const WATCH = '__pawl__watch';
 
 interface Watch {
   loan: Loan;

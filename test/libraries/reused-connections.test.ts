@@ -127,6 +127,9 @@ const BEHIND_WRAPPERS = {
       options: { driverOptions: new PostgresDialect({ pool: wrapped(newPool(address)) }) },
     }),
   'Knex, with a proxy of each connection': knexOn(lendingViews),
+  'Knex, with a proxy that puts the keys into strings': knexOn((pool) =>
+    lendingViews(pool, (client) => new Proxy(client, { get: (_, key) => client[`${key}`] })),
+  ),
   'Knex, with a few methods of each connection': knexOn((pool) =>
     lendingViews(pool, (client) =>
       Object.fromEntries(['query', 'release', 'on', 'off'].map((name) => [name, client[name].bind(client)])),
