@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { hashToken } from '../../src/server/index.ts';
+import { MemoryFaults, memoryEngine } from '../../src/testing/index.ts';
 import { client, running } from '../server/setup.ts';
 import { freePort } from '../support/servers/server-tools.ts';
 import { Bench } from './cli.ts';
@@ -79,6 +80,19 @@ describe('pawl run --conflict-exit-code', () => {
     server.child.kill('SIGKILL');
     const results = await Promise.all(runs.map(({ ended }) => ended));
     expect(results.map(({ code }) => code)).toEqual([69, 69]);
+  });
+
+  it("L5: exits with 69 if the server's store stops accepting writes during the wait", async () => {
+    const faults = new MemoryFaults();
+    const engine = memoryEngine({ faults });
+    const { server } = await running({ engine });
+    await (await client(server.url)).acquire('x', LONG);
+    const waiter = start(`--server ${server.url} --ttl 1m --wait 3s -E 0`);
+    await expect.poll(() => engine.list('wait/', 1)).toHaveLength(1);
+    faults.onCall = (method) => (method === 'commit' ? { kind: 'refused' } : undefined);
+    const { code } = await waiter.ended;
+    faults.onCall = undefined;
+    expect(code).toBe(69);
   });
 
   it('exits with 69 if its session ends during the wait', async () => {

@@ -4,13 +4,8 @@
  */
 
 import type { Pawl } from '../../client/pawl.ts';
-import {
-  AcquireTimeoutError,
-  ForbiddenError,
-  HeldError,
-  QueueFullError,
-  SessionEndedError,
-} from '../../errors/index.ts';
+import { nameProblem } from '../../core/names.ts';
+import { AcquireTimeoutError, HeldError, QueueFullError, SessionEndedError } from '../../errors/index.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
 import { UsageError } from '../arguments/usage-error.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -30,17 +25,21 @@ export function checkConflictCode(code: number | undefined): void {
 }
 
 /**
- * Call this when a wait has run out. If the store goes down while a request is queued, the wait times out just as it does behind a
- * holder, although the lock may have been free for most of that time.
+ * Call this when a wait has run out. If the store goes down or stops accepting writes while a request is queued, the wait times out
+ * just as it does behind a holder, although the lock may have been free for most of that time.
  *
- * @throws EngineUnavailableError if the store doesn't respond now.
+ * We test the store by taking another lock for a moment. Its name begins with that of `lock`, so the same permission covers it.
+ * If that name would be too long, we can only read.
+ *
+ * @throws EngineUnavailableError if the store doesn't work now.
  */
 export async function requireResponse(pawl: Pawl, lock: string, place: Place): Promise<void> {
-  const reading = pawl.inspect(lock).catch((error: unknown) => {
-    // A server that rejects the read has responded too.
-    if (!(error instanceof ForbiddenError)) throw error;
-  });
-  if ((await within(systemClock, RESPONSE_TIMEOUT_MS, reading)) === undefined) throw noResponse(place);
+  const name = `${lock} (test of the store)`;
+  const isUsable = nameProblem(name) === undefined;
+  const testing: Promise<unknown> = isUsable
+    ? pawl.tryWithLock(name, { mode: 'shared' }, () => {})
+    : pawl.inspect(lock);
+  if ((await within(systemClock, RESPONSE_TIMEOUT_MS, testing)) === undefined) throw noResponse(place);
 }
 
 /**
