@@ -67,7 +67,8 @@ export class Tracing {
 
   async #linkHolders(span: PawlSpan, name: string): Promise<void> {
     try {
-      const { holders } = await this.#service.ask({ method: 'inspect', name });
+      const call = { method: 'inspect', name, sharesRead: true } as const;
+      const { holders } = await this.#service.ask(call);
       for (const { owner } of holders) {
         const context = readTraceparent(owner[TRACEPARENT]);
         if (context !== undefined) span.addLink?.({ context });

@@ -12,7 +12,7 @@ const TURN_MS = 250;
 type Wanted = readonly [name: string, callers: readonly Reply<LockState>[]];
 
 /**
- * Reads the state of locks for `inspect`. Every timeout inspects its lock to name the holder, and thousands of waiters can time
+ * Reads the state of locks for many callers. Every timeout inspects its lock to name the holder, and thousands of waiters can time
  * out together. A read for each would occupy all connections, and make calls on free locks fail. So the reads take turns, and
  * each serves all callers that have arrived since the last, for up to a page of different locks.
  *

@@ -40,6 +40,12 @@ export interface AcquireHints {
   readonly isRepeat?: boolean | undefined;
 }
 
+/** What the sender of an `inspect` can tell a node in the same process. */
+export interface InspectHints {
+  /** True if thousands of such calls can come at once, so that they should share their reads. */
+  readonly sharesRead?: boolean | undefined;
+}
+
 /** A node in the same process adds who holds the request's first lock, which saves a timeout the two round trips of `inspect`. */
 export type LateCancelResponse = ResponseOf<'cancel'> & { readonly holders?: readonly HolderState[] };
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { lockKey } from '../../src/core/names.ts';
-import { Principal } from '../../src/server/principal.ts';
-import { memoryEngine } from '../../src/testing/index.ts';
+import { connect } from '../../src/index.ts';
+import { ANYBODY, Principal } from '../../src/server/principal.ts';
+import { MemoryFaults, memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
 import { World } from '../client/world.ts';
 import { DistantStore, outcomeOf, times } from './distant-store.ts';
 
@@ -34,16 +35,17 @@ describe('hundreds of waiters that time out together', () => {
   });
 });
 
-describe('callers that share a read of a lock', () => {
+describe('callers that share a read of a lock, as all callers of a lock server do', () => {
   async function setup() {
     const store = new DistantStore({ world: new World(), roundTripMs: 10 });
-    const [holder, reader] = store.clients(2);
+    const [holder, reader] = [store.client(), store.client({ principal: ANYBODY })];
     const lease = await store.world.settle(holder.pawl.acquire('x', { ttlMs }));
     return { world: store.world, store, holder, reader, lease };
   }
 
   it('each get holders of their own, which they can change', async () => {
-    const { world, reader } = await setup();
+    const { world, store } = await setup();
+    const reader = store.client();
     const timeOut = () => reader.pawl.acquire('x', { ttlMs, waitMs: 100 }).catch((error) => error);
     const [one, other] = await world.settle(Promise.all([timeOut(), timeOut()]));
     one.holders[0].owner.pid = 'redacted';
@@ -85,4 +87,13 @@ describe('callers that share a read of a lock', () => {
     const error = await world.failure(store.client({ principal }).pawl.acquire('x', { waitMs: 100 }));
     expect(error).toMatchObject({ code: 'PAWL_ACQUIRE_TIMEOUT', holders: [] });
   });
+});
+
+it("U1: the application's own calls of inspect don't depend on each other", async () => {
+  const clock = new SimulatedClock();
+  const faults = new MemoryFaults();
+  await using pawl = await connect(memoryEngine({ clock, faults }), { clock });
+  faults.failNext('read', { kind: 'never' });
+  pawl.inspect('a').catch(() => {});
+  expect((await pawl.inspect('b')).holders).toEqual([]);
 });

@@ -257,8 +257,8 @@ export class Acquisition extends LockRequest {
   /** After a timeout, the error says who holds the lock, if the store names them. */
   protected override async explain(error: unknown): Promise<unknown> {
     if (!(error instanceof AcquireTimeoutError) || this.#lateGrant?.holders !== undefined) return error;
-    const name = this.#name;
-    const state = await this.context.service.ask({ method: 'inspect', name }).catch(() => undefined);
+    const call = { method: 'inspect', name: this.#name, sharesRead: true } as const;
+    const state = await this.context.service.ask(call).catch(() => undefined);
     return queueTimeout(this.names, error.waitedMs, state?.holders);
   }
 
