@@ -14,6 +14,7 @@ export class PauseDetector {
   readonly #clock: Clock;
   #inFlight = 0;
   #timer: Timer | undefined;
+  #isClosed = false;
   #dueMs = 0;
   #resumedAtMs = Number.NEGATIVE_INFINITY;
   /** When a failure was first blamed on a pause, unless the store has responded since. */
@@ -25,7 +26,7 @@ export class PauseDetector {
 
   callStarted(): void {
     this.#inFlight += 1;
-    if (this.#timer === undefined) this.#checkLater();
+    if (this.#timer === undefined && !this.#isClosed) this.#checkLater();
   }
 
   callSucceeded(): void {
@@ -44,6 +45,7 @@ export class PauseDetector {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#timer?.cancel();
     this.#timer = undefined;
   }

@@ -1,3 +1,4 @@
+import { printable } from '../runtime/printable.ts';
 /**
  * The errors that Pawl throws. There is one class for each case that a caller can react to. `docs/reference/errors.md` lists them.
  * To recognise an error, compare its `code`, not its class. If a program has two copies of Pawl, their classes differ, but the
@@ -51,7 +52,7 @@ abstract class NotGrantedError extends PawlError {
   readonly #holders: readonly LockHolder[];
 
   constructor(message: string, lock: string, holders: readonly LockHolder[]) {
-    super(message);
+    super(printable(message));
     this.lock = lock;
     this.#holders = loggable(holders);
   }
@@ -107,7 +108,7 @@ export class AcquireAbortedError extends PawlError {
   readonly lock: string;
 
   constructor(lock: string, reason: unknown) {
-    super(`The wait for lock "${lock}" was aborted by its signal.`, { cause: reason });
+    super(printable(`The wait for lock "${lock}" was aborted by its signal.`), { cause: reason });
     this.lock = lock;
   }
 }
@@ -125,7 +126,9 @@ export class QueueFullError extends PawlError {
 
   constructor(lock: string, limit: number) {
     super(
-      `Lock "${lock}" already has at least ${limit} waiters, which is the limit. Try again later. If this keeps happening, hold the lock for less time or spread the work over more locks. A higher maxWaiters (in a server: limits.waitersPerLock) only helps if the lock can serve that many callers before they time out.`,
+      printable(
+        `Lock "${lock}" already has at least ${limit} waiters, which is the limit. Try again later. If this keeps happening, hold the lock for less time or spread the work over more locks. A higher maxWaiters (in a server: limits.waitersPerLock) only helps if the lock can serve that many callers before they time out.`,
+      ),
     );
     this.lock = lock;
     this.limit = limit;
@@ -143,7 +146,9 @@ export class LockShapeError extends PawlError {
 
   constructor(lock: string, present: string, asked: string) {
     super(
-      `"${lock}" is in use as ${present}, but was requested as ${asked}. All callers of a name must agree on the kind of lock and its number of permits, so change this call or use another name.`,
+      printable(
+        `"${lock}" is in use as ${present}, but was requested as ${asked}. All callers of a name must agree on the kind of lock and its number of permits, so change this call or use another name.`,
+      ),
     );
     this.lock = lock;
   }
@@ -155,7 +160,7 @@ export class RequestMismatchError extends PawlError {
   readonly code = 'PAWL_REQUEST_MISMATCH';
 
   constructor(requestId: string) {
-    super(`Request id "${requestId}" was used before for other locks or modes. Use a new one.`);
+    super(printable(`Request id "${requestId}" was used before for other locks or modes. Use a new one.`));
   }
 }
 
@@ -168,7 +173,7 @@ export class RequestFinishedError extends PawlError {
   readonly code = 'PAWL_REQUEST_FINISHED';
 
   constructor(requestId: string, how: string) {
-    super(`Request id "${requestId}" is finished (${how}). Use a new id to acquire again.`);
+    super(printable(`Request id "${requestId}" is finished (${how}). Use a new id to acquire again.`));
   }
 }
 
@@ -187,9 +192,11 @@ export class TickDoneError extends PawlError {
 
   constructor(lock: string, laterTickMs?: number) {
     super(
-      laterTickMs === undefined
-        ? `This tick of the job "${lock}" is done; there is nothing to do until the next tick.`
-        : `This tick of the job "${lock}" is skipped, because the later tick ${laterTickMs} is done. If that tick is wrong, reset the job.`,
+      printable(
+        laterTickMs === undefined
+          ? `This tick of the job "${lock}" is done; there is nothing to do until the next tick.`
+          : `This tick of the job "${lock}" is skipped, because the later tick ${laterTickMs} is done. If that tick is wrong, reset the job.`,
+      ),
     );
     this.lock = lock;
     this.laterTickMs = laterTickMs;
@@ -221,7 +228,9 @@ export class OutcomeUnknownError extends PawlError {
 
   constructor(what: string, options?: ErrorOptions) {
     super(
-      `It is unknown whether ${what} took effect. If you sent a request id, retry with the same one to find out. Otherwise, the lock is freed when its session ends.`,
+      printable(
+        `It is unknown whether ${what} took effect. If you sent a request id, retry with the same one to find out. Otherwise, the lock is freed when its session ends.`,
+      ),
       options,
     );
   }
@@ -259,7 +268,9 @@ export class LeaseLostError extends PawlError {
     const { finished = false, retryable = false } = options;
     const callback = finished ? ' Your callback finished, and its writes may be stored.' : '';
     super(
-      `The lease on "${lock}" (token ${token}) was lost: ${reason}.${callback} Another client may hold the lock now.`,
+      printable(
+        `The lease on "${lock}" (token ${token}) was lost: ${reason}.${callback} Another client may hold the lock now.`,
+      ),
       options,
     );
     this.outcome = options.outcome ?? (finished ? 'indefinite' : 'definite');
@@ -283,7 +294,9 @@ export class LeaseAtRiskError extends PawlError {
 
   constructor(lock: string, token: bigint, sinceMs: number, ttlMs: number, options?: ErrorOptions) {
     super(
-      `The lease on "${lock}" (token ${token}) is at risk: it has not been renewed for ${Math.round(sinceMs)} ms of its ${ttlMs} ms TTL. Stop the work that needs the lock.`,
+      printable(
+        `The lease on "${lock}" (token ${token}) is at risk: it has not been renewed for ${Math.round(sinceMs)} ms of its ${ttlMs} ms TTL. Stop the work that needs the lock.`,
+      ),
       options,
     );
     this.lock = lock;
@@ -311,7 +324,7 @@ export class NotHeldError extends PawlError {
   readonly lock: string;
 
   constructor(lock: string, detail: string) {
-    super(`This lease on the lock "${lock}" is not active: ${detail}.`);
+    super(printable(`This lease on the lock "${lock}" is not active: ${detail}.`));
     this.lock = lock;
   }
 }
@@ -330,7 +343,9 @@ export class ReentrantAcquireError extends PawlError {
     advice = `use the lease that the surrounding callback received. ${SHARING_CAVEAT}`,
   ) {
     super(
-      `A surrounding call already holds the lock "${lock}", so this call would wait for it forever. To avoid that, ${advice}.`,
+      printable(
+        `A surrounding call already holds the lock "${lock}", so this call would wait for it forever. To avoid that, ${advice}.`,
+      ),
     );
     this.lock = lock;
   }

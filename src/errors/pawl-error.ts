@@ -1,6 +1,5 @@
 import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
-import { printable } from '../runtime/printable.ts';
 
 /**
  * Tells you whether a failed operation may have happened anyway. `definite` means that it didn't happen, and `indefinite` means
@@ -24,8 +23,7 @@ export abstract class PawlError extends Error {
   readonly [brand] = true;
 
   constructor(message: string, options?: ErrorOptions) {
-    // JavaScript lets a caller pass anything as the message.
-    super(typeof message === 'string' ? printable(message) : message, options);
+    super(message, options);
     this.name = new.target.name;
   }
 

@@ -1,11 +1,18 @@
 import { messageOf } from '../errors/message-of.ts';
 import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
+import { printable } from '../runtime/printable.ts';
 import type { Token } from '../tokens/token.ts';
 
 /* Fences also work without the rest of Pawl, so they have their own errors. These have the same fields as Pawl's other errors. */
 
 const brand = Symbol.for('pawl.error');
+
+/** Escapes the resource's name, which often comes from a request. The rest of the message may be the application's own text. */
+function withPrintable(message: string, resource: unknown): string {
+  if (typeof message !== 'string' || typeof resource !== 'string') return message;
+  return message.replaceAll(`"${resource}"`, () => `"${printable(resource)}"`);
+}
 
 /** The base class of every error that a fence throws. Nothing was written, unless `outcome` is `indefinite`. */
 export abstract class FenceError extends Error {
@@ -18,7 +25,7 @@ export abstract class FenceError extends Error {
   readonly [brand] = true;
 
   constructor(resource: string, message: string, options?: ErrorOptions) {
-    super(message, options);
+    super(withPrintable(message, resource), options);
     this.name = new.target.name;
     this.resource = resource;
   }

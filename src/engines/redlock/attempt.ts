@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { EngineUnavailableError, StoreCorruptError } from '../../errors/index.ts';
 import type { Clock } from '../../runtime/clock.ts';
+import { printable } from '../../runtime/printable.ts';
 import { MAX_TOKEN, parseToken, type Token } from '../../tokens/token.ts';
 import type { Instances } from './instances.ts';
 import { RedlockLease, releaseEverywhere } from './lease.ts';
@@ -75,7 +76,7 @@ function readCounter(response: unknown): Token | undefined {
 
 function tooLate(name: string, ttlMs: number): EngineUnavailableError {
   return new EngineUnavailableError(
-    `A quorum of the servers granted the lock "${name}", but its TTL of ${ttlMs} ms ran out before they confirmed its token, or they lost the lock. ` +
+    `A quorum of the servers granted the lock "${printable(name)}", but its TTL of ${ttlMs} ms ran out before they confirmed its token, or they lost the lock. ` +
       'Use a longer TTL, or find out why the Redis servers are slow.',
     'definite',
   );

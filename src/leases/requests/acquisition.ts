@@ -12,6 +12,7 @@ import { queueTimeout } from '../../errors/timeout-errors.ts';
 import { type CallOf, LONG_QUEUE, type ResponseOf } from '../../protocol/calls.ts';
 import { rejectionOf } from '../../protocol/rejections.ts';
 import type { Timer } from '../../runtime/clock.ts';
+import { printable } from '../../runtime/printable.ts';
 import type { ClientContext } from '../context.ts';
 import type { CheckedSettings } from '../options.ts';
 import { isOutage, isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from '../retries.ts';
@@ -242,12 +243,12 @@ export class Acquisition extends LockRequest {
     if (this.wasQueued) return queueTimeout(this.names, waitMs, this.#lateGrant?.holders);
     if (this.#isLosingRaces)
       return new EngineUnavailableError(
-        `The request for lock "${this.#name}" could not join its queue in time, because too many processes are changing the same lock at the same time. Pawl is canceling the request. Raise waitMs, or connect these processes to a lock server.`,
+        `The request for lock "${printable(this.#name)}" could not join its queue in time, because too many processes are changing the same lock at the same time. Pawl is canceling the request. Raise waitMs, or connect these processes to a lock server.`,
         'indefinite',
       );
     // The request was never queued, so report an unavailable store rather than a held lock.
     const waitedMs = Math.min(waitMs || FIRST_RESPONSE_TIMEOUT_MS, FIRST_RESPONSE_TIMEOUT_MS);
-    const message = `The store did not respond to the request for lock "${this.#name}" within ${waitedMs} ms.`;
+    const message = `The store did not respond to the request for lock "${printable(this.#name)}" within ${waitedMs} ms.`;
     return new EngineUnavailableError(
       `${message} Pawl is canceling the request. Check that the store is running and reachable, and try again.`,
       'indefinite',

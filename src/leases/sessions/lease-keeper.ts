@@ -9,6 +9,7 @@ import {
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
 import { soon, within } from '../../runtime/clock.ts';
+import { printable } from '../../runtime/printable.ts';
 import type { ClientContext } from '../context.ts';
 import { isSemaphore } from '../legacy/exported-permit.ts';
 import { type CheckedSettings, checkSettings, type Defaults } from '../options.ts';
@@ -220,7 +221,7 @@ export class LeaseKeeper {
       if (opened !== undefined) return opened.value;
       const limitMs = Math.min(settings.waitMs || FIRST_RESPONSE_TIMEOUT_MS, FIRST_RESPONSE_TIMEOUT_MS);
       throw new EngineUnavailableError(
-        `The store did not respond within ${limitMs} ms, so lock "${name}" was not requested. Check that the store is running and reachable, and try again.`,
+        `The store did not respond within ${limitMs} ms, so lock "${printable(name)}" was not requested. Check that the store is running and reachable, and try again.`,
         'definite',
       );
     } finally {

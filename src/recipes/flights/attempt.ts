@@ -7,6 +7,7 @@ import { askedLock } from '../../leases/options.ts';
 import { isOutage } from '../../leases/retries.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
 import { pause, within } from '../../runtime/clock.ts';
+import { printable } from '../../runtime/printable.ts';
 import { type AttemptEvent, type Effect, type Phase, transition } from './attempt-state.ts';
 import type { Caller } from './caller.ts';
 import { SingleUseGuard } from './single-use.ts';
@@ -142,7 +143,7 @@ export class Attempt {
     const { name, locks } = this.#flight;
     const { maxHoldMs } = this.caller.checked;
     const { promise, resolve } = withResolvers<{ readonly error?: unknown }>();
-    const message = `The lock store is not responding, so singleFlight called compute for "${name}" without the lock. compute did not finish within its maxHoldMs of ${maxHoldMs} ms, and may still be running.`;
+    const message = `The lock store is not responding, so singleFlight called compute for "${printable(name)}" without the lock. compute did not finish within its maxHoldMs of ${maxHoldMs} ms, and may still be running.`;
     const cutOff = () => resolve({ error: new EngineUnavailableError(message, 'indefinite') });
     const timer =
       maxHoldMs === undefined ? undefined : locks.clock.setTimer(maxHoldMs, cutOff, { keepProcess: false });

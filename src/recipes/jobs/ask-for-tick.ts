@@ -15,6 +15,7 @@ import type { CheckedSettings } from '../../leases/options.ts';
 import { isOutage, OVERTIME_MS } from '../../leases/retries.ts';
 import { TRACEPARENT } from '../../protocol/tracer.ts';
 import { pause, type Timer } from '../../runtime/clock.ts';
+import { printable } from '../../runtime/printable.ts';
 
 /** How many times a call that does not wait can ask. It asks again if the client's session had ended. */
 const MAX_ATTEMPTS = 5;
@@ -104,7 +105,7 @@ async function acquireThroughOutage(
 }
 
 function outageError({ name }: AskedLock, cause: unknown): EngineUnavailableError {
-  const message = `The store has not responded for ${MAX_OUTAGE_MS} ms, so this instance is giving up on this run of the job "${name}". Check that the store is running and reachable.`;
+  const message = `The store has not responded for ${MAX_OUTAGE_MS} ms, so this instance is giving up on this run of the job "${printable(name)}". Check that the store is running and reachable.`;
   return new EngineUnavailableError(message, 'indefinite', { cause });
 }
 
