@@ -122,7 +122,7 @@ async function compareOverloads(
     ]);
   };
   for (const factor of [0.5, 2, 5]) await addRow(TODAY, factor);
-  await addRow(TODAY, 5, MAX_WAITERS);
+  for (const factor of [2, 5]) await addRow(TODAY, factor, MAX_WAITERS);
   for (const other of others) await addRow(other, 5);
   printTable(`${title}: calls that arrive at random, at a multiple of Pawl's capacity`, rows);
 }
