@@ -56,11 +56,13 @@ describe.skipIf(!haveRedis())('closing the engine while its subscriber is connec
     const client = await connected(create(await load(library), proxy.port));
     const connections = async () => (await admin.client('LIST')).match(/ name=app /g).length;
 
+    // Counted only once, because a connection of an earlier step may still open briefly on a busy machine.
+    let before: number | undefined;
     // At step 0, the subscriber's socket is still connecting.
     for (const step of [0, 1, 2]) {
       const engine = redisEngine({ client });
       await engine.list('', 1);
-      const before = await connections();
+      before ??= await connections();
       const subscribe = () => {
         engine.subscribe('inbox', () => {});
         return step === 0 ? new Promise(process.nextTick) : engine.list('', 1).catch(() => {});
