@@ -9,7 +9,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { delimiter, join, matchesGlob } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
@@ -207,17 +207,17 @@ describe('the documentation', () => {
   });
 
   it('every link to a file points to an existing file', () => {
-    const broken = pages.flatMap((page) =>
-      [
-        ...readFileSync(join(root, page), 'utf8')
-          .replaceAll(/^```.*?^```|`[^`\n]*`/gms, '')
-          .matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g),
-      ]
-        .map((match) => match[1] ?? '')
-        .filter((target) => !exists(join(root, page, '..', target)))
-        .map((target) => `${page}: ${target}`),
-    );
+    const broken = pages.flatMap(linksOf).filter(({ target }) => !exists(join(root, target)));
     expect(broken).toEqual([]);
+  });
+
+  it('the pages in the package link only to files in the package', () => {
+    const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+    const patterns = files.filter((each) => !each.startsWith('!')).flatMap((each) => [each, `${each}/**`]);
+    const isShipped = (path) => [...patterns, 'LICENSE'].some((pattern) => matchesGlob(path, pattern));
+    const links = pages.filter(isShipped).flatMap(linksOf);
+    expect(links).toContainEqual({ page: 'README.md', target: 'docs/tasks/entity.md' });
+    expect(links.filter(({ target }) => !isShipped(target))).toEqual([]);
   });
 
   it('every link to a heading points to an existing heading', () => {
@@ -242,6 +242,13 @@ async function databaseOf(page: string): Promise<string> {
   for (const [, , text] of snippets('sql').filter(([each]) => each === page)) await client.query(text);
   await client.end();
   return database.url;
+}
+
+/** The files that a page links to, relative to the project's root. */
+function linksOf(page: string): { page: string; target: string }[] {
+  const prose = readFileSync(join(root, page), 'utf8').replaceAll(/^```.*?^```|`[^`\n]*`/gms, '');
+  const links = [...prose.matchAll(/\]\((?!https?:|#)([^)#]+)[^)]*\)/g)];
+  return links.map(([, path]) => ({ page, target: join(page, '..', path) }));
 }
 
 /** The anchors that GitHub makes for the headings of a page. */

@@ -22,7 +22,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const PROGRAMS = {
   libraries: documentedPrograms('reference/libraries'),
   fences: documentedPrograms('fences'),
-  conformance: [read('conformance-example.ts')],
+  conformance: [read('../../examples/fence-conformance.ts')],
 };
 
 const examples = Object.entries(PROGRAMS).flatMap(([name, programs]) =>

@@ -1,6 +1,6 @@
 /*
- * Runs Pawl's fence suite against one database library. To test your own adapter, return the result of `adapt` as `db`. The
- * folders `clients` and `databases` have more examples.
+ * Runs Pawl's fence suite against one database library. To test your own adapter, return the result of `adapt` as `db`. In
+ * Pawl's repository, `test/libraries/clients` and `test/libraries/databases` have more examples.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
