@@ -107,10 +107,17 @@ const interest: Row = {
   page: 'docs/tasks/jobs.md',
   kind: 'loop',
   sql: 'CREATE TABLE account (id int, balance int); INSERT INTO account VALUES (1, 0)',
-  frame: `import { existsSync } from 'node:fs';${JOB_FRAME}
-    // sample: pay-interest`,
-  // The sample only uses the database, so the test adds a call in the middle of its transaction.
-  replace: { '0 3 * * *': '*/10 * * * * *', "await tx.query('UPDATE": 'await outside(date.getTime()); $&' },
+  frame: `import { existsSync, readFileSync, writeFileSync } from 'node:fs';${JOB_FRAME}
+    const isScheduledOn = (name, date) => existsSync(name) && Number(readFileSync(name, 'utf8')) < date;
+    // sample: pay-interest
+    writeFileSync(process.env.NAME, String(Date.now() + 1000));`,
+  replace: {
+    '0 3 * * *': '*/10 * * * * *',
+    // An instance can only take over a tick that it has scheduled, so skip those that come while the other one is starting.
+    'async ({ date }) => {': "$& if (!['a', 'b'].every((name) => isScheduledOn(name, date))) return;",
+    // The sample only uses the database, so the test adds a call in the middle of its transaction.
+    "await tx.query('UPDATE": 'await outside(date.getTime()); $&',
+  },
   shorten: { 'waitMs: 3_600_000': 'waitMs: 15_000', 'maxHoldMs: 60_000': 'maxHoldMs: 8000' },
   async always(scene) {
     const ticks = await scene.query('SELECT tick FROM interest_paid');
