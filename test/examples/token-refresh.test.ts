@@ -40,7 +40,7 @@ describe.skipIf(!havePostgres())('examples/token-refresh', () => {
 
     await rows("UPDATE credential SET expires_at = now() WHERE account = 'ada'");
     const drained = token(paused, 'ada');
-    await expect.poll(() => paused.output.match(/answered for ada/g)).toHaveLength(2);
+    await paused.until(() => paused.output.match(/answered for ada/g).length === 2, 'its second refresh');
     await paused.kill('SIGTERM');
     expect(await drained).toMatchObject({ status: 200 });
     expect(await token(steady, 'ada')).toEqual(await drained);
