@@ -10,6 +10,7 @@ import {
   isIdle,
   replaceHolder,
 } from './holders.ts';
+import { isTickLost } from './jobs.ts';
 import { withdraw } from './leave.ts';
 import type { Holder, Mode, RequestedLock, RequestRecord, Waiter } from './records.ts';
 import { tickRejection } from './ticks.ts';
@@ -25,7 +26,13 @@ export function acquire(draft: Draft, command: AcquireCommand): AcquireOutcome {
   const stored = draft.request(command);
   if (stored !== null) return handleRetry(draft, command, stored);
   const rejection = findTickRejection(draft, command);
-  if (rejection !== undefined) return rejection;
+  if (rejection !== undefined) {
+    // The lost run may be this very request's, if its session has expired since and the request was cleaned up. Its caller must
+    // then hear that the session has ended, because "done" would hide that nobody has run the job (J2).
+    if (command.locks.some(({ name, tick }) => tick !== undefined && isTickLost(draft.lock(name), tick)))
+      draft.checkAlive(command.session);
+    return rejection;
+  }
   if (command.claim === true) return { kind: 'finished', how: 'cancelled' };
 
   for (const { name, permits } of command.locks) {

@@ -201,6 +201,12 @@ export class Draft {
     }
   }
 
+  /** Makes the store check that this session is alive, even if there is nothing to write. */
+  checkAlive(session: string): void {
+    this.#needsCheck = true;
+    this.#alive.add(session);
+  }
+
   notify(inbox: string, notification: Notification): void {
     this.#messages.push({ inbox, text: encodeNotification(notification) });
   }

@@ -84,6 +84,12 @@ export function endRun(lock: DraftLock, holder: Holder, report: RunReport, nowMs
     finishTick(lock, { atMs: doneTickMs ?? tickMs, everyMs: job.everyMs });
 }
 
+/** Whether the last run that ended was for this tick, and lost its lease instead of releasing it. */
+export function isTickLost({ job, holders }: DraftLock, { atMs }: Tick): boolean {
+  const run = job && withLostRunEnded(job, holders).lastRun;
+  return run?.outcome === 'lost' && run.tickMs === atMs;
+}
+
 /** Replaces the last done tick of a job. Without a new tick, an idle job is forgotten. Its holders and waiters stay. */
 export function resetJob(draft: Draft, { name, doneTickMs }: ResetJobCommand): ResetJobOutcome {
   const lock = draft.lock(name);

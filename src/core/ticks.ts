@@ -29,7 +29,10 @@ export function lastDoneTick({ doneTickMs, job }: Pick<DraftLock, 'doneTickMs' |
 }
 
 /** Why a job may not run for this tick (J1); `undefined` if it may. Ticks in different units cannot be compared. */
-export function tickRejection(lock: DraftLock, tick: TickTime | undefined): TickRejection | undefined {
+export function tickRejection(
+  lock: Pick<DraftLock, 'name' | 'doneTickMs' | 'job'>,
+  tick: TickTime | undefined,
+): TickRejection | undefined {
   const { name, doneTickMs: untilMs } = lock;
   const doneTickMs = lastDoneTick(lock);
   if (tick === undefined || doneTickMs === undefined || untilMs === undefined) return undefined;

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from .clock import now
 from .errors import EngineUnavailableError, PawlError, SessionEndedError, TickDoneError
-from .lease import PATIENCE, Lease
+from .lease import PATIENCE, Lease, owner_of
 from .servers import RETRY_PAUSE, Servers
 
 #: How long a job keeps trying through one outage, in seconds.
@@ -37,7 +37,7 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
             lease._acquire(max(0.001, until - now()), options, min(patience, outage_until - now()))
             return lease
         except TickDoneError:
-            if doubt is not None and _may_be_lost(servers, lease.name, min(PATIENCE, until - now())):
+            if doubt is not None and _may_be_lost(servers, lease.name, options, min(PATIENCE, until - now())):
                 raise doubt from doubt.__cause__
             raise
         except (EngineUnavailableError, SessionEndedError) as error:
@@ -49,15 +49,16 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
         time.sleep(RETRY_PAUSE)
 
 
-def _may_be_lost(servers: Servers, name: str, patience: float) -> bool:
+def _may_be_lost(servers: Servers, name: str, options: dict, patience: float) -> bool:
     """Whether nobody may have run a tick that the store calls done.
 
     A grant marks its tick as done. If the grant went to our own expired session, a TickDoneError would hide that the job never
-    ran.
+    ran. Such a grant shows as a lost run for our tick with our owner labels.
     """
     try:
         answer, _ = servers.call("GET", f"/v1/lock?name={quote(name, safe='')}", {}, patience)
     except PawlError:
         return True
-    job = answer.get("job") or {}
-    return job.get("running") is None and (job.get("lastRun") or {}).get("outcome") == "lost"
+    run = (answer.get("job") or {}).get("lastRun") or {}
+    tick = options["tick"].get("atMs", options["tick"].get("calledAtMs"))
+    return run.get("outcome") == "lost" and run["tickMs"] == tick and run["owner"] == owner_of(options)

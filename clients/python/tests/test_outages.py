@@ -86,10 +86,23 @@ class OutagesTest(unittest.TestCase):
         self.proxy.down = False
         self.assertIsInstance(job.exception(), (pawl.EngineUnavailableError, pawl.SessionEndedError))
 
+    def test_j2_a_tick_that_another_instance_took_and_lost_is_done_after_an_outage(self) -> None:
+        direct = pawl.Client(self.server.url, token="all")
+        with direct.acquire(self.job, ttl=60):
+            job = self.pool.submit(self.runs, tick=1, wait=60, ttl=3)
+            self.until(lambda: self.state()["waiting"] == 1)
+            self.proxy.down = True
+            self.until(lambda: self.state()["waiting"] == 0)
+        direct.acquire(self.job, tick=1, owner={"name": "winner"}, max_hold=0.1)
+        self.until(lambda: self.state()["job"]["lastRun"])
+        self.assertEqual("lost", self.state()["job"]["lastRun"]["outcome"])
+        self.proxy.down = False
+        self.assertFalse(job.result())
+
     def test_j2_a_lost_grant_is_not_reported_as_done_if_its_session_expires_between_two_retries(self) -> None:
         def pause_until_expired(_: float) -> None:
             self.until(lambda: (self.state().get("job") or {}).get("lastRun"))
-            # The server responds to the retry with "session ended" or "tick done", whichever it learns first. Force the latter.
+            # A server of 0.8.0 or older responds to the retry with "tick done" unless it knows that the session has ended.
             with self.assertRaises(pawl.TickDoneError) as done:
                 pawl.Client(self.server.url, token="all").acquire(self.job, tick=1, wait=0)
             retry = mock.patch("pawl.lease.about_lock", side_effect=done.exception)
