@@ -140,7 +140,7 @@ abstract class Held implements AsyncDisposable {
    * lease.
    */
   get requestId(): string {
-    return this.request.id.request;
+    return this.request.requestId;
   }
 
   /** The fields of the lease for a log. Tokens are decimal strings. */

@@ -1,5 +1,6 @@
 import type { AskedLock } from '../core/commands.ts';
 import type { PawlError } from '../errors/index.ts';
+import type { Incident } from '../protocol/incidents.ts';
 import type { LockState } from '../protocol/service.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { Emitter } from './events.ts';
@@ -41,6 +42,8 @@ export interface Locks {
    */
   acquire(lock: AskedLock, settings: CheckedSettings, isNeeded?: () => boolean): Promise<HeldLock>;
   inspect(name: string): Promise<LockState>;
+  /** What has recently gone wrong with a lock, such as lost leases. */
+  incidents(name: string): Promise<readonly Incident[]>;
   list(prefix: string): AsyncIterable<LockState>;
   /** Resolves if the store responds. */
   probe(): Promise<void>;

@@ -104,10 +104,19 @@ export interface CheckedSettings {
   readonly requestId: string | undefined;
   /** Called when the request joins the queue of the lock. */
   readonly onQueued?: (() => void) | undefined;
+  /** Called if a job's request fails, but the store may have granted it the tick. */
+  readonly onAbandoned?: ((request: AbandonedRequest) => void) | undefined;
   /** If true, the request keeps asking through an outage, until its session ends. Only `waitMs` and `signal` limit that. */
   readonly isPatient?: boolean | undefined;
   /** Whether the lock is for a job, an election, a flight or a shard. */
   readonly isForRecipe?: boolean | undefined;
+}
+
+/** A job's request that has failed, so that no callback will ever run under its grant. */
+export interface AbandonedRequest {
+  readonly error: unknown;
+  /** Sends one cancel, which reopens the tick if the request has it. It works even if the client has given up on the session. */
+  readonly cancel: () => Promise<unknown>;
 }
 
 /**

@@ -74,6 +74,11 @@ export function isOutage(error: unknown): boolean {
   return isPawlError(error) && ['PAWL_ENGINE_UNAVAILABLE', 'PAWL_OUTCOME_UNKNOWN'].includes(error.code);
 }
 
+/** Calls `listener` once a call can't reach the store any more. After a timeout or a broken connection, that never happens. */
+export function onceAnswered(response: Promise<unknown>, listener: () => void): void {
+  response.then(listener, (error) => isPawlError(error) && error.outcome === 'definite' && listener());
+}
+
 /** Whether to retry a call if the client does not know whether the call succeeded. */
 export function isWorthARetry(tries: number): boolean {
   return tries <= MAX_RETRIES;

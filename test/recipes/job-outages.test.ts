@@ -71,7 +71,7 @@ describe('oncePer in an outage of the store', () => {
     ['without a tracer', undefined],
     ['with a tracer', tracer],
   ])(
-    'J2: reports an unknown outcome for a missed grant whose session lasts longer in the store than in the client, %s',
+    'J2: runs the tick after a missed grant whose session lasts longer in the store than in the client, %s',
     async (_, tracer) => {
       const world = new World();
       const { pawl, faults } = world.process({ tracer });
@@ -84,7 +84,7 @@ describe('oncePer in an outage of the store', () => {
       const call = pawl.oncePer('job', 1, () => {}, { waitMs: 50_000 }).catch((error) => error);
       await world.advance(10_500);
       faults.onCall = undefined;
-      expect(await world.settle(call)).toMatchObject({ code: 'PAWL_OUTCOME_UNKNOWN' });
+      expect(await world.settle(call)).toMatchObject({ ran: true });
     },
   );
 

@@ -6,6 +6,7 @@ import {
   EngineUnavailableError,
   HeldError,
   type PawlError,
+  TickDoneError,
 } from '../../errors/index.ts';
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
 import { queueTimeout } from '../../errors/timeout-errors.ts';
@@ -15,7 +16,7 @@ import type { Timer } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
 import type { ClientContext } from '../context.ts';
 import type { CheckedSettings } from '../options.ts';
-import { isOutage, isWorthARetry, NEVER_MS, OVERTIME_MS, retry } from '../retries.ts';
+import { isOutage, isWorthARetry, NEVER_MS, OVERTIME_MS, onceAnswered, retry } from '../retries.ts';
 import { preempt } from '../takeover/preemption.ts';
 import { LateGrant } from './late-grant.ts';
 import { LockRequest, type RequestSession } from './request.ts';
@@ -37,6 +38,9 @@ export class Acquisition extends LockRequest {
   /** Whether the request uses a grant that comes as its wait ends. */
   #usesLateGrant = false;
   #lateGrant: LateGrant | undefined;
+  /** For a job: how many of its acquire calls have no response, including those that have timed out. */
+  #unanswered = 0;
+  #wasGranted = false;
   /** One controller per lock, because Node warns about a signal with many listeners. */
   #preemptions: AbortController[] | undefined;
 
@@ -65,9 +69,19 @@ export class Acquisition extends LockRequest {
 
   /** A grant starts the run of a job, and may mark its tick as done. If the caller never got the grant, the cancel undoes this. */
   override get cancelCall(): CallOf<'cancel'> {
-    const isJob = this.#locks.some(({ tick }) => tick !== undefined);
-    const isUnused = isJob && (this.isWaiting || this.phase === 'failed');
+    const isUnused = this.#isJob && (this.isWaiting || this.phase === 'failed');
     return isUnused ? { ...super.cancelCall, unused: true } : super.cancelCall;
+  }
+
+  override get mayBeGrantedLate(): boolean {
+    return this.#unanswered > 0;
+  }
+
+  /** Whether the store may have granted a job's tick to this request, which has failed with `error`. */
+  mayHaveMissedTick(error: unknown): boolean {
+    // For as long as the session lives, the store would have responded with the request's own grant (C1).
+    if (!this.#isJob || (error instanceof TickDoneError && this.session.remainingMs > 0)) return false;
+    return this.wasQueued || this.#wasGranted || this.mayBeGrantedLate;
   }
 
   /** Tells the client's detector of overload about the grant that this request has just got. */
@@ -96,7 +110,6 @@ export class Acquisition extends LockRequest {
   }
 
   protected ask(): Timer {
-    const { service, clock } = this.context;
     const { session, request } = this.id;
     const { wait, maxWaiters, owner, lockDelayMs, barging } = this.settings;
     const locks = this.#locks;
@@ -114,14 +127,14 @@ export class Acquisition extends LockRequest {
       isRepeat: this.wasQueued,
     } as const;
     // Stays true once an attempt may have succeeded, even if later attempts surely fail.
-    let isUnknown = this.session.mayStillHave(request);
+    let isUnknown = this.session.mayStillHave(this.requestId);
     const mayRetry = (error: PawlError, tries: number) => {
       isUnknown ||= error.outcome === 'indefinite';
       // A request in a queue always retries, to keep its place. Other requests retry only if an attempt may have succeeded (L5).
       if (this.phase === 'queued' || !this.isWaiting) return this.isWaiting;
       return (isUnknown && isWorthARetry(tries)) || (this.#isPatient && isOutage(error));
     };
-    return retry(clock, () => service.ask(call), mayRetry, {
+    return retry(this.context.clock, () => this.#send(call), mayRetry, {
       answered: (response) => this.#onResponse(response),
       failed: (cause) => {
         const what = `the acquire of lock "${this.#name}"`;
@@ -139,9 +152,19 @@ export class Acquisition extends LockRequest {
     });
   }
 
+  #send(call: CallOf<'acquire'>): Promise<ResponseOf<'acquire'>> {
+    const response = this.context.service.ask(call);
+    if (!this.#isJob) return response;
+    this.#unanswered += 1;
+    onceAnswered(response, () => {
+      this.#unanswered -= 1;
+    });
+    return response;
+  }
+
   /**
-   * A lost race proves that the store responds. So a call that may wait for longer than the store has to respond keeps trying
-   * to join the queue, and the store gets its full time for each attempt (L5).
+   * A lost race proves that the store responds. So a call whose `waitMs` exceeds 10 seconds keeps trying to join the queue, and
+   * the store gets its full time for each attempt (L5).
    */
   #onConflict(): boolean {
     if (this.phase !== 'asking') return false;
@@ -162,6 +185,7 @@ export class Acquisition extends LockRequest {
 
   #onResponse(response: ResponseOf<'acquire'>): void {
     if (response.kind === 'granted') {
+      this.#wasGranted = true;
       this.dispatch({ kind: 'granted', grants: response.grants, isFresh: this.session.isFresh });
     } else if (response.kind === 'queued') {
       // A recipe has its own rules for giving up. For example, a job's cancel has to reopen its tick.
@@ -173,7 +197,7 @@ export class Acquisition extends LockRequest {
       this.leaveIfDrained();
       this.#preempt();
     } else if (response.kind === 'sessionEnded') this.session.endedByEngine();
-    else this.dispatch({ kind: 'refused', error: rejectionOf(response, this.id.request) });
+    else this.dispatch({ kind: 'refused', error: rejectionOf(response, this.requestId) });
   }
 
   /**
@@ -261,6 +285,10 @@ export class Acquisition extends LockRequest {
     const call = { method: 'inspect', name: this.#name, sharesRead: true } as const;
     const state = await this.context.service.ask(call).catch(() => undefined);
     return queueTimeout(this.names, error.waitedMs, state?.holders);
+  }
+
+  get #isJob(): boolean {
+    return this.#locks.some(({ tick }) => tick !== undefined);
   }
 
   get #name(): string {

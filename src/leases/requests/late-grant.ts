@@ -1,4 +1,4 @@
-import type { HolderState, LateCancelResponse } from '../../protocol/service.ts';
+import type { HolderState } from '../../protocol/service.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { LockRequest } from './request.ts';
 import type { WaitLimit } from './wait-limit.ts';
@@ -12,7 +12,7 @@ const GRANT_MESSAGE_MS = 50;
  * done.
  *
  * The request sends a cancel with `keepGrant`, and remains a waiter until that has an outcome or the grace period is over. The
- * cancel never takes a lock away, so it is harmless however late it arrives.
+ * cancel never takes a lock away, so it can't harm this request however late it arrives.
  */
 export class LateGrant implements Timer {
   /** True if the store has confirmed that nothing is left of the request, so that it needs no other cancel. */
@@ -47,8 +47,8 @@ export class LateGrant implements Timer {
 
   async #leaveQueue(): Promise<void> {
     const request = this.#request;
-    const { service, clock } = request.context;
-    const { was, holders }: LateCancelResponse = await service.ask({
+    const { clock } = request.context;
+    const { was, holders } = await request.session.sendCancel({
       ...request.cancelCall,
       keepGrant: true,
     });

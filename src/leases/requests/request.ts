@@ -10,7 +10,7 @@ import {
 } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
 import type { CallOf } from '../../protocol/calls.ts';
-import type { GrantedLock } from '../../protocol/service.ts';
+import type { GrantedLock, LateCancelResponse } from '../../protocol/service.ts';
 import { TRACEPARENT } from '../../protocol/tracer.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
 import { type Timer, within } from '../../runtime/clock.ts';
@@ -51,6 +51,11 @@ export function newRequestId(): string {
   return `${idPrefix}-${lastId}`;
 }
 
+/** Whether `newRequestId` has made this ID, in this process. */
+export function isGeneratedId(requestId: string): boolean {
+  return idPrefix !== undefined && requestId.startsWith(idPrefix);
+}
+
 /** The error for using a lease that its own client has ended. */
 function endedLeaseError(name: string, how: LeaseState | 'closed'): NotHeldError {
   if (how === 'exported')
@@ -89,10 +94,12 @@ export interface RequestSession {
   readonly ended: PawlError | undefined;
   readonly hasTimedOut: boolean;
   readonly closed: Promise<boolean> | undefined;
-  find(requestId: string): LockRequest | undefined;
+  find(storeId: string): LockRequest | undefined;
+  beginAttempt(requestId: string): string;
   list(request: LockRequest): void;
   unlist(request: LockRequest): void;
   cancel(call: CallOf<'cancel'>): Promise<void>;
+  sendCancel(call: CallOf<'cancel'>): Promise<LateCancelResponse>;
   mayStillHave(requestId: string): boolean;
   renewNow(): void;
   checkDeadline(): void;
@@ -106,6 +113,7 @@ export interface RequestSession {
 export abstract class LockRequest {
   readonly context: ClientContext;
   readonly session: RequestSession;
+  /** How the store knows the request. Show users {@link requestId} instead. */
   readonly id: RequestId & { readonly traceparent: string | undefined };
   readonly settings: CheckedSettings;
   /** For a scheduled job: how its run ended. Sent to the store with the release. */
@@ -134,9 +142,15 @@ export abstract class LockRequest {
   constructor(context: ClientContext, session: RequestSession, settings: CheckedSettings) {
     this.context = context;
     this.session = session;
-    const request = settings.requestId ?? newRequestId();
+    const { requestId } = settings;
+    const request = requestId === undefined ? newRequestId() : session.beginAttempt(requestId);
     this.id = { session: session.id, request, traceparent: settings.owner[TRACEPARENT] };
     this.settings = settings;
+  }
+
+  /** The ID that the user sees. The store may know a retry by another one. */
+  get requestId(): string {
+    return this.settings.requestId ?? this.id.request;
   }
 
   /** How long a failed request waits for its cancel before it rejects, in ms. */
@@ -309,7 +323,7 @@ export abstract class LockRequest {
    * @throws InvalidArgumentError
    */
   acquireForCallback(): Hold {
-    if (this.hold !== undefined) throw requestIdInUse(this.id.request);
+    if (this.hold !== undefined) throw requestIdInUse(this.requestId);
     this.hold = new Hold(this);
     return this.hold;
   }
@@ -325,6 +339,11 @@ export abstract class LockRequest {
     return 'call' in this.#state && this.#state.call !== 'none';
   }
 
+  /** Whether a job's acquire call has no response, so that it may be granted the tick after the request has ended. */
+  get mayBeGrantedLate(): boolean {
+    return false;
+  }
+
   /** Whether the client has the lease and has not begun to release it. Does not check whether the TTL is over. */
   get isHeld(): boolean {
     return this.phase === 'held' || this.phase === 'atRisk';
@@ -337,6 +356,14 @@ export abstract class LockRequest {
   /** True if the user did not choose the request id. Then nobody repeats the request, and the store can forget it. */
   get forget(): boolean {
     return this.settings.requestId === undefined;
+  }
+
+  /** How the request ended, in the store's words, if its ID can't be used again. */
+  get finishedHow(): 'released' | 'transferred' | 'broken' | undefined {
+    const { phase } = this;
+    if (phase === 'released' || phase === 'releasing') return 'released';
+    if (phase === 'exported') return 'transferred';
+    return this.why?.cause === 'broken' ? 'broken' : undefined;
   }
 
   get grants(): Grants {
@@ -516,7 +543,7 @@ export abstract class LockRequest {
       case 'emitQueued':
         this.settings.onQueued?.();
         for (const name of this.names)
-          context.emitter.emit('queued', { name, requestId: this.id.request, ahead: effect.ahead });
+          context.emitter.emit('queued', { name, requestId: this.requestId, ahead: effect.ahead });
         break;
       case 'emitReleased':
         if (context.emitter.hasListeners('released')) this.#emitReleased();

@@ -15,18 +15,20 @@ const BATCH_SIZE = 256;
  * long as the store responds. If it does not, the event `closeFailed` names the locks, and the session expires by itself.
  *
  * @param cancels one call for each request of the session
+ * @param unusedJobs the cancels of jobs that have given up earlier, but may have been granted their tick since
  * @returns whether the store has confirmed the end
  */
 export async function closeSession(
   context: ClientContext,
   { id, ttlMs }: { readonly id: string; readonly ttlMs: number },
   cancels: readonly CallOf<'cancel'>[],
+  unusedJobs: readonly CallOf<'cancel'>[],
 ): Promise<boolean> {
   const { clock, service, emitter } = context;
   let retries: Timer | undefined;
   try {
     // `closeSession` removes all remaining requests, but can't reopen the tick of an unused grant. So cancel those first.
-    const early = cancels.length > BATCH_SIZE ? cancels : cancels.filter((call) => call.unused);
+    const early = unusedJobs.concat(cancels.filter((call) => call.unused || cancels.length > BATCH_SIZE));
     for (let from = 0; from < early.length; from += BATCH_SIZE)
       await withCloseTimeout(
         clock,

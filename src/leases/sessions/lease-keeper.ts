@@ -89,8 +89,10 @@ export class LeaseKeeper {
         try {
           await request.start();
         } catch (error) {
+          if (request.mayHaveMissedTick(error))
+            settings.onAbandoned?.({ error, cancel: () => this.#context.service.ask(request.cancelCall) });
           const isStale = error instanceof SessionEndedError && !request.wasQueued && starts < MAX_STARTS;
-          // With `isPatient`, the caller retries by itself, and needs the error to know that an attempt may have succeeded.
+          // With `isPatient`, the caller retries by itself, within its own limits.
           if (isStale && settings.isPatient !== true) continue;
           throw error;
         }
@@ -150,7 +152,7 @@ export class LeaseKeeper {
     for (const session of this.#live) {
       if (session.ttlMs !== ttlMs) continue;
       session.checkDeadline();
-      const request = session.find(requestId);
+      const request = session.findByUserId(requestId);
       if (request !== undefined) return request;
     }
     return undefined;
@@ -158,7 +160,7 @@ export class LeaseKeeper {
 
   async position(name: string, requestId: string): Promise<number | null> {
     for (const session of this.#live) {
-      const request = session.find(requestId);
+      const request = session.findByUserId(requestId);
       if (request?.phase === 'queued' && request.names.includes(name))
         return this.#context.service.ask({ method: 'position', ...request.id, name });
     }
@@ -188,10 +190,10 @@ export class LeaseKeeper {
     settings: CheckedSettings,
     limit: WaitLimit,
   ): Promise<boolean> {
-    if (existing.isWaiting) throw requestIdInUse(existing.id.request);
+    if (existing.isWaiting) throw requestIdInUse(existing.requestId);
     if (existing.isHeld) {
       if (existing instanceof Acquisition && existing.asksFor(locks)) return false;
-      throw new RequestMismatchError(existing.id.request);
+      throw new RequestMismatchError(existing.requestId);
     }
     const name = locks[0]?.name ?? '';
     await this.#withinWait(existing.removal(), settings, name, limit);

@@ -3,6 +3,7 @@ import { highestToken } from '../../core/holders.ts';
 import { type PawlError, RequestFinishedError, SessionEndedError } from '../../errors/index.ts';
 import type { CallOf, StoredRequest } from '../../protocol/calls.ts';
 import type { SessionEvent } from '../../protocol/messages.ts';
+import type { LateCancelResponse } from '../../protocol/service.ts';
 import { tickErrorOf } from '../../protocol/ticks.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { ClientContext } from '../context.ts';
@@ -11,6 +12,7 @@ import type { RequestEvent } from '../requests/request-state.ts';
 import { closeSession } from './close-session.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
 import { ENDED_BY_ENGINE, type LossCause, missingGrantCause, StallDetector } from './loss-cause.ts';
+import { RetryIds } from './retry-ids.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const MAX_TICK_MS = 1000;
@@ -36,8 +38,14 @@ export class ClientSession implements RequestSession {
   readonly #onOver: () => void;
   /** All requests that wait for a lock, hold a lock or release a lock. */
   readonly #requests = new TransientMap<string, LockRequest>();
-  /** Requests that the client could not cancel. The next renewal comes soon and shows whether they are still in the store. */
+  /** The user's IDs of requests that the client could not cancel. The next renewal comes soon, and shows whether they are left. */
   readonly #uncancelled = new Set<string>();
+  readonly #retryIds = new RetryIds();
+  /**
+   * The cancels of jobs that never ran, but that the store may still have or get. Only these cancels reopen a tick that was
+   * granted in the meantime. Any other removal would use it up.
+   */
+  readonly #unusedJobs = new Map<string, CallOf<'cancel'>>();
   readonly #unlisten: () => void;
   /** When the client sent the last successful renewal. The TTL counts from then. */
   #renewedAt: Moment;
@@ -104,11 +112,20 @@ export class ClientSession implements RequestSession {
 
   /** Whether a new lease can begin in this session. Otherwise the client opens another session. */
   get hasRoom(): boolean {
-    return this.isFresh && this.#remembered < MAX_REMEMBERED;
+    return this.isFresh && this.#remembered + this.#unusedJobs.size < MAX_REMEMBERED;
   }
 
-  find(requestId: string): LockRequest | undefined {
-    return this.#requests.get(requestId);
+  find(storeId: string): LockRequest | undefined {
+    return this.#requests.get(storeId);
+  }
+
+  findByUserId(requestId: string): LockRequest | undefined {
+    return this.find(this.#retryIds.storeIdOf(requestId));
+  }
+
+  /** Returns the store's ID for a new acquire with an ID that the user chose. @throws RequestFinishedError */
+  beginAttempt(requestId: string): string {
+    return this.#retryIds.beginAttempt(requestId, (call) => void this.cancel(call));
   }
 
   /** Adds a request. If the last renewal is too old, renews the session, so that the new lease has nearly its whole TTL. */
@@ -126,7 +143,13 @@ export class ClientSession implements RequestSession {
     // A later request may have the same id by now.
     if (this.find(request.id.request) !== request) return;
     this.#requests.delete(request.id.request);
-    if (!request.forget) this.#remembered += 1;
+    if (request.mayBeGrantedLate) this.#keepIfUnused(request.cancelCall);
+    if (request.forget) return;
+    this.#remembered += 1;
+    const how = request.finishedHow;
+    if (this.#remembered >= MAX_REMEMBERED) this.#retryIds.forget();
+    else if (how !== undefined) this.#retryIds.noteFinished(request.id.request, how);
+    else if (request.wasQueued || request.grants.length > 0) this.#retryIds.noteAccepted(request.id.request);
   }
 
   /** Renews the session for a request that cannot become a lease before that. */
@@ -172,7 +195,7 @@ export class ClientSession implements RequestSession {
     if (this.#ended !== undefined) return;
     this.#stop(error);
     const cancels = [...this.#requests.values()].map((request) => request.cancelCall);
-    this.#closed = closeSession(this.#context, this, cancels);
+    this.#closed = closeSession(this.#context, this, cancels, [...this.#unusedJobs.values()]);
     this.#dispatchToAll({ kind: 'sessionClosed', error });
     await this.#closed;
   }
@@ -295,25 +318,40 @@ export class ClientSession implements RequestSession {
     }
     for (const request of queued)
       if (stored.get(request.id.request)?.state !== 'waiting') request.dispatch({ kind: 'outOfSync' });
-    for (const { request, locks: names } of requests)
-      if (!this.#requests.has(request))
-        void this.cancel({ method: 'cancel', session: this.id, request, names, orphaned: true });
+    for (const { request, locks: names } of requests) {
+      if (this.#requests.has(request)) continue;
+      const unused = this.#unusedJobs.get(request)?.unused;
+      void this.cancel({ method: 'cancel', session: this.id, request, names, orphaned: true, unused });
+    }
   }
 
   /** Sends a cancel. Never rejects: if it fails, the client tries again after the next renewal. */
   async cancel(call: CallOf<'cancel'>): Promise<void> {
     if (this.#ended !== undefined) return;
-    const { service, emitter, clock } = this.#context;
-    const { request: requestId, names, orphaned } = call;
+    const { emitter, clock } = this.#context;
+    const { request, names, orphaned } = call;
+    const requestId = this.#retryIds.userIdOf(request);
     const sentAtMs = clock.monotonicMs();
     try {
-      const { was } = await service.ask(call);
+      const { was } = await this.sendCancel(call);
       if (orphaned && was !== 'nothing') emitter.emit('orphaned', { names, requestId });
-      if (was === 'held') this.find(requestId)?.onGrantCancelled(sentAtMs);
+      if (was === 'held') this.find(request)?.onGrantCancelled(sentAtMs);
     } catch {
       this.#uncancelled.add(requestId);
+      this.#keepIfUnused(call);
       if (this.#ended === undefined) this.#arm();
     }
+  }
+
+  /** Sends a cancel once. Every cancel of a live session must go through here, so that it can't end a later attempt. */
+  sendCancel(call: CallOf<'cancel'>): Promise<LateCancelResponse> {
+    const response = this.#context.service.ask(call);
+    this.#retryIds.noteCancel(call, response);
+    return response;
+  }
+
+  #keepIfUnused(call: CallOf<'cancel'>): void {
+    if (call.unused === true) this.#unusedJobs.set(call.request, call);
   }
 
   /** Whether the store may still have this request, because the client could not cancel it. */
@@ -336,7 +374,8 @@ export class ClientSession implements RequestSession {
     if (message.kind === 'tickDone')
       return { kind: 'refused', error: tickErrorOf(request.names[0] ?? '', message) };
     if (message.kind === 'broken') {
-      const error = new RequestFinishedError(message.request, 'broken');
+      const error = new RequestFinishedError(request.requestId, 'broken');
+      if (!request.forget) this.#retryIds.noteFinished(message.request, 'broken');
       return { kind: 'broken', error, why: { cause: 'broken', reason: `it was broken (${message.reason})` } };
     }
     // If the user has used this request id before, the message may be about the earlier request.

@@ -1,0 +1,107 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { AskedLock } from '../../core/commands.ts';
+import type { StartedRun } from '../../core/job-record.ts';
+import type { Owner } from '../../core/records.ts';
+import { tickRejection } from '../../core/ticks.ts';
+import { type OutcomeUnknownError, SessionEndedError, type TickDoneError } from '../../errors/index.ts';
+import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
+import type { Locks } from '../../leases/locks.ts';
+import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts';
+import { responseOf } from '../../leases/retries.ts';
+import { TRACEPARENT } from '../../protocol/tracer.ts';
+import { within } from '../../runtime/clock.ts';
+
+/** How long the check may take if the call's time was already over, which happens when its process was paused. */
+const OVERDUE_CHECK_MS = 5000;
+
+/**
+ * Finds out whether a call of `oncePer` has used up its own tick without running it (J2).
+ *
+ * Without `takeOver`, the grant itself marks a tick as done. If a request misses its grant and its session expires, the next
+ * request is told that the tick is done, although nobody has run the job. But another instance may just as well have taken the
+ * tick, and then "done" is right. The job's record tells the two apart, because a run has the owner labels of its request.
+ */
+export class MissedGrants {
+  readonly #locks: Locks;
+  readonly #lock: AskedLock;
+  readonly #settings: CheckedSettings;
+  readonly #calledAtMs: number;
+  /** The call's failed requests that may have had the grant. */
+  readonly #requests: AbandonedRequest[] = [];
+
+  constructor(locks: Locks, lock: AskedLock, settings: CheckedSettings) {
+    this.#locks = locks;
+    this.#lock = lock;
+    this.#settings = settings;
+    this.#calledAtMs = locks.clock.wallMs();
+  }
+
+  add(request: AbandonedRequest): void {
+    this.#requests.push(request);
+    // Nothing else cancels the request of an expired session, but the store may still have it, and then the tick can be saved.
+    // If this fails, `isTickOpen` tries again.
+    if (request.error instanceof SessionEndedError) request.cancel().catch(() => {});
+  }
+
+  /**
+   * Call this when the store says that the tick is done. It only contacts the store if the call may have missed a grant.
+   *
+   * @param untilMs when the call has to end, on the monotonic clock
+   * @returns true if the tick is open again, and false if it really is done
+   * @throws OutcomeUnknownError if the tick is lost, or if the store doesn't say in time whether it is
+   */
+  async isTickOpen(done: TickDoneError, untilMs: number): Promise<boolean> {
+    if (this.#requests.length === 0) return false;
+    const { clock } = this.#locks;
+    const leftMs = untilMs - clock.monotonicMs();
+    const limitMs = leftMs > 0 ? leftMs : OVERDUE_CHECK_MS;
+    const found = await within(clock, limitMs, this.#check(done), this.#settings.signal).catch(() => {});
+    if (found === undefined || found.value === 'lost') throw this.#lostTickError();
+    return found.value === 'open';
+  }
+
+  async #check(done: TickDoneError): Promise<'open' | 'done' | 'lost'> {
+    const { name, tick } = this.#lock;
+    for (let survivorStartMs: number | undefined; ; ) {
+      const { job, doneTickMs } = await this.#locks.inspect(name);
+      const { running = null, lastRun = null } = job ?? {};
+      if (lastRun?.outcome === 'lost' && this.#mayBeOwn(lastRun)) return 'lost';
+      if (tickRejection({ name, doneTickMs, job: undefined }, tick) === undefined) return 'open';
+      // Another call can have the same labels, for example in this process. Only its run survives the cancel of our requests.
+      if (running === null || !this.#mayBeOwn(running) || running.startMs === survivorStartMs) {
+        const isOverwritten = done.laterTickMs !== undefined && lastRun?.tickMs !== tick?.atMs;
+        return isOverwritten && (await this.#hasLostLease()) ? 'lost' : 'done';
+      }
+      survivorStartMs = running.startMs;
+      await Promise.all(this.#requests.map(({ cancel }) => responseOf(this.#locks.clock, cancel)));
+    }
+  }
+
+  #mayBeOwn({ tickMs, owner }: StartedRun): boolean {
+    return tickMs === this.#lock.tick?.atMs && isSameOwner(owner, this.#settings.owner);
+  }
+
+  /** After a later tick, the job's record says nothing about ours. But the store also lists the lock's recently lost leases. */
+  async #hasLostLease(): Promise<boolean> {
+    const incidents = await this.#locks.incidents(this.#lock.name);
+    return incidents.some(
+      (each) =>
+        each.kind === 'lost' &&
+        each.atMs >= this.#calledAtMs &&
+        isSameOwner(each.owner, this.#settings.owner),
+    );
+  }
+
+  #lostTickError(): OutcomeUnknownError {
+    return outcomeUnknown(
+      `the acquire of the job "${this.#lock.name}"`,
+      'This tick counts as done, but the job may not have run on any instance. Check its last run with "pawl jobs".',
+      { cause: this.#requests.at(-1)?.error },
+    );
+  }
+}
+
+/** A tracer adds a different `traceparent` label to each acquire, so that label says nothing about who the owner is. */
+function isSameOwner(stored: Owner, own: Owner): boolean {
+  return isDeepStrictEqual({ ...stored, [TRACEPARENT]: '' }, { ...own, [TRACEPARENT]: '' });
+}

@@ -1,0 +1,138 @@
+import { describe, expect, it } from 'vitest';
+import { sleep } from '../../src/runtime/clock.ts';
+import { World } from '../client/world.ts';
+
+const DONE = { ran: false, because: 'done' };
+const LOST = { code: 'PAWL_OUTCOME_UNKNOWN', message: expect.stringContaining('counts as done') };
+
+async function setup(options = {}) {
+  const world = new World();
+  const [unlucky, other] = ['unlucky', 'other'].map((name) =>
+    world.process({ ...options, defaults: { owner: { name } } }),
+  );
+  await world.settle(unlucky.pawl.withLock('warm', () => {}));
+  let runs = 0;
+  const call = ({ pawl }, tick, settings = {}) =>
+    pawl.oncePer('job', tick, () => (runs += 1), settings).catch((error) => error);
+  /** The store gets the instance's acquire, but the instance is paused for longer than its TTL before it reads the response. */
+  const callAndPause = async (tick, settings, meanwhile = async () => {}) => {
+    unlucky.faults.onCall = () => ({ replyDelayMs: 15_000 });
+    const result = call(unlucky, tick, settings);
+    await world.advance(1);
+    unlucky.faults.onCall = undefined;
+    unlucky.clock.stall();
+    await world.advance(14_000);
+    await meanwhile();
+    await world.advance(1000);
+    unlucky.clock.resume();
+    return world.settle(result);
+  };
+  return { world, unlucky, other, call, callAndPause, runs: () => runs };
+}
+
+describe('an instance that is paused for longer than its TTL while it asks for a tick', () => {
+  it.each([{}, { waitMs: 60_000 }])('J2: with %j, reports that it has missed its grant', async (settings) => {
+    const { callAndPause, runs } = await setup();
+    expect(await callAndPause(1, settings)).toMatchObject(LOST);
+    expect(runs()).toBe(0);
+  });
+
+  it('J2: recognizes its missed grant although a tracer has added a label to it', async () => {
+    const span = { spanContext: () => ({ traceId: 'c'.repeat(32), spanId: 'd'.repeat(16), traceFlags: 1 }) };
+    const { callAndPause } = await setup({ tracer: { startSpan: () => span } });
+    expect(await callAndPause(1, {})).toMatchObject(LOST);
+  });
+
+  it('J2: reports its missed grant even if a later tick has run since', async () => {
+    const { world, other, call, callAndPause } = await setup();
+    expect(await callAndPause(1, {}, () => world.settle(call(other, 2)))).toMatchObject(LOST);
+  });
+
+  it.each([
+    ['has finished', () => {}, 1],
+    ['has lost its lease', () => new Promise(() => {}), 1],
+    ['has run the next tick too', () => {}, 2],
+  ])('J2: says done if another instance took the tick and %s', async (_, job, lastTick) => {
+    const { world, other, call, callAndPause } = await setup();
+    await world.settle(other.pawl.oncePer('job', 1, job, { maxHoldMs: 100 }).catch(() => {}));
+    expect(await callAndPause(1, {}, () => world.settle(call(other, lastTick)))).toMatchObject(DONE);
+  });
+
+  it('J2: reports a grant that it missed in the queue', async () => {
+    const { world, unlucky, other, call } = await setup();
+    void other.pawl.oncePer('job', 1, () => sleep(other.clock, 500));
+    await world.advance(10);
+    unlucky.faults.onMessage = other.faults.onMessage = () => 0;
+    const result = call(unlucky, 2, { waitMs: 60_000 });
+    await world.advance(10);
+    unlucky.faults.unreachable = true;
+    await world.advance(15_000);
+    unlucky.faults.unreachable = false;
+    expect(await world.settle(result)).toMatchObject(LOST);
+  });
+});
+
+describe('an instance whose session lasts longer in the store than in the client', () => {
+  it('J1, J2: reopens the tick that it was granted, and runs it once', async () => {
+    const { world, unlucky, other, call, runs } = await setup();
+    // Until just before the client's session times out, all of its calls take effect, but it gets no response.
+    unlucky.faults.onCall = () => ({ kind: 'lost' });
+    const result = call(unlucky, 1, { waitMs: 50_000 });
+    await world.advance(9900);
+    // So its first cancel fails too.
+    unlucky.faults.onCall = () => ({ kind: 'refused' });
+    await world.advance(1000);
+    unlucky.faults.onCall = undefined;
+    expect(await world.settle(result, 2000)).toMatchObject({ ran: true });
+    expect(await world.settle(call(other, 1))).toEqual(DONE);
+    expect(runs()).toBe(1);
+  });
+});
+
+describe("a call that doesn't wait, and can't read the job's record after it may have missed its grant", () => {
+  it('J2: throws within 20 seconds', async () => {
+    const world = new World();
+    // Only `inspect` reads more than one range of keys. Its reads never end.
+    const wrap = (engine) => {
+      const read = engine.read.bind(engine);
+      return Object.assign(engine, {
+        read: (query) => (query.ranges.length > 1 ? new Promise(() => {}) : read(query)),
+      });
+    };
+    const { pawl, faults } = world.process({ wrap });
+    await world.settle(world.process().pawl.oncePer('job', 1, () => {}));
+    // The session expires while the acquire has no response.
+    const untilMs = world.time.nowMs + 2000;
+    faults.onCall = (method) =>
+      method !== 'openSession' && world.time.nowMs < untilMs ? { replyDelayMs: 3000 } : undefined;
+    expect(
+      await world.failure(
+        pawl.oncePer('job', 1, () => {}, { ttlMs: 2000 }),
+        20_000,
+      ),
+    ).toMatchObject(LOST);
+  });
+});
+
+describe('a call that has lost its tick to another', () => {
+  it('J2: says done promptly after an outage, even if the other call has the same labels', async () => {
+    const { world, unlucky, other, call } = await setup();
+    const settings = { owner: { name: 'twin' }, waitMs: 50_000 };
+    unlucky.faults.onCall = () => ({ kind: 'late', delayMs: 100_000 });
+    const result = call(unlucky, 1, settings);
+    void other.pawl.oncePer('job', 1, () => sleep(other.clock, 60_000), settings);
+    await world.advance(15_000);
+    unlucky.faults.onCall = undefined;
+    expect(await world.settle(result, 2000)).toEqual(DONE);
+    await world.advance(60_000);
+  });
+
+  it("doesn't read the job's record again if it is in no doubt", async () => {
+    const { world, unlucky, other, call } = await setup();
+    await world.settle(call(other, 1));
+    await world.settle(call(unlucky, 1));
+    unlucky.faults.calls.clear();
+    expect(await world.settle(call(unlucky, 1))).toEqual(DONE);
+    expect(unlucky.faults.calls.get('read')).toBe(1);
+  });
+});
