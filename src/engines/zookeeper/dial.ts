@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls';
 import { EngineUnavailableError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
-import { pause } from '../../runtime/clock.ts';
+import { pause, within } from '../../runtime/clock.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';
 import { Frames, frame } from './frames.ts';
@@ -18,7 +18,7 @@ import {
   OPERATION,
   type ZkSession,
 } from './protocol.ts';
-import type { Access, Server } from './servers.ts';
+import { type Access, type Server, socketOptionsFor } from './servers.ts';
 
 const FIRST_DELAY_MS = 50;
 const MAX_DELAY_MS = 500;
@@ -66,8 +66,7 @@ export async function dial(options: DialOptions): Promise<ZooKeeperConnection | 
       }
     }
     // After a restore, the servers would reject this client forever.
-    for (const server of rejecting)
-      if (await hasLostData(server, options)) return dial({ ...options, lastZxid: 0n });
+    if (await wasRestored(rejecting, options)) return dial({ ...options, lastZxid: 0n });
     if (!shouldRetry || clock.monotonicMs() + delayMs > untilMs) throw failure;
     await pause(clock, delayMs, access.closed);
   }
@@ -91,8 +90,32 @@ export async function dialNew(
   return connection;
 }
 
+/** Whether to give up the transactions that this client has seen. Only asks all members if a rejecting server has lost some. */
+async function wasRestored(rejecting: readonly Server[], options: DialOptions): Promise<boolean> {
+  for (const server of rejecting) if (await hasLostData(server, options)) return haveEnoughLostData(options);
+  return false;
+}
+
 /**
- * Whether ZooKeeper has lost transactions that this client has seen, as it does in a restore.
+ * One server proves nothing. It may be a replacement that runs empty and standalone until it gets its configuration, while the
+ * real ensemble holds an election. A client that moved there would get locks that others hold (S2).
+ *
+ * A restored ensemble only works once a majority is up, so we wait for a majority. Exactly half is enough if this engine has
+ * never reached the rest, as when a list of two still names a retired server.
+ */
+async function haveEnoughLostData(options: DialOptions): Promise<boolean> {
+  const { access, clock, welcomeTimeoutMs } = options;
+  const found = await within(clock, welcomeTimeoutMs, access.servers.members(), access.closed);
+  if (found === undefined) return false;
+  const members = found.value;
+  const hasLost = await Promise.all(members.map((member) => hasLostData(member, options)));
+  const rest = members.filter((_, i) => !hasLost[i]);
+  if (2 * rest.length === members.length) return !rest.some((member) => access.servers.wasReached(member));
+  return 2 * rest.length < members.length;
+}
+
+/**
+ * Whether a server has lost transactions that this client has seen, as it does in a restore.
  *
  * A read can't tell, because a member that lags or is cut off has old data too. So this sends a transaction that changes nothing.
  * Whether its check passes or not, a majority must commit it, and it gets a higher id than every transaction that they have.
@@ -128,8 +151,8 @@ function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConne
   const { access, clock, session, timeoutMs, lastZxid, welcomeTimeoutMs } = options;
   if (access.closed?.aborted) return Promise.reject(unavailable('the engine was closed', 'definite'));
   const { promise, resolve, reject } = withResolvers<ZooKeeperConnection | 'expired'>();
-  const socket =
-    access.tls === undefined ? connectPlain({ ...server }) : connectTls({ ...access.tls, ...server });
+  const target = socketOptionsFor(server);
+  const socket = access.tls === undefined ? connectPlain(target) : connectTls({ ...access.tls, ...target });
   socket.setNoDelay(true);
   let connection: ZooKeeperConnection | undefined;
   let hasSentHello = false;
@@ -160,6 +183,7 @@ function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConne
   });
   socket.on(access.tls === undefined ? 'connect' : 'secureConnect', () => {
     hasSentHello = true;
+    access.servers.noteReached(server, socket.remoteAddress);
     socket.write(frame(encodeHello(lastZxid, timeoutMs, session), EMPTY));
   });
   socket.on('data', (chunk: Buffer) => {
