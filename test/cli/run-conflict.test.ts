@@ -1,8 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashToken } from '../../src/server/index.ts';
 import { MemoryFaults, memoryEngine } from '../../src/testing/index.ts';
 import { client, running } from '../server/setup.ts';
 import { freePort } from '../support/servers/server-tools.ts';
+import { haveZooKeeper, ZooKeeperServer } from '../support/servers/zookeeper-server.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -53,6 +54,19 @@ describe('pawl run --conflict-exit-code', () => {
     const args = ['run', 'x', '--server', url, '--wait', '3s', '-E', '9', '--', 'true'];
     expect((await bench.runWith({ PAWL_SERVER_TOKEN: 'secret' }, ...args)).code).toBe(9);
   });
+
+  it.skipIf(!haveZooKeeper())(
+    "replaces 75 if the store doesn't allow the default TTL",
+    async () => {
+      const server = new ZooKeeperServer();
+      onTestFinished(() => server.stop());
+      await server.start({ minSessionTimeout: 30_000 });
+      const db = `zookeeper://127.0.0.1:${server.port}`;
+      await (await client(db)).acquire('x', LONG);
+      expect((await run(`--db ${db} --ttl 1m --wait 3s -E 9`)).code).toBe(9);
+    },
+    120_000,
+  );
 
   it("keeps the command's own exit code 75", async () => {
     expect((await bench.run('run', 'x', '-E', '0', '--', 'sh', '-c', 'exit 75')).code).toBe(75);

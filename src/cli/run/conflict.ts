@@ -31,15 +31,20 @@ export function checkConflictCode(code: number | undefined): void {
  * We test the store by taking another lock for a moment. Its name begins with that of `lock`, so the same permission covers it.
  * If that name would be too long, we can only read.
  *
+ * @param options the command's options. The test uses their TTL, because the store may not allow the default one.
  * @throws EngineUnavailableError if the store doesn't work now.
  */
-export async function requireResponse(pawl: Pawl, lock: string, place: Place): Promise<void> {
+export async function requireResponse(
+  pawl: Pawl,
+  lock: string,
+  options: Place & { readonly ttl: number | undefined },
+): Promise<void> {
   const name = `${lock} (test of the store)`;
   const isUsable = nameProblem(name) === undefined;
   const testing: Promise<unknown> = isUsable
-    ? pawl.tryWithLock(name, { mode: 'shared' }, () => {})
+    ? pawl.tryWithLock(name, { mode: 'shared', ttlMs: options.ttl }, () => {})
     : pawl.inspect(lock);
-  if ((await within(systemClock, RESPONSE_TIMEOUT_MS, testing)) === undefined) throw noResponse(place);
+  if ((await within(systemClock, RESPONSE_TIMEOUT_MS, testing)) === undefined) throw noResponse(options);
 }
 
 /**
