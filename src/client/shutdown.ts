@@ -6,6 +6,7 @@ import type { ClientLocks } from './client-locks.ts';
 /** How often a drain checks whether anything is still running, in ms. */
 const POLL_INTERVAL_MS = 10;
 const MAX_NAMES = 10;
+const MAX_EXIT_CODE = 255;
 
 /** Shuts one client down: drains it if the caller asks for that, and then closes it. */
 export class Shutdown {
@@ -42,6 +43,10 @@ export class Shutdown {
   }
 
   #drainMsOf(settings: unknown): number | undefined {
+    if (isDuration(settings)) {
+      const message = `close ignores the number ${settings}, and doesn't wait for running callbacks. To let them finish, call close({ drainMs: ${settings} }).`;
+      this.#locks.log.warn('PAWL_IGNORED_OPTION', message);
+    }
     if (typeof settings !== 'object' || settings === null) return undefined;
     const { drainMs } = settings as { drainMs?: number };
     if (drainMs !== undefined) return limitOf('drainMs', drainMs, 0) ?? Number.POSITIVE_INFINITY;
@@ -66,4 +71,11 @@ export class Shutdown {
       await sleep(clock, Math.min(POLL_INTERVAL_MS, leftMs));
     }
   }
+}
+
+/** Whether an argument of `close` is meant as a time. As a listener of `exit` or `beforeExit`, it gets an exit code instead. */
+function isDuration(argument: unknown): argument is number {
+  return (
+    typeof argument === 'number' && argument > MAX_EXIT_CODE && argument !== globalThis.process?.exitCode
+  );
 }

@@ -225,6 +225,21 @@ describe('close({ drainMs })', () => {
     expect(await world.settle(other.tryAcquire('x'))).not.toBeNull();
   });
 
+  it('warns that a bare number is no drainMs, and closes anyway', async () => {
+    const { world, pawl, entries } = setup();
+    await world.settle(pawl.close(25_000));
+    expect(entries).toMatchObject([
+      { code: 'PAWL_IGNORED_OPTION', message: expect.stringContaining('close({ drainMs: 25000 })') },
+    ]);
+    expect(await world.settle(codeOf(pawl.acquire('x')))).toBe('PAWL_CLOSED');
+  });
+
+  it.each([['SIGTERM', 15], [0], [1], [255]])('U1: is silent if a listener passes %s', async (...args) => {
+    const { world, pawl, entries } = setup();
+    await world.settle(pawl.close(...args));
+    expect(entries).toEqual([]);
+  });
+
   it('rejects an invalid drainMs without closing, but accepts a signal name as its argument', async () => {
     const { world, pawl } = setup();
     await expect(pawl.close({ drainMs: '5s' })).rejects.toMatchObject({ parameter: 'drainMs' });
