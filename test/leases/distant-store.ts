@@ -8,6 +8,8 @@ import { SEED } from '../support/seed.ts';
 export class Link {
   /** While this is true, every commit that changes something loses its race. */
   losesRaces = false;
+  /** While this is true, the client only gets its own messages, and its engine says so. */
+  isPooled = false;
   /** Replaces the delivery of a message. */
   onMessage = (deliver) => deliver();
   /** Replaces a commit. */
@@ -47,8 +49,8 @@ export class DistantStore {
 
   /** @param options `isPooled`: the client only gets its own messages, as behind a pooler. The rest go to `World.process`. */
   client({ isPooled = false, ...options } = {}) {
-    const [link, entries] = [new Link(), []];
-    const wrap = (engine) => this.#wrap(engine, link, isPooled);
+    const [link, entries] = [Object.assign(new Link(), { isPooled }), []];
+    const wrap = (engine) => this.#wrap(engine, link);
     const process = this.world.process({ log: (entry) => entries.push(entry), wrap, ...options });
     onTestFinished(() => {
       Object.assign(link, new Link());
@@ -61,7 +63,7 @@ export class DistantStore {
     return Array.from({ length: count }, () => this.client(options));
   }
 
-  #wrap(engine, link: Link, isPooled: boolean) {
+  #wrap(engine, link: Link) {
     const hop = () => this.sleep(this.#roundTripMs * (0.4 + 0.2 * this.chance.share()));
     const [backlog, ownMessages] = [[], new Set()];
     let free = 4;
@@ -80,7 +82,9 @@ export class DistantStore {
     const members = {
       isInProcess: false,
       commitsAtOnce: 3,
-      missesMessages: isPooled,
+      get missesMessages() {
+        return link.isPooled;
+      },
       read: (query) => {
         link.reads += 1;
         return send(() => engine.read(query));
@@ -88,7 +92,7 @@ export class DistantStore {
       commit: (writes) => {
         const changes = writes.some(({ puts, deletes }) => puts.length + deletes.length > 0);
         if (changes) link.commits.push({ atMs: this.nowMs, writes });
-        if (isPooled)
+        if (link.isPooled)
           for (const { text } of writes.flatMap(({ messages }) => messages)) ownMessages.add(text);
         return send(() =>
           changes && link.losesRaces
@@ -98,7 +102,7 @@ export class DistantStore {
       },
       subscribe: (inbox, listener) =>
         engine.subscribe(inbox, (text, version) => {
-          if (!isPooled || ownMessages.delete(text))
+          if (!link.isPooled || ownMessages.delete(text))
             link.onMessage(() => void hop().then(() => listener(text, version)));
         }),
     };

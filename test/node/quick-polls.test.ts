@@ -37,6 +37,21 @@ describe('waiters that get no messages, as behind a pooler', () => {
     await world.settle(Promise.all(calls), 8000);
   });
 
+  it('poll quickly if their engine begins to miss messages after they have queued', async () => {
+    const store = new DistantStore();
+    const { world } = store;
+    const lease = await world.settle(store.client().pawl.acquire('x', { ttlMs }));
+    const { pawl, link } = store.client();
+    const waiting = pawl.acquire('x', { ttlMs });
+    await world.advance(100);
+    link.isPooled = true;
+    // Release just after the next regular poll, so that only a quick poll can find the grant in time.
+    for (const { reads } = link; link.reads === reads; ) await world.advance(5);
+    await world.advance(5);
+    await world.settle(lease.release());
+    expect(await world.settle(waiting, 200)).toMatchObject({ held: true });
+  });
+
   /** @returns the reads of one waiter behind a holder that stays, in its first 10 seconds and in the next minute */
   async function readsBehindHolder(isPooled: boolean) {
     const store = new DistantStore();
