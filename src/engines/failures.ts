@@ -14,6 +14,8 @@ import type { CommitResult } from './engine.ts';
 export const RESPONSE_TIMEOUT_MS = 5000;
 /** Longest time to wait while a store creates a table or an index, in ms. A busy server needs far longer for that than for a call. */
 export const CREATION_TIMEOUT_MS = 60_000;
+/** How long the calls in flight may go on after `close`, in ms. Then they fail, so that a silent store can't keep the process running. */
+export const CLOSE_GRACE_MS = 1000;
 
 /**
  * Waits for a response from a store, for at most `timeoutMs`. While this function waits, the process does not exit.

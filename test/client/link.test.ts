@@ -206,3 +206,16 @@ describe('a client’s connection to a lock server', () => {
     await expect(new SocketDialer(undefined).dial(`ws://127.0.0.1:${port}`)).rejects.toMatchObject({ code });
   });
 });
+
+it('C8: close() gives up a handshake that a silent server never completes', async () => {
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const urls = [`ws://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const clock = new SimulatedTime().clock();
+  const service = new RemoteService({ urls, dialer: new SocketDialer(undefined), clock });
+  const [, socket] = await once(server, 'upgrade');
+  onTestFinished(() => void socket.destroy());
+  await service.close();
+  await expect.poll(() => String(service.lastFailure)).toContain('closed before');
+});

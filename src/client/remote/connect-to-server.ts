@@ -52,9 +52,9 @@ export async function serviceAt(
  */
 async function connectToAny(urls: readonly string[], dialer: Dialer, clock: Clock): Promise<RemoteService> {
   let attempts = 0;
-  const dial = (url: string) => {
+  const dial = (url: string, signal?: AbortSignal) => {
     attempts += 1;
-    return dialer.dial(url);
+    return dialer.dial(url, signal);
   };
   const inOrder = new RemoteService({ urls, dialer: { dial }, clock });
   const services = [inOrder];

@@ -39,10 +39,11 @@ export interface Dialer {
   /**
    * Connects to a server.
    *
+   * @param signal gives up a handshake that is in progress, which would otherwise keep the process running
    * @throws UnauthenticatedError or ForbiddenError if the server rejects this client, in which case a retry doesn't help.
    * @throws InvalidArgumentError if the handshake is too large for this server.
    */
-  dial(url: string): Promise<Transport>;
+  dial(url: string, signal?: AbortSignal): Promise<Transport>;
 }
 
 export interface RemoteServiceOptions {
@@ -73,7 +74,7 @@ export class RemoteService implements LockService {
   readonly #listeners = new Map<string, Listener>();
   /** The retry timer of each session whose `listen` call the server hasn't confirmed yet. */
   readonly #subscribing = new Map<string, Timer>();
-  /** Ends the wait for the server's `hello`, or the backoff between two rounds of connection attempts. */
+  /** Ends the handshake, the wait for the server's `hello`, or the backoff between two rounds of connection attempts. */
   #stopConnecting: (() => void) | undefined;
   #guarantees: EngineGuarantees | undefined;
   #current: Transport | undefined;
@@ -192,7 +193,9 @@ export class RemoteService implements LockService {
       const url = urls[this.#attempts++ % urls.length] ?? '';
       let transport: Transport | undefined;
       try {
-        transport = await dialer.dial(url);
+        const dialing = new AbortController();
+        this.#stopConnecting = () => dialing.abort();
+        transport = await dialer.dial(url, dialing.signal);
         await this.#awaitHello(transport);
         return;
       } catch (error) {

@@ -40,8 +40,9 @@ export class SocketDialer implements Dialer {
     this.#tls = readTls(tls);
   }
 
-  async dial(url: string): Promise<Transport> {
+  async dial(url: string, signal?: AbortSignal): Promise<Transport> {
     const { WebSocket } = await loadWs();
+    signal?.throwIfAborted();
     const { promise, resolve, reject } = withResolvers<Transport>();
     const options: ClientOptions & { closeTimeout: number } = {
       ...this.#tls,
@@ -66,7 +67,9 @@ export class SocketDialer implements Dialer {
       reject(rejection(response.statusCode ?? 0));
     });
     socket.on('error', (cause) => reject(unreachable(url, cause)));
-    return promise;
+    const giveUp = () => socket.terminate();
+    signal?.addEventListener('abort', giveUp);
+    return promise.finally(() => signal?.removeEventListener('abort', giveUp));
   }
 }
 

@@ -1,7 +1,14 @@
-import type { CallOptions, ChannelCredentials, Client, ClientDuplexStream, Metadata } from '@grpc/grpc-js';
+import type {
+  CallOptions,
+  ChannelCredentials,
+  Client,
+  ClientDuplexStream,
+  ClientUnaryCall,
+  Metadata,
+} from '@grpc/grpc-js';
 import { ClosedError } from '../../errors/index.ts';
-import type { Clock } from '../../runtime/clock.ts';
-import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
+import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
 import {
@@ -69,6 +76,8 @@ export class EtcdConnection {
   readonly #address: EtcdAddress;
   readonly #clients = new Map<Endpoint, Client>();
   readonly #lastResponses = new WeakMap<Client, LastResponse>();
+  readonly #inFlight = new Set<ClientUnaryCall>();
+  #graceTimer: Timer | undefined;
   #current = 0;
   /** Resolves with `undefined` while etcd has authentication switched off. */
   #token: Promise<string | undefined> | undefined;
@@ -165,6 +174,11 @@ export class EtcdConnection {
   close(): void {
     this.#closed = true;
     for (const client of this.#clients.values()) client.close();
+    if (this.#inFlight.size === 0) return;
+    // A closed client of gRPC lets the requests that it has sent run until their deadline.
+    this.#graceTimer ??= this.clock.setTimer(CLOSE_GRACE_MS, () => {
+      for (const call of this.#inFlight) call.cancel();
+    });
   }
 
   /**
@@ -271,12 +285,23 @@ export class EtcdConnection {
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const options: CallOptions = { deadline: this.clock.wallMs() + timeoutMs };
-      client.makeUnaryRequest(path, encode, decode, request, metadata, options, (error, response) => {
-        if (error === null || !FAILOVER_CODES.has(error.code)) this.#lastResponses.get(client)?.markAlive();
-        if (error !== null) reject(error);
-        else if (response === undefined) reject(new Error('etcd sent an empty response'));
-        else resolve(response);
-      });
+      const call = client.makeUnaryRequest(
+        path,
+        encode,
+        decode,
+        request,
+        metadata,
+        options,
+        (error, response) => {
+          this.#inFlight.delete(call);
+          if (this.#inFlight.size === 0) this.#graceTimer?.cancel();
+          if (error === null || !FAILOVER_CODES.has(error.code)) this.#lastResponses.get(client)?.markAlive();
+          if (error !== null) reject(error);
+          else if (response === undefined) reject(new Error('etcd sent an empty response'));
+          else resolve(response);
+        },
+      );
+      this.#inFlight.add(call);
     });
   }
 }

@@ -3,8 +3,9 @@ import { handleOf, type OrmClient, sourceOf } from '../../adapters/list.ts';
 import type { ConnectionSource } from '../../adapters/sql.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
+import { type Clock, systemClock, within } from '../../runtime/clock.ts';
 import { loadPg } from '../driver.ts';
-import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
+import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { borrowedPool, type PostgresClient as LentClient } from './legacy/borrowed-pool.ts';
 
 /** A `Pool` from the `pg` package. This interface lists only the members that Pawl uses, so you don't need the types for `pg`. */
@@ -51,11 +52,13 @@ export interface OwnPool {
 
 interface DriverPool extends Omit<OwnPool, 'hasRoom' | 'isMinimal'> {
   readonly totalCount: number;
+  /** Private in `pg-pool`, but the only way to reach a connection that is still logging in. */
+  readonly _clients?: readonly DriverClient[];
   on(event: 'connect' | 'error', listener: (client: DriverClient) => void): unknown;
 }
 
 interface DriverClient extends PostgresClient {
-  readonly connection?: { readonly stream: { unref?(): void } };
+  readonly connection?: { readonly stream: { unref?(): void; destroy?(): void } };
   setTypeParser(oid: number, parse: (text: string) => unknown): void;
 }
 
@@ -78,7 +81,7 @@ const PARSERS = new Map<number, (text: string) => unknown>([
  *
  * @throws InvalidArgumentError if Pawl cannot copy the client's settings; StoreUnusableError if `pg` is not installed
  */
-export async function ownPool(client: unknown): Promise<OwnPool> {
+export async function ownPool(client: unknown, clock: Clock = systemClock): Promise<OwnPool> {
   const handle = handleOf(client);
   if (handle === undefined && isPlainPool<Required<PostgresPool>>(client)) return borrowedPool(client);
   if (handle === undefined) throw new InvalidArgumentError('pool', 'a Pool from pg', client);
@@ -110,13 +113,25 @@ export async function ownPool(client: unknown): Promise<OwnPool> {
   own.on('error', ignore);
   own.on('connect', (connection) => setUp(connection, source));
   const unprotect = source.protect?.();
-  const end = () => {
+  const waiting = new Set<(error: Error) => void>();
+  const connect = () =>
+    new Promise<PostgresClient>((resolve, reject) => {
+      waiting.add(reject);
+      void own
+        .connect()
+        .then(resolve, reject)
+        .then(() => waiting.delete(reject));
+    });
+  const end = async () => {
     unprotect?.();
-    return own.end();
+    if ((await within(clock, CLOSE_GRACE_MS, own.end())) === undefined)
+      for (const { connection } of [...(own._clients ?? [])]) connection?.stream.destroy?.();
+    // A pool that is ending no longer serves its queue, so those calls would wait for their timeout (seen in pg 8.23).
+    for (const reject of waiting) reject(new Error('it was closed'));
   };
   return {
     options: own.options,
-    connect: () => own.connect(),
+    connect,
     hasRoom: () => own.totalCount < limit,
     isMinimal: limit === 2,
     end,

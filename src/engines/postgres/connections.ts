@@ -152,7 +152,7 @@ export class Connections {
     if (codeOf(error) === READ_ONLY) this.#retireGenerationOf(client);
   }
 
-  /** Closes the connections when their statements have finished. */
+  /** Closes the connections when their statements have finished, or have had a short time to do so. */
   end(): Promise<void> {
     return this.#pool.end();
   }
