@@ -1,10 +1,9 @@
 import { isError } from '../runtime/builtins.ts';
+import { messageOrCode, withoutQuery } from '../runtime/query-text.ts';
 
-/** The text that describes a thrown value in one of Pawl's own messages. */
+/** The text that describes a thrown value in one of Pawl's own messages. It leaves out the parameters of a failed query. */
 export function messageOf(error: unknown): string {
-  if (!isError(error)) return textOf(error);
-  // If a host has several addresses and none of them responds, Node's error has no message.
-  return error.message || ('code' in error ? String(error.code) : error.name);
+  return isError(error) ? withoutQuery(messageOrCode(error), error.cause) : textOf(error);
 }
 
 /** Users can throw any value, including one for which `String` throws. */

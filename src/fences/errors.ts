@@ -143,8 +143,8 @@ export class FenceBusyError extends FenceError {
 }
 
 /**
- * The database connection closed before the commit, so the transaction was rolled back. This happens when the database
- * restarts, for example, or when it terminates the transaction of a paused process.
+ * The database connection failed before the commit, so the transaction was rolled back or never began. This happens when the
+ * database restarts, for example, or when it terminates the transaction of a paused process.
  */
 export class TransactionEndedError extends FenceError {
   static override readonly name: string = 'TransactionEndedError';

@@ -1,4 +1,5 @@
 import { databaseError } from '../adapters/errors.ts';
+import { withoutQuery } from '../runtime/query-text.ts';
 import { parseToken } from '../tokens/token.ts';
 import type { Checks } from './bearer.ts';
 import { FenceError, MissingTokenError } from './errors.ts';
@@ -41,7 +42,7 @@ export function withGuardRejection(error: unknown, checks: Checks): unknown {
   if (others.length === 0 && typeof token === 'bigint' && highest > token)
     return Object.assign(staleToken(resource, bearer, token, highest), { cause: error });
   const hint = explain(found, checks, errno === SIGNALLED);
-  return new MissingTokenError(resource, { refusal: message + hint, cause: error });
+  return new MissingTokenError(resource, { refusal: withoutQuery(message) + hint, cause: error });
 }
 
 /** Adds what the guard can't know: that the write came from inside a fenced callback, and under which lock. */

@@ -6,6 +6,8 @@ import {
   StatementRefused,
   type WithConnection,
 } from '../adapters/sql.ts';
+import { messageOf } from '../errors/message-of.ts';
+import { withMessage } from '../errors/restate.ts';
 import type { Timer } from '../runtime/clock.ts';
 import type { Checks } from './bearer.ts';
 import { Commit, type CommitSteps } from './commit.ts';
@@ -167,7 +169,8 @@ export async function sqlTransaction<T>(
     interrupting?.cancel();
   }
   guard.release(failure?.error);
-  if (running === undefined) throw failure === undefined ? neverBegun(resource) : failure.error;
+  if (running === undefined)
+    throw failure === undefined ? neverBegun(resource) : failureToBegin(failure.error);
   const result = await running;
   if (failure === undefined) return result;
   throw commit.hasResponse ? afterCommit(failure.error) : withGuardRejection(failure.error, checks);
@@ -235,6 +238,16 @@ async function failureInside(resource: string, error: unknown, inside: SqlTransa
       // connection, which makes a more useful cause.
       return new TransactionEndedError(resource, /^\d/.test(databaseError(lost).code) ? lost : error);
     },
+  );
+}
+
+/** Without a connection there was no transaction, so the usual message about a rollback and idle time would mislead. */
+function failureToBegin(error: unknown): unknown {
+  if (!(error instanceof TransactionEndedError)) return error;
+  return withMessage(
+    error,
+    `The transaction on "${error.resource}" could not begin, so its callback did not run (${messageOf(error.cause)}). ` +
+      'Earlier transactions are saved. To retry, acquire the lock again.',
   );
 }
 

@@ -1,4 +1,5 @@
 import { isError } from '../runtime/builtins.ts';
+import { withoutQuery } from '../runtime/query-text.ts';
 
 /*
  * Tokens are bigints, and `JSON.stringify` throws an error for a bigint. So every object with a token has a method `toJSON`,
@@ -36,6 +37,11 @@ export function errorAsJson(error: Error): Record<string, unknown> {
     name,
     message,
     ...Object.fromEntries(fields),
-    ...(isError(cause) ? { cause: String(cause) } : {}),
+    ...(isError(cause) ? { cause: causeText(cause) } : {}),
   };
+}
+
+function causeText(cause: Error): string {
+  const message = String(cause.message);
+  return String(cause).replace(message, () => withoutQuery(message, cause.cause));
 }

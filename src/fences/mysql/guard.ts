@@ -1,6 +1,7 @@
 import { has } from '../../adapters/adapter.ts';
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlClient, MysqlPool } from '../../adapters/mysql2.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import { checkColumns, checkLockTimeout, GUARD_OPTIONS, type GuardOptions, settingsOf } from '../guard.ts';
@@ -235,7 +236,7 @@ async function withGuardLock(
     if (!NOT_ALLOWED.includes(errno)) throw error;
     throw new FenceUsageError(
       table,
-      `This database user may not change the guard of ${table} (${message}). It needs TRIGGER, CREATE, DROP, SELECT, INSERT, UPDATE and DELETE. ` +
+      `This database user may not change the guard of ${table} (${withoutQuery(message)}). It needs TRIGGER, CREATE, DROP, SELECT, INSERT, UPDATE and DELETE. ` +
         'With a binary log, it also needs SUPER, unless log_bin_trust_function_creators is on.',
       { cause: error },
     );

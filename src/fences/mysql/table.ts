@@ -1,5 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside } from '../../adapters/sql.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
 import { FenceUsageError } from '../errors.ts';
 import { formatComment } from '../format.ts';
 import { retryOnDeadlock } from './client.ts';
@@ -60,7 +61,7 @@ export function explainMissingPrivileges(table: string, cause: unknown): unknown
   if (!NOT_ALLOWED.includes(databaseError(cause).errno)) return cause;
   return new FenceUsageError(
     table,
-    `This database user may not create or use the table ${table} (${databaseError(cause).message}). ` +
+    `This database user may not create or use the table ${table} (${withoutQuery(databaseError(cause).message)}). ` +
       'Run "pawl migrate" or call mysqlFence().migrate as a user that may. Then grant SELECT, INSERT and UPDATE on the table.',
     { cause },
   );

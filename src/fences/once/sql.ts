@@ -1,5 +1,6 @@
 import type { Row, SqlHandle } from '../../adapters/sql.ts';
 import { unknownOption } from '../../objects/option-names.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
 import { FenceUsageError } from '../errors.ts';
 import { QUALIFIED_NAME, textsOf } from '../sql.ts';
@@ -101,7 +102,7 @@ export function unconfirmedError(table: string, cause?: unknown): FenceUsageErro
 export function missingPrivileges(table: string, message: string, cause: unknown): FenceUsageError {
   return new FenceUsageError(
     table,
-    `This database user may not create or use ${table}, which has the records of once (${message}). Run "pawl migrate" as a user that may. ` +
+    `This database user may not create or use ${table}, which has the records of once (${withoutQuery(message)}). Run "pawl migrate" as a user that may. ` +
       `Then grant SELECT, INSERT, UPDATE and DELETE on ${table}.`,
     { cause },
   );

@@ -2,6 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside, SqlStatements } from '../../adapters/sql.ts';
 import { restate } from '../../errors/restate.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
 import { FenceBusyError, FenceUsageError, FenceVersionError } from '../errors.ts';
 import { checkFormat, FORMAT, formatComment } from '../format.ts';
 import { warnOfLostTokens } from '../proof.ts';
@@ -295,7 +296,7 @@ function newerThanTransaction(schema: string, cause: unknown): FenceBusyError {
 export function missingPrivileges(schema: string, cause: unknown): FenceUsageError {
   return new FenceUsageError(
     schema,
-    `This database user may not create or use the fence in the schema ${schema} (${databaseError(cause).message}). ` +
+    `This database user may not create or use the fence in the schema ${schema} (${withoutQuery(databaseError(cause).message)}). ` +
       'Run "pawl migrate" or call postgresFence().migrate as a user that may. ' +
       'Then grant USAGE on the schema, SELECT on its table meta, and SELECT, INSERT and UPDATE on its table token.',
     { cause },

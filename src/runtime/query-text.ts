@@ -1,0 +1,48 @@
+import { isError } from './builtins.ts';
+
+/*
+ * Some libraries put the failed query and its parameters into their error's message. Parameters are often personal data, and
+ * Pawl's messages end up in logs and HTTP responses, so they only quote the reason. The error's `cause` still has everything.
+ */
+
+/** Drizzle 0.45 has only the query and its parameters in the message, and the reason in `cause`. */
+const DRIZZLE_QUERY = /Failed query: .*/s;
+/** The `mariadb` driver appends the query to the reason. */
+const MARIADB_QUERY = /\nsql: .*/s;
+/** MikroORM appends Postgres's detail, which lists the values of the rejected row. */
+const MIKRO_ORM_DETAIL = /\n - (?:detail|hint): .*/s;
+/** Prisma 7 prints the arguments of an invalid call between these words and the reason. */
+const PRISMA_ARGUMENTS = /(Invalid `[^`\n]+` invocation[^\n]*)\n.*\n\}\n\n/s;
+/**
+ * Knex 3, and MikroORM 6 through it, puts the query with its values and " - " in front of the driver's message. It doesn't mark
+ * the error, so we can only tell by how SQL begins.
+ */
+const SQL_START =
+  /^[\s(]*(?:\/\*|--\s|select\s|(?:insert|replace|merge)\s+(?:into|ignore|or)\s|delete\s+(?:from\s|[`"])|update\s+(?:[`"]|.{1,200}\sset\s)|with\s.{1,200}\sas\s[\w\s]{0,20}\(|call\s+\S+\(|set\s+(?:\w+\s+)?\S+\s*=|do\s+['$])/is;
+const KNEX_SEPARATOR = ' - ';
+/** Ends the search for a reason if errors are each other's cause. */
+const MAX_CAUSES = 5;
+
+/**
+ * Removes the query that a database library has added to an error's message.
+ *
+ * @param cause the error's cause, which may have the reason that the message lacks
+ */
+export function withoutQuery(message: string, cause?: unknown, depth = 0): string {
+  if (DRIZZLE_QUERY.test(message) && message.includes('\nparams: ')) {
+    const reason =
+      isError(cause) && depth < MAX_CAUSES
+        ? withoutQuery(messageOrCode(cause), cause.cause, depth + 1)
+        : 'a query failed';
+    return message.replace(DRIZZLE_QUERY, () => reason);
+  }
+  const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
+  // The query and its values can contain the separator too, so only the last one is safe.
+  if (SQL_START.test(rest)) return rest.split(KNEX_SEPARATOR).at(-1) ?? '';
+  return rest.replace(PRISMA_ARGUMENTS, '$1 ');
+}
+
+/** An error's message. If a host has several addresses and none of them responds, Node's error has only a code. */
+export function messageOrCode(error: Error): string {
+  return String(error.message || ('code' in error ? error.code : error.name));
+}
