@@ -81,7 +81,7 @@ export class Pacer {
    * Call this after each write.
    *
    * @param backsOff whether its commands have lost so often that they would wait for a timer anyway. Only then does pacing
-   *   begin, so a test with fake timers that passes without it can't hang.
+   *   begin, so it can't hang a user's test with fake timers.
    */
   noteWrite(group: readonly Submission[], hasLost: boolean, backsOff: boolean): void {
     const pace = this.#paces.size === 0 ? undefined : this.#paces.get(group[0]?.keySet.names[0] ?? '');
@@ -112,7 +112,7 @@ export class Pacer {
     // Nobody is listening for the grant of an HTTP request that is being canceled, so the lock could stand idle meanwhile.
     if (command.kind === 'cancel') return command.keepGrant === true && command.unlessMoved !== true;
     if (command.kind !== 'acquire' || !command.wait) return false;
-    // These calls may be fetching a grant.
+    // A claim or a repeat may already own the lock, so delaying it leaves the lock idle.
     if (command.claim === true || hints?.isRepeat === true) return false;
     // The queue may be full by now, and then the call must fail immediately.
     const limit = Math.min(this.#options.maxWaiters, command.maxWaiters ?? Number.POSITIVE_INFINITY);
