@@ -1,11 +1,14 @@
-/** How long `deleteExpired` takes on MySQL and MariaDB, where it works in batches and so depends on the network's latency. */
+/** How long the cleanup of `once` takes on the SQL servers, where it works in batches and so depends on the network's latency. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { createPool } from 'mysql2/promise';
+import pg from 'pg';
 import { MYSQL_SERVERS } from '../../test/engines/mysql/mysql-fixture.ts';
+import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
 import { perRelease, TODAY } from '../packages.ts';
 import { resources, started, suite } from '../resources.ts';
 import { isChosen, scaled } from '../settings.ts';
+import { median } from '../statistics.ts';
 import { printTable } from '../table.ts';
 
 const RECORDS = scaled(100_000);
@@ -30,7 +33,43 @@ async function withLatency(port: number): Promise<number> {
   return (proxy.address() as AddressInfo).port;
 }
 
-await suite(MYSQL_SERVERS.length > 0, async () => {
+function printTimes(title: string, timesMs: Record<string, number>): void {
+  printTable(`${title}, at a round trip of ${ROUND_TRIP_MS} ms`, [
+    ['', 'ms', `speed, ${TODAY.name} ÷ this`],
+    ...Object.entries(timesMs).map(([name, ms]) => [name, ms, ms / timesMs[TODAY.name]]),
+  ]);
+}
+
+/** Measures what `pawl fence clean` calls, on a backlog and on the table of a nightly cleanup that keeps 30 days. */
+async function measurePostgres(): Promise<void> {
+  const port = await withLatency((await started(new PostgresServer())).port);
+  const pool = resources.adopt(new pg.Pool({ host: '127.0.0.1', port, user: 'postgres' }), (each) =>
+    each.end(),
+  );
+  for (const old of [RECORDS, Math.ceil(RECORDS / 30)]) {
+    const timesMs = await perRelease(async (release) => {
+      const store = (await release.load('pawl/fences/once')).postgresOnceStore(pool, { table: 'records' });
+      await store.deleteExpired();
+      const runsMs: number[] = [];
+      for (let run = 0; run < 5; run += 1) {
+        // Hashed keys are the slow case, because their order in the index differs from that of the rows.
+        await pool.query(`INSERT INTO records (key, run, runs, done, value)
+          SELECT md5(n::text), CASE WHEN n <= ${old} THEN '@1' ELSE '@${Date.now()}' END, 1, 1, '1' FROM generate_series(1, ${RECORDS}) n`);
+        await pool.query('VACUUM ANALYZE records');
+        const startMs = performance.now();
+        await store.deleteOlderThan(3_600_000);
+        runsMs.push(performance.now() - startMs);
+        await pool.query("DELETE FROM records WHERE key <> ''");
+        await pool.query('VACUUM FULL records');
+      }
+      return median(runsMs);
+    });
+    printTimes(`Postgres: deleting ${old} old records of ${RECORDS}`, timesMs);
+  }
+}
+
+await suite(MYSQL_SERVERS.length > 0 || havePostgres(), async () => {
+  if (isChosen('Postgres') && havePostgres()) await measurePostgres();
   const rows = Array.from({ length: RECORDS }, (_, i) => [`order-${i}`, '@1', 1, '1', 1]);
   for (const { kind, Server } of MYSQL_SERVERS.filter((each) => isChosen(each.kind))) {
     const port = await withLatency((await started(new Server([REDO_LOG[kind]]))).port);
@@ -45,9 +84,6 @@ await suite(MYSQL_SERVERS.length > 0, async () => {
       await store.deleteExpired();
       return performance.now() - startMs;
     });
-    printTable(`${kind}: deleting ${RECORDS} expired records, at a round trip of ${ROUND_TRIP_MS} ms`, [
-      ['', 'ms', `speed, ${TODAY.name} ÷ this`],
-      ...Object.entries(timesMs).map(([name, ms]) => [name, ms, ms / timesMs[TODAY.name]]),
-    ]);
+    printTimes(`${kind}: deleting ${RECORDS} expired records`, timesMs);
   }
 });

@@ -127,6 +127,8 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
     const store = postgresOnceStore(db, { table: `once_${name}` });
     for (const result of [text, 'again'])
       expect(await once(store, text, () => result, { onCrash: 'refuse' })).toBe(text);
+    await store.deleteExpired();
+    expect(await store.deleteOlderThan(0)).toBe(1);
 
     await admin.query("INSERT INTO note VALUES ($1, '', 1)", [text]);
     const row = sqlRow(db, { table: 'note', key: { id: text } });
@@ -137,6 +139,17 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
     await fence.raise(db, text, 5n);
     expect(await fence.forget(db, 6n)).toBe(1);
     await expect(fence.raise(db, text, 5n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN', highest: 6n });
+  });
+
+  it.each(Object.keys(OPEN))('once records any result in a LATIN1 database through %s', async (name) => {
+    await admin.query(`CREATE DATABASE "${name}" ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0`);
+    const store = postgresOnceStore(await OPEN[name](url.replace(/postgres$/, name)));
+    const run = (key, result) => once(store, key, () => result, { onCrash: 'refuse' });
+    expect([await run('k', '🎁'), await run('k', 'again')]).toEqual(['🎁', '🎁']);
+    await expect(run('🎁', 1)).rejects.toMatchObject({
+      code: 'PAWL_FENCE_USAGE',
+      message: expect.stringContaining('LATIN1'),
+    });
   });
 
   it.each(['Drizzle', 'TypeORM', 'Prisma'])(

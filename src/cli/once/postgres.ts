@@ -1,6 +1,7 @@
 import type { Client } from 'pg';
 import { StoreUnusableError } from '../../errors/index.ts';
 import { checkFormat } from '../../fences/format.ts';
+import { writeInAnyEncoding } from '../../fences/once/postgres-encoding.ts';
 import { IS_BACKING_TABLE, meansView, postgresStatements } from '../../fences/once/postgres-table.ts';
 import { tableOf } from '../../fences/once/sql.ts';
 import { DURABLY } from '../../fences/postgres/client.ts';
@@ -57,7 +58,8 @@ function tableIn(client: Client, table: string): OnceTable {
     unfinished: async () =>
       (await rows(sql.overdue)).map(({ key, run, until }) => overdueRun(key, run, until)),
     look: async (key) => (await rows(sql.look, key))[0],
-    finish: ({ key, run }, value, keepMs) => changes(sql.finishOverdue, value, keepMs ?? null, key, run),
+    finish: ({ key, run }, value, keepMs) =>
+      writeInAnyEncoding(value, (json) => changes(sql.finishOverdue, json, keepMs ?? null, key, run)),
     forget: ({ key, run }) => changes(sql.forgetOverdue, key, run),
   };
 }

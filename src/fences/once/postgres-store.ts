@@ -6,6 +6,7 @@ import { preparingOnce } from '../../collections/caches.ts';
 import { FenceUsageError } from '../errors.ts';
 import { DURABLY, postgresHandle } from '../postgres/client.ts';
 import { MarkerWatch } from './marker.ts';
+import { isUnstorable, unstorableKey, writeInAnyEncoding } from './postgres-encoding.ts';
 import { mayBeInTransaction, warnIfExposed } from './postgres-exposure.ts';
 import { type Layout, postgresStatements, prepareTable } from './postgres-table.ts';
 import {
@@ -20,6 +21,7 @@ import {
   unconfirmedError,
   warnOfTransaction,
 } from './sql.ts';
+import { LACKS_FINISH_TIME } from './statements.ts';
 import { checkAge, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from './store.ts';
 
 /** A pool or client from `pg`. */
@@ -35,6 +37,17 @@ const NOT_ALLOWED = '42501';
 const LIMIT_EXCEEDED = '54000';
 /** The SQLSTATEs of a race with another connection over a table or row. A retry can succeed. */
 const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']);
+
+/** How many keys one statement of a cleanup covers. */
+const BATCH_SIZE = 5000;
+
+/** The records in one range of keys. */
+interface Batch {
+  /** Whether one of them comes from an early release, which stored no finish time. */
+  readonly needsBackfill: boolean;
+  /** Runs a statement that ends in its `WHERE` clause on these records only, and returns how many it has changed. */
+  change(text: string, ...values: unknown[]): Promise<number>;
+}
 
 const KEY_LIMIT = 'Postgres can index about 2,700 bytes, after compression';
 
@@ -110,6 +123,36 @@ export function postgresOnceStore(
     const text = `SELECT concat('${RESULT_PREFIX}', txid_current_if_assigned()) AS state`;
     return client.inTransaction === undefined && resultIn(table, await client.rows(text)) !== '';
   };
+  const storeResult = async (key: string, json: string, keepMs: number | undefined): Promise<string> => {
+    for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
+      const [[finished]] = await rows<{ value: string }>(sql.finish, key, json, keepMs ?? null);
+      if (finished !== undefined) return finished.value;
+      const row = await readRecord(key);
+      if (row?.done === 1) return row.value ?? '';
+    }
+    throw unconfirmedError(table);
+  };
+  /**
+   * Runs `clean` on one range of keys after another. A single statement over a large table would exceed a `statement_timeout`
+   * and be rolled back every time. A range counts all keys, and not only those to delete, so that no statement has to search far.
+   *
+   * @returns the sum of what `clean` returns
+   */
+  const inBatches = async (clean: (batch: Batch) => Promise<number>): Promise<number> => {
+    const next = `SELECT key, run, done FROM ${table} WHERE key > ? ORDER BY key LIMIT ${BATCH_SIZE}`;
+    const summary = `json_build_array(count(*), max(key), bool_or(${LACKS_FINISH_TIME}))`;
+    let total = 0;
+    for (let after = ''; ; ) {
+      const [[count, last, needsBackfill]] = await query<[number, string, boolean]>(next, [after], summary);
+      if (count === 0) return total;
+      total += await clean({
+        needsBackfill,
+        change: (text, ...values) => change(`${text} AND key > ? AND key <= ?`, ...values, after, last),
+      });
+      if (count < BATCH_SIZE) return total;
+      after = last;
+    }
+  };
 
   return {
     async begin(key, run, options) {
@@ -122,6 +165,7 @@ export function postgresOnceStore(
       const values = [key, run, options.runMs, options.takeOver ? 1 : 0];
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
         const [[begun], marker] = await rows<{ runs: number }>(sql.begin, ...values).catch((error) => {
+          if (isUnstorable(key, error)) throw unstorableKey(key, error);
           throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
         });
         if (marker === null) {
@@ -144,15 +188,12 @@ export function postgresOnceStore(
       }
       throw unconfirmedError(table);
     },
-    async finish(key, value, keepMs) {
-      for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const [[finished]] = await rows<{ value: string }>(sql.finish, key, value, keepMs ?? null);
-        if (finished !== undefined) return finished.value;
-        const row = await readRecord(key);
-        if (row?.done === 1) return row.value ?? '';
-      }
-      throw unconfirmedError(table);
-    },
+    finish: (key, value, keepMs) =>
+      writeInAnyEncoding(value, async (json) => {
+        const stored = await storeResult(key, json, keepMs);
+        // `once` compares the texts to find out whether the result is its own, so it mustn't see the escapes.
+        return stored === json ? value : stored;
+      }),
     async forget(key, run) {
       await change(sql.forget, key, run);
     },
@@ -161,12 +202,14 @@ export function postgresOnceStore(
     },
     unfinished: async () => (await rows<UnfinishedRun>(sql.unfinished))[0],
     async deleteExpired() {
-      await change(sql.deleteExpired);
+      await inBatches((batch) => batch.change(sql.deleteExpired));
     },
     async deleteOlderThan(ageMs) {
       checkAge(ageMs);
-      await change(sql.backfillFinishTime);
-      return change(sql.deleteOlder, ageMs);
+      return inBatches(async (batch) => {
+        if (batch.needsBackfill) await batch.change(sql.backfillFinishTime);
+        return batch.change(sql.deleteOlder, ageMs);
+      });
     },
   };
 }

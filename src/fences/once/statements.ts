@@ -1,6 +1,9 @@
 import { formatComment } from '../format.ts';
 import { REVISION } from './sql.ts';
 
+/** An SQL condition for the finished records of early releases. */
+export const LACKS_FINISH_TIME = "done = 1 AND key <> '' AND run NOT LIKE '@%'";
+
 /** SQL statements with a `?` for each parameter. */
 export interface OnceStatements {
   readonly create: string;
@@ -65,8 +68,9 @@ export function onceStatements(table: string, now: string, randomId: string): On
     overdue: `SELECT key, run, until FROM ${table} WHERE ${isOverdue}`,
     finishOverdue: `UPDATE ${table} SET done = 1, run = '@' || ${now}, value = ?, until = ${now} + ? WHERE key = ? AND run = ? AND ${isOverdue}`,
     forgetOverdue: `DELETE FROM ${table} WHERE key = ? AND run = ? AND ${isOverdue}`,
-    deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= ${now}`,
-    backfillFinishTime: `UPDATE ${table} SET run = '@' || ${now} WHERE done = 1 AND key <> '' AND run NOT LIKE '@%'`,
-    deleteOlder: `DELETE FROM ${table} WHERE CASE WHEN done = 1 THEN ${endedMs} END <= ${now} - ?`,
+    // A subquery reads the clock once, instead of once for each row.
+    deleteExpired: `DELETE FROM ${table} WHERE done = 1 AND until <= (SELECT ${now})`,
+    backfillFinishTime: `UPDATE ${table} SET run = '@' || ${now} WHERE ${LACKS_FINISH_TIME}`,
+    deleteOlder: `DELETE FROM ${table} WHERE CASE WHEN done = 1 THEN ${endedMs} END <= (SELECT ${now}) - ?`,
   };
 }

@@ -20,9 +20,11 @@ export class PostgresDatabase {
   readonly port = inject('postgresPort');
   readonly url = `postgres://postgres@127.0.0.1:${this.port}/${this.name}`;
 
-  async create(): Promise<void> {
+  /** @param encoding such as `LATIN1`. Default: the server's, which is UTF8. */
+  async create(encoding?: string): Promise<void> {
+    const options = encoding === undefined ? '' : `ENCODING '${encoding}' LOCALE 'C' TEMPLATE template0`;
     const admin = new Client({ host: '127.0.0.1', port: this.port, user: 'postgres', database: 'postgres' });
     await admin.connect();
-    await admin.query(`CREATE DATABASE ${this.name}`).finally(() => admin.end());
+    await admin.query(`CREATE DATABASE ${this.name} ${options}`).finally(() => admin.end());
   }
 }
