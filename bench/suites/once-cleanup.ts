@@ -41,8 +41,9 @@ function printTimes(title: string, timesMs: Record<string, number>): void {
 }
 
 /** Measures what `pawl fence clean` calls, on a backlog and on the table of a nightly cleanup that keeps 30 days. */
-async function measurePostgres(): Promise<void> {
-  const port = await withLatency((await started(new PostgresServer())).port);
+async function measurePostgres(timeout: string): Promise<void> {
+  const server = await started(new PostgresServer([`statement_timeout = '${timeout}'`]));
+  const port = await withLatency(server.port);
   const pool = resources.adopt(new pg.Pool({ host: '127.0.0.1', port, user: 'postgres' }), (each) =>
     each.end(),
   );
@@ -64,12 +65,16 @@ async function measurePostgres(): Promise<void> {
       }
       return median(runsMs);
     });
-    printTimes(`Postgres: deleting ${old} old records of ${RECORDS}`, timesMs);
+    printTimes(
+      `Postgres, statement_timeout = ${timeout}: deleting ${old} old records of ${RECORDS}`,
+      timesMs,
+    );
   }
 }
 
 await suite(MYSQL_SERVERS.length > 0 || havePostgres(), async () => {
-  if (isChosen('Postgres') && havePostgres()) await measurePostgres();
+  if (isChosen('Postgres') && havePostgres())
+    for (const timeout of ['0', '30s']) await measurePostgres(timeout);
   const rows = Array.from({ length: RECORDS }, (_, i) => [`order-${i}`, '@1', 1, '1', 1]);
   for (const { kind, Server } of MYSQL_SERVERS.filter((each) => isChosen(each.kind))) {
     const port = await withLatency((await started(new Server([REDO_LOG[kind]]))).port);

@@ -141,8 +141,9 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
     await expect(fence.raise(db, text, 5n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN', highest: 6n });
   });
 
-  it.each(Object.keys(OPEN))('once records any result in a LATIN1 database through %s', async (name) => {
+  it.each(Object.keys(OPEN))('once works with LATIN1 and a statement_timeout through %s', async (name) => {
     await admin.query(`CREATE DATABASE "${name}" ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0`);
+    await admin.query(`ALTER DATABASE "${name}" SET statement_timeout = '1h'`);
     const store = postgresOnceStore(await OPEN[name](url.replace(/postgres$/, name)));
     const run = (key, result) => once(store, key, () => result, { onCrash: 'refuse' });
     expect([await run('k', '🎁'), await run('k', 'again')]).toEqual(['🎁', '🎁']);
@@ -150,6 +151,8 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
       code: 'PAWL_FENCE_USAGE',
       message: expect.stringContaining('LATIN1'),
     });
+    await store.deleteExpired();
+    expect(await store.deleteOlderThan(0)).toBe(1);
   });
 
   it.each(['Drizzle', 'TypeORM', 'Prisma'])(

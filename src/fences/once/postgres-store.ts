@@ -38,12 +38,12 @@ const LIMIT_EXCEEDED = '54000';
 /** The SQLSTATEs of a race with another connection over a table or row. A retry can succeed. */
 const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']);
 
-/** How many keys one statement of a cleanup covers. */
+/** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
 
 /** The records in one range of keys. */
 interface Batch {
-  /** Whether one of them comes from an early release, which stored no finish time. */
+  /** Whether one of them may come from an early release, which stored no finish time. */
   readonly needsBackfill: boolean;
   /** Runs a statement that ends in its `WHERE` clause on these records only, and returns how many it has changed. */
   change(text: string, ...values: unknown[]): Promise<number>;
@@ -139,6 +139,10 @@ export function postgresOnceStore(
    * @returns the sum of what `clean` returns
    */
   const inBatches = async (clean: (batch: Batch) => Promise<number>): Promise<number> => {
+    const setting = "SELECT current_setting('statement_timeout') AS timeout";
+    const [timeout] = await query<string>(setting, [], 'timeout');
+    // Following the index takes about twice as long as scanning the table, so without a timeout the table is one batch.
+    if (timeout === '0') return clean({ needsBackfill: true, change });
     const next = `SELECT key, run, done FROM ${table} WHERE key > ? ORDER BY key LIMIT ${BATCH_SIZE}`;
     const summary = `json_build_array(count(*), max(key), bool_or(${LACKS_FINISH_TIME}))`;
     let total = 0;

@@ -10,7 +10,8 @@ const HOUR_MS = 3_600_000;
 async function withRecords(count: number, run: string) {
   const database = new PostgresDatabase();
   await database.create();
-  const client = new pg.Client(database.url);
+  // The cleanup only splits its work if there is a timeout.
+  const client = new pg.Client({ connectionString: database.url, statement_timeout: HOUR_MS });
   await client.connect();
   onTestFinished(() => client.end());
   const store = postgresOnceStore(client);
