@@ -19,6 +19,8 @@ const PRISMA_ARGUMENTS = /(Invalid `[^`\n]+` invocation[^\n]*)\n.*\n\}\n\n/s;
  */
 const SQL_START =
   /^[\s(]*(?:\/\*|--\s|select\s|(?:insert|replace|merge)\s+(?:into|ignore|or)\s|delete\s+(?:from\s|[`"])|update\s+(?:[`"]|.{1,200}\sset\s)|with\s.{1,200}\sas\s[\w\s]{0,20}\(|call\s+\S+\(|set\s+(?:\w+\s+)?\S+\s*=|do\s+['$])/is;
+/** An application's own message can begin with the same words, as in "Select a plan - none is chosen". */
+const SENTENCE_START = /^[A-Z][a-z]+ [a-z]/;
 const KNEX_SEPARATOR = ' - ';
 /** Ends the search for a reason if errors are each other's cause. */
 const MAX_CAUSES = 5;
@@ -38,7 +40,7 @@ export function withoutQuery(message: string, cause?: unknown, depth = 0): strin
   }
   const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
   // The query and its values can contain the separator too, so only the last one is safe.
-  if (SQL_START.test(rest)) return rest.split(KNEX_SEPARATOR).at(-1) ?? '';
+  if (SQL_START.test(rest) && !SENTENCE_START.test(rest)) return rest.split(KNEX_SEPARATOR).at(-1) ?? '';
   return rest.replace(PRISMA_ARGUMENTS, '$1 ');
 }
 

@@ -27,9 +27,13 @@ describe("the text of another error in Pawl's messages", () => {
     expect(messageOf(error)).toBe(reason);
   });
 
-  it.each(['Update failed - try again', 'call to billing failed - 502', 'Failed query: no such user'])(
-    "U1: keeps the application's own message: %s",
-    (message) => expect(messageOf(new Error(message))).toBe(message),
+  it.each([
+    'Update failed - try again',
+    'Select a plan - none is chosen',
+    'call to billing failed - 502',
+    'Failed query: no such user',
+  ])("U1: keeps the application's own message: %s", (message) =>
+    expect(messageOf(new Error(message))).toBe(message),
   );
 
   it('handles an error that is its own cause', () => {

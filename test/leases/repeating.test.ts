@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { RetryIds } from '../../src/leases/sessions/retry-ids.ts';
 import { World } from '../client/world.ts';
 
 describe('an acquire that is retried with the same request ID', () => {
@@ -80,12 +81,16 @@ describe('a client with its own request ids', () => {
   it('begins new leases in a new session after 1,000 ids, because each renewal reads all ids of a session', async () => {
     const world = new World();
     const { pawl } = world.process();
+    const forget = vi.spyOn(RetryIds.prototype, 'forget');
+    onTestFinished(() => forget.mockRestore());
     const leader = await pawl.acquire('leader', { ttlMs: 5000 });
     for (let i = 0; i < 1100; i += 1)
       await (await pawl.acquire('x', { ttlMs: 5000, requestId: `job-${i}` })).release();
     const records = world.store.list('req/', 2000);
     const sessions = Map.groupBy(records, ({ key }) => key.split('/')[1]);
     expect([...sessions.values()].map(({ length }) => length).sort()).toEqual([100, 1001]);
+    // The leader's lease keeps the full session open, but not the client's memory of its IDs.
+    expect(forget).toHaveBeenCalledOnce();
     await world.advance(10_000);
     expect(leader.held).toBe(true);
   });
