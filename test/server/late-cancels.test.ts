@@ -1,4 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { EngineUnavailableError } from '../../src/errors/index.ts';
+import { LockNode } from '../../src/node/lock-node.ts';
 import { Network } from './network.ts';
 
 const OPTIONS = { requestId: 'order-7', ttlMs: 60_000 };
@@ -154,6 +156,41 @@ describe('a job that gives up while its messages are delayed', () => {
     });
     expect(await network.settle(call)).toEqual({ ran: false, because: 'busy' });
     await advance(10_000);
+    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+  });
+
+  it('J2: reopens the tick if its idle client has to repeat the cancel several times', async () => {
+    const parts = await setup();
+    const { network, other, pawl, advance } = parts;
+    const finishPrevious = await runPreviousTick(parts);
+    const call = pawl.oncePer('job', 2, () => {}, { ttlMs: 30_000, waitMs: 500 });
+    await advance(100);
+    // The server can do everything but cancel.
+    const { begin } = LockNode.prototype;
+    const failing = vi.spyOn(LockNode.prototype, 'begin').mockImplementation(function (asked, reply) {
+      if (asked.method === 'cancel') reply.failed(new EngineUnavailableError('No response.', 'indefinite'));
+      else begin.call(this, asked, reply);
+    });
+    onTestFinished(() => failing.mockRestore());
+    expect(await network.settle(call)).toEqual({ ran: false, because: 'busy' });
+    await finishPrevious();
+    await advance(15_000);
+    failing.mockRestore();
+    await advance(5000);
+    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+  });
+
+  it('J2: reopens the tick if its cancel is lost and its client is then closed', async () => {
+    const parts = await setup();
+    const { network, other, pawl, advance, stallDuring } = parts;
+    const finishPrevious = await runPreviousTick(parts);
+    const call = pawl.oncePer('job', 2, () => {}, { waitMs: 500 });
+    await advance(100);
+    await stallDuring(async () => {
+      await advance(450);
+      await finishPrevious();
+    });
+    await network.settle(call.then(() => pawl.close()));
     expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
   });
 

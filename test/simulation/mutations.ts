@@ -150,8 +150,8 @@ const OF_THE_LOCKS: readonly Mutation[] = [
   {
     defect: 'a renewal gives back nothing that its client does not know',
     file: 'leases/sessions/session.ts',
-    from: 'if (!this.#requests.has(request))',
-    to: 'if (false)',
+    from: 'if (this.#requests.has(request)) continue;',
+    to: 'continue;',
   },
   {
     defect: 'a place in a queue that the store lost is not asked for again',

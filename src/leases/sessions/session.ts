@@ -13,6 +13,7 @@ import { closeSession } from './close-session.ts';
 import { elapsedMs, type Moment, now } from './deadline.ts';
 import { ENDED_BY_ENGINE, type LossCause, missingGrantCause, StallDetector } from './loss-cause.ts';
 import { RetryIds } from './retry-ids.ts';
+import { UnusedJobs } from './unused-jobs.ts';
 
 /** The longest time between two checks of the clocks, in ms. So the client soon notices if the machine slept. */
 const MAX_TICK_MS = 1000;
@@ -41,11 +42,7 @@ export class ClientSession implements RequestSession {
   /** The user's IDs of requests that the client could not cancel. The next renewal comes soon, and shows whether they are left. */
   readonly #uncancelled = new Set<string>();
   readonly #retryIds = new RetryIds();
-  /**
-   * The cancels of jobs that never ran, but that the store may still have or get. Only these cancels reopen a tick that was
-   * granted in the meantime. Any other removal would use it up.
-   */
-  readonly #unusedJobs = new Map<string, CallOf<'cancel'>>();
+  readonly #unusedJobs = new UnusedJobs();
   readonly #unlisten: () => void;
   /** When the client sent the last successful renewal. The TTL counts from then. */
   #renewedAt: Moment;
@@ -143,7 +140,7 @@ export class ClientSession implements RequestSession {
     // A later request may have the same id by now.
     if (this.find(request.id.request) !== request) return;
     this.#requests.delete(request.id.request);
-    if (request.mayBeGrantedLate) this.#keepIfUnused(request.cancelCall);
+    if (request.mayBeGrantedLate) this.#unusedJobs.add(request.cancelCall);
     if (request.forget) return;
     this.#remembered += 1;
     const how = request.finishedHow;
@@ -195,7 +192,7 @@ export class ClientSession implements RequestSession {
     if (this.#ended !== undefined) return;
     this.#stop(error);
     const cancels = [...this.#requests.values()].map((request) => request.cancelCall);
-    this.#closed = closeSession(this.#context, this, cancels, [...this.#unusedJobs.values()]);
+    this.#closed = closeSession(this.#context, this, cancels, this.#unusedJobs.cancels);
     this.#dispatchToAll({ kind: 'sessionClosed', error });
     await this.#closed;
   }
@@ -258,10 +255,19 @@ export class ClientSession implements RequestSession {
     const isDue = this.#renewalDueInMs() <= 0;
     const unusedMs = this.#context.clock.monotonicMs() - this.#usedAtMs;
     const isUnused = unusedMs >= MAX_UNUSED_MS && this.#remembered === 0;
-    if (this.#requests.size === 0 && (isDue || isUnused))
-      void this.close(new SessionEndedError('no request used it'));
-    else if (isDue) void this.#renew();
+    if (this.#requests.size === 0 && (isDue || isUnused)) void this.#retire();
+    if (this.#ended === undefined && isDue) void this.#renew();
     if (this.#ended === undefined) this.#arm();
+  }
+
+  /** Closes a session that no request uses. If it has unused jobs, it stays alive until the store has confirmed their cancels. */
+  async #retire(): Promise<void> {
+    if (this.#unusedJobs.size > 0) {
+      const isSafe = await this.#unusedJobs.cancelAll((call) => this.sendCancel(call));
+      if (!isSafe || this.#requests.size > 0) return;
+      this.#unusedJobs.clear();
+    }
+    await this.close(new SessionEndedError('no request used it'));
   }
 
   async #renew(): Promise<void> {
@@ -320,7 +326,7 @@ export class ClientSession implements RequestSession {
       if (stored.get(request.id.request)?.state !== 'waiting') request.dispatch({ kind: 'outOfSync' });
     for (const { request, locks: names } of requests) {
       if (this.#requests.has(request)) continue;
-      const unused = this.#unusedJobs.get(request)?.unused;
+      const unused = this.#unusedJobs.has(request) || undefined;
       void this.cancel({ method: 'cancel', session: this.id, request, names, orphaned: true, unused });
     }
   }
@@ -338,7 +344,7 @@ export class ClientSession implements RequestSession {
       if (was === 'held') this.find(request)?.onGrantCancelled(sentAtMs);
     } catch {
       this.#uncancelled.add(requestId);
-      this.#keepIfUnused(call);
+      this.#unusedJobs.add(call);
       if (this.#ended === undefined) this.#arm();
     }
   }
@@ -348,10 +354,6 @@ export class ClientSession implements RequestSession {
     const response = this.#context.service.ask(call);
     this.#retryIds.noteCancel(call, response);
     return response;
-  }
-
-  #keepIfUnused(call: CallOf<'cancel'>): void {
-    if (call.unused === true) this.#unusedJobs.set(call.request, call);
   }
 
   /** Whether the store may still have this request, because the client could not cancel it. */
