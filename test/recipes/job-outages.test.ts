@@ -37,6 +37,34 @@ describe('oncePer in an outage of the store', () => {
     expect(Math.floor(world.time.nowMs / 1000)).toBe(seconds);
   });
 
+  it.each([2000, 6000, 10_000, 60_000])(
+    'J2: without a wait, fails within 20 s if sessions open but acquires get no response, with a TTL of %i ms',
+    async (ttlMs) => {
+      const world = new World();
+      const { pawl, faults } = world.process();
+      faults.onCall = (method) => (method === 'openSession' ? undefined : { delayMs: 30_000 });
+      const error = await world.failure(
+        pawl.oncePer('job', 1, () => {}, { ttlMs }),
+        20_000,
+      );
+      expect(error.outcome).toBe('indefinite');
+      faults.onCall = undefined;
+      await world.advance(60_000);
+    },
+  );
+
+  it("C5: doesn't call an outage definite if an earlier attempt may have been granted the tick", async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    faults.onCall = (method) => {
+      if (method !== 'commit') return undefined;
+      Object.assign(faults, { onCall: undefined, unreachable: true });
+      return { replyDelayMs: 4000 };
+    };
+    const error = await world.failure(pawl.oncePer('job', 1, () => {}, { ttlMs: 2000 }));
+    expect(error).toMatchObject({ ...OUTAGE, outcome: 'indefinite' });
+  });
+
   it('J2: stops retrying when its signal aborts', async () => {
     const world = new World();
     const { pawl, faults, clock } = world.process();

@@ -9,14 +9,14 @@ import {
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts';
 import { isOutage, OVERTIME_MS } from '../../leases/retries.ts';
-import { pause, type Timer } from '../../runtime/clock.ts';
+import { pause, repeat, type Timer } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
 import { MissedGrants } from './missed-grants.ts';
 
 /** How often a call starts over, because its tick has opened again, or because it doesn't wait and its session had ended. */
 const MAX_ATTEMPTS = 5;
-/** The manual promises that a call that doesn't wait ends within 20 seconds. This leaves it the overtime of any acquire. */
-const NO_WAIT_LIMIT_MS = 19_000;
+/** When a call that doesn't wait gives up, in seconds. With the cancel that follows, it ends within the 20 that the manual states. */
+const NO_WAIT_SECONDS = 19;
 /** How long a call that waits keeps trying through one outage, in ms (J2). */
 const MAX_OUTAGE_MS = 60_000;
 /** The shortest delay between two attempts, in ms. The longest delay is twice as long. */
@@ -32,8 +32,29 @@ export async function askForTick(
   lock: AskedLock,
   settings: CheckedSettings,
 ): Promise<HeldLock> {
-  const limitMs = settings.wait ? (settings.waitMs ?? Number.POSITIVE_INFINITY) : NO_WAIT_LIMIT_MS;
-  const untilMs = locks.clock.monotonicMs() + limitMs;
+  if (settings.wait) return askUntilSure(locks, lock, settings);
+  // If sessions open but acquires get no response, each attempt would otherwise take another TTL.
+  const { controller, unlink } = linkedTo(settings.signal);
+  let seconds = 0;
+  // Count the seconds one by one, so that a pause of the process doesn't use them up. It says nothing about the store.
+  const timer = repeat(locks.clock, 1000, () => {
+    seconds += 1;
+    if (seconds === NO_WAIT_SECONDS) controller.abort();
+  });
+  try {
+    return await askUntilSure(locks, lock, { ...settings, signal: controller.signal });
+  } catch (error) {
+    const isTimeUp = error instanceof AcquireAbortedError && !settings.signal?.aborted;
+    throw isTimeUp ? outageError(lock, 1000 * NO_WAIT_SECONDS) : error;
+  } finally {
+    timer.cancel();
+    unlink();
+  }
+}
+
+/** Asks for the tick, and makes sure that the result doesn't hide a grant that the call has missed (J2). */
+async function askUntilSure(locks: Locks, lock: AskedLock, settings: CheckedSettings): Promise<HeldLock> {
+  const untilMs = locks.clock.monotonicMs() + (settings.waitMs || Number.POSITIVE_INFINITY);
   const acquire = settings.wait ? acquireThroughOutage : acquireWithoutWaiting;
   // With `takeOver`, only a finished run uses up the tick.
   if (lock.tick?.takeOver === true) return acquire(locks, lock, settings, untilMs);
@@ -43,9 +64,8 @@ export async function askForTick(
     try {
       return await acquire(locks, lock, { ...settings, waitMs, onAbandoned }, untilMs);
     } catch (error) {
-      const isOpen =
-        error instanceof TickDoneError && (await missed.isTickOpen(error, untilMs + OVERTIME_MS));
-      if (!isOpen || attempts === MAX_ATTEMPTS) throw error;
+      if (!(error instanceof TickDoneError)) throw missed.withDoubt(error);
+      if (!(await missed.isTickOpen(error, untilMs + OVERTIME_MS)) || attempts === MAX_ATTEMPTS) throw error;
       waitMs &&= waitLeftMs(locks, untilMs);
     }
   }
@@ -78,10 +98,7 @@ async function acquireThroughOutage(
 ): Promise<HeldLock> {
   const { clock } = locks;
   const isNeeded = locks.scopes.watchCallback();
-  const outage = new AbortController();
-  const onAbort = () => outage.abort(settings.signal?.reason);
-  if (settings.signal?.aborted) onAbort();
-  settings.signal?.addEventListener('abort', onAbort);
+  const { controller: outage, unlink } = linkedTo(settings.signal);
   let timer: Timer | undefined;
   const onQueued = () => {
     timer?.cancel();
@@ -101,7 +118,7 @@ async function acquireThroughOutage(
         });
       } catch (error) {
         if (error instanceof AcquireAbortedError && !settings.signal?.aborted)
-          throw outageError(lock, failure);
+          throw outageError(lock, MAX_OUTAGE_MS, failure);
         const hasEnded = error instanceof SessionEndedError;
         const mustStop = clock.monotonicMs() >= untilMs || (locks.isDraining && !isNeeded());
         if (!(hasEnded || isOutage(error)) || mustStop) throw error;
@@ -114,8 +131,17 @@ async function acquireThroughOutage(
     }
   } finally {
     timer?.cancel();
-    settings.signal?.removeEventListener('abort', onAbort);
+    unlink();
   }
+}
+
+/** A controller that also aborts with the caller's signal, until `unlink` is called. */
+function linkedTo(signal: AbortSignal | undefined): { controller: AbortController; unlink: () => void } {
+  const controller = new AbortController();
+  const onAbort = () => controller.abort(signal?.reason);
+  if (signal?.aborted) onAbort();
+  signal?.addEventListener('abort', onAbort);
+  return { controller, unlink: () => signal?.removeEventListener('abort', onAbort) };
 }
 
 /** Never returns 0, which an acquire takes to mean one attempt without a time limit. */
@@ -123,7 +149,7 @@ function waitLeftMs({ clock }: Locks, untilMs: number): number {
   return Math.max(1, Math.ceil(untilMs - clock.monotonicMs()));
 }
 
-function outageError({ name }: AskedLock, cause: unknown): EngineUnavailableError {
-  const message = `The store has not responded for ${MAX_OUTAGE_MS} ms, so this instance is giving up on this run of the job "${printable(name)}". Check that the store is running and reachable.`;
+function outageError({ name }: AskedLock, waitedMs: number, cause?: unknown): EngineUnavailableError {
+  const message = `The store has not responded for ${waitedMs} ms, so this instance is giving up on this run of the job "${printable(name)}". Check that the store is running and reachable.`;
   return new EngineUnavailableError(message, 'indefinite', { cause });
 }

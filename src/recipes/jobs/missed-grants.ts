@@ -3,7 +3,12 @@ import type { AskedLock } from '../../core/commands.ts';
 import type { StartedRun } from '../../core/job-record.ts';
 import type { Owner } from '../../core/records.ts';
 import { tickRejection } from '../../core/ticks.ts';
-import { type OutcomeUnknownError, SessionEndedError, type TickDoneError } from '../../errors/index.ts';
+import {
+  EngineUnavailableError,
+  type OutcomeUnknownError,
+  SessionEndedError,
+  type TickDoneError,
+} from '../../errors/index.ts';
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
 import type { Locks } from '../../leases/locks.ts';
 import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts';
@@ -41,6 +46,14 @@ export class MissedGrants {
     // Nothing else cancels the request of an expired session, but the store may still have it, and then the tick can be saved.
     // If this fails, `isTickOpen` tries again.
     if (request.error instanceof SessionEndedError) request.cancel().catch(() => {});
+  }
+
+  /** The error of the call's last attempt only speaks for that attempt. It mustn't claim that the call has changed nothing (C5). */
+  withDoubt(error: unknown): unknown {
+    const isDefinite = error instanceof EngineUnavailableError && error.outcome === 'definite';
+    if (!isDefinite || this.#requests.length === 0) return error;
+    const message = `${error.message} An earlier attempt of this call may have used up the job's tick, so check its last run with "pawl jobs".`;
+    return new EngineUnavailableError(message, 'indefinite', { cause: error });
   }
 
   /**
