@@ -104,7 +104,7 @@ export interface CheckedSettings {
   readonly requestId: string | undefined;
   /** Called when the request joins the queue of the lock. */
   readonly onQueued?: (() => void) | undefined;
-  /** Called if a job's request fails, but the store may have granted it the tick. */
+  /** Called when a job's request fails, unless the store has rejected it while its session was alive. */
   readonly onAbandoned?: ((request: AbandonedRequest) => void) | undefined;
   /** If true, the request keeps asking through an outage, until its session ends. Only `waitMs` and `signal` limit that. */
   readonly isPatient?: boolean | undefined;
@@ -115,6 +115,8 @@ export interface CheckedSettings {
 /** A job's request that has failed, so that no callback will ever run under its grant. */
 export interface AbandonedRequest {
   readonly error: unknown;
+  /** Whether the store may have granted it the tick. A response that arrives late can still rule that out. */
+  readonly mayHaveTick: () => boolean;
   /** Sends one cancel, which reopens the tick if the request has it. It works even if the client has given up on the session. */
   readonly cancel: () => Promise<unknown>;
 }

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ClientLocks } from '../../src/client/client-locks.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 
@@ -58,6 +59,15 @@ describe('an instance that is paused for longer than its TTL while it asks for a
     expect(await callAndPause(1, {}, () => world.settle(call(other, lastTick)))).toMatchObject(DONE);
   });
 
+  it("U1: says done without the permission to read if its late response shows that it wasn't granted the tick", async () => {
+    const { world, unlucky, other, call, callAndPause } = await setup();
+    await world.settle(call(other, 1));
+    const inspect = vi.spyOn(ClientLocks.prototype, 'inspect').mockRejectedValue(new Error('forbidden'));
+    onTestFinished(() => inspect.mockRestore());
+    await world.settle(call(unlucky, 1));
+    expect(await callAndPause(1, {})).toEqual(DONE);
+  });
+
   it('J2: reports a grant that it missed in the queue', async () => {
     const { world, unlucky, other, call } = await setup();
     void other.pawl.oncePer('job', 1, () => sleep(other.clock, 500));
@@ -104,7 +114,9 @@ describe("a call that doesn't wait, and can't read the job's record after it may
     // The session expires while the acquire has no response.
     const untilMs = world.time.nowMs + 2000;
     faults.onCall = (method) =>
-      method !== 'openSession' && world.time.nowMs < untilMs ? { replyDelayMs: 3000 } : undefined;
+      method !== 'openSession' && world.time.nowMs < untilMs
+        ? { kind: 'lost', replyDelayMs: 3000 }
+        : undefined;
     expect(
       await world.failure(
         pawl.oncePer('job', 1, () => {}, { ttlMs: 2000 }),

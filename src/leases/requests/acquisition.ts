@@ -40,7 +40,8 @@ export class Acquisition extends LockRequest {
   #lateGrant: LateGrant | undefined;
   /** For a job: how many of its acquire calls have no response, including those that have timed out. */
   #unanswered = 0;
-  #wasGranted = false;
+  /** Whether the store has responded with a grant or a place in the queue, even after the request had failed. */
+  #wasAccepted = false;
   /** One controller per lock, because Node warns about a signal with many listeners. */
   #preemptions: AbortController[] | undefined;
 
@@ -77,11 +78,15 @@ export class Acquisition extends LockRequest {
     return this.#unanswered > 0;
   }
 
-  /** Whether the store may have granted a job's tick to this request, which has failed with `error`. */
-  mayHaveMissedTick(error: unknown): boolean {
+  /** Call this when the acquire has failed. If it was for a job, the job learns that the request may have had its tick. */
+  reportAbandoned(error: unknown): void {
     // For as long as the session lives, the store would have responded with the request's own grant (C1).
-    if (!this.#isJob || (error instanceof TickDoneError && this.session.remainingMs > 0)) return false;
-    return this.wasQueued || this.#wasGranted || this.mayBeGrantedLate;
+    if (error instanceof TickDoneError && this.session.remainingMs > 0) return;
+    this.settings.onAbandoned?.({
+      error,
+      mayHaveTick: () => this.#wasAccepted || this.mayBeGrantedLate,
+      cancel: () => this.context.service.ask(this.cancelCall),
+    });
   }
 
   /** Tells the client's detector of overload about the grant that this request has just got. */
@@ -184,8 +189,8 @@ export class Acquisition extends LockRequest {
   }
 
   #onResponse(response: ResponseOf<'acquire'>): void {
+    this.#wasAccepted ||= response.kind === 'granted' || response.kind === 'queued';
     if (response.kind === 'granted') {
-      this.#wasGranted = true;
       this.dispatch({ kind: 'granted', grants: response.grants, isFresh: this.session.isFresh });
     } else if (response.kind === 'queued') {
       // A recipe has its own rules for giving up. For example, a job's cancel has to reopen its tick.

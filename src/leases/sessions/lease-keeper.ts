@@ -89,8 +89,7 @@ export class LeaseKeeper {
         try {
           await request.start();
         } catch (error) {
-          if (request.mayHaveMissedTick(error))
-            settings.onAbandoned?.({ error, cancel: () => this.#context.service.ask(request.cancelCall) });
+          request.reportAbandoned(error);
           const isStale = error instanceof SessionEndedError && !request.wasQueued && starts < MAX_STARTS;
           // With `isPatient`, the caller retries by itself, within its own limits.
           if (isStale && settings.isPatient !== true) continue;

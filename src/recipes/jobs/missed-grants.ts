@@ -31,8 +31,7 @@ export class MissedGrants {
   readonly #lock: AskedLock;
   readonly #settings: CheckedSettings;
   readonly #calledAtMs: number;
-  /** The call's failed requests that may have had the grant. */
-  readonly #requests: AbandonedRequest[] = [];
+  readonly #abandoned: AbandonedRequest[] = [];
 
   constructor(locks: Locks, lock: AskedLock, settings: CheckedSettings) {
     this.#locks = locks;
@@ -42,7 +41,8 @@ export class MissedGrants {
   }
 
   add(request: AbandonedRequest): void {
-    this.#requests.push(request);
+    if (!request.mayHaveTick()) return;
+    this.#abandoned.push(request);
     // Nothing else cancels the request of an expired session, but the store may still have it, and then the tick can be saved.
     // If this fails, `isTickOpen` tries again.
     if (request.error instanceof SessionEndedError) request.cancel().catch(() => {});
@@ -71,6 +71,11 @@ export class MissedGrants {
     const found = await within(clock, limitMs, this.#check(done), this.#settings.signal).catch(() => {});
     if (found === undefined || found.value === 'lost') throw this.#lostTickError();
     return found.value === 'open';
+  }
+
+  /** The call's failed requests that may have had the grant. */
+  get #requests(): AbandonedRequest[] {
+    return this.#abandoned.filter((request) => request.mayHaveTick());
   }
 
   async #check(done: TickDoneError): Promise<'open' | 'done' | 'lost'> {
