@@ -12,6 +12,11 @@ export class Chance {
     this.#state = seed >>> 0;
   }
 
+  /** Starts over, as if it had just been created with this seed. */
+  reseed(seed: number): void {
+    this.#state = seed >>> 0;
+  }
+
   /** A random number. It is at least 0 and less than 1. */
   share(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
@@ -38,12 +43,14 @@ export class Chance {
 }
 
 /**
- * Makes Pawl's own random values, such as ids and pauses, come from `chance` too. So a run can be repeated exactly. @returns a
- * function that undoes this.
+ * Makes Pawl's own random values, such as ids and pauses, come from `chance` too. So a run can be repeated exactly.
+ *
+ * @param jitter the source of the random delays, if it isn't `chance`
+ * @returns a function that undoes this.
  */
-export function drawIdsFrom(chance: Chance): () => void {
+export function drawIdsFrom(chance: Chance, jitter: Pick<Chance, 'share' | 'from'> = chance): () => void {
   const { random } = Math;
-  Math.random = () => chance.share();
+  Math.random = () => jitter.share();
   const original = {
     randomBytes: crypto.randomBytes,
     randomInt: crypto.randomInt,
@@ -53,7 +60,7 @@ export function drawIdsFrom(chance: Chance): () => void {
   Object.assign(crypto, {
     randomBytes: bytes,
     randomInt: (least: number, below?: number) =>
-      below === undefined ? chance.from(0, least) : chance.from(least, below),
+      below === undefined ? jitter.from(0, least) : jitter.from(least, below),
     randomUUID: () => bytes(16).toString('hex'),
   });
   syncBuiltinESMExports();

@@ -13,7 +13,7 @@ export const FAULT_KINDS = [
   'drift',
   'crashes',
   'outages',
-  'lateCommits',
+  'lateArrivals',
   'restartLoops',
   'rollbacks',
 ] as const;

@@ -1,5 +1,5 @@
 import { nameOfKey } from '../../src/core/names.ts';
-import { decodeLock } from '../../src/core/records.ts';
+import { decodeLock, type Holder } from '../../src/core/records.ts';
 import type { MemoryStore } from '../../src/testing/index.ts';
 import { Violation } from './timeline.ts';
 
@@ -19,8 +19,12 @@ export class StoreWatcher {
     this.#store = store;
   }
 
-  /** @throws Violation */
-  check(): void {
+  /**
+   * @returns all holders, each with the name of its lock.
+   * @throws Violation
+   */
+  check(): (Holder & { readonly name: string })[] {
+    const all = [];
     for (const { key, value, version } of this.#store.list('lock/', 1000)) {
       const name = nameOfKey(key);
       const { holders, permits } = decodeLock(key, value, version);
@@ -44,7 +48,9 @@ export class StoreWatcher {
         if (token > highest) this.#highest.set(sequence, token);
         this.#seen.add(grant);
       }
+      for (const holder of holders) all.push({ ...holder, name });
     }
+    return all;
   }
 
   /** Call this after the store has lost writes. Its grants may then have lower tokens than before, which is no broken promise. */

@@ -3,13 +3,13 @@
  *
  * With `--seed` it runs only this seed. Otherwise it runs one seed after the other, for `--seconds` or for `--runs` seeds, beginning with `--from`. By
  * default the first seed depends on the time. At the end it prints the number of runs and of injected faults. It exits with 1 if
- * a promise was broken.
+ * a promise was broken. `--mutant DEFECT` plants one of the defects of `mutations.ts` first.
  */
 import { parseArgs } from 'node:util';
 import { FAULT_KINDS } from './fault-kinds.ts';
-import { minimise } from './minimise.ts';
-import { simulateRecipes } from './recipes/simulation.ts';
-import { type RunResult, simulate } from './simulation.ts';
+import { MUTATIONS } from './mutations.ts';
+import { plant } from './plant.ts';
+import type { RunResult } from './simulation.ts';
 
 const { values } = parseArgs({
   options: {
@@ -19,8 +19,14 @@ const { values } = parseArgs({
     runs: { type: 'string' },
     from: { type: 'string' },
     only: { type: 'string' },
+    mutant: { type: 'string', multiple: true, default: [] },
   },
 });
+plant(values.mutant, MUTATIONS);
+const { minimise } = await import('./minimise.ts');
+const { simulateRecipes } = await import('./recipes/simulation.ts');
+const { simulate } = await import('./simulation.ts');
+
 const steps = number('steps', values.steps);
 const seconds = number('seconds', values.seconds);
 const totals = new Map<string, number>();

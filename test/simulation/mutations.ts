@@ -1,24 +1,12 @@
 /**
- * Checks that the simulation finds defects. It puts each defect into a copy of the sources and runs the simulation there. `npm
- * run sim:mutations` exits with 1 if a defect is not found within a minute. `-- TEXT` only tries the defects whose description
- * contains the text, and `-- recipes` those of the recipes.
+ * Checks that the simulation finds defects. It runs the simulation once for each defect, with that defect planted in the
+ * sources. `npm run sim:mutations` exits with 1 if a defect is not found within a minute. `-- TEXT` only tries the defects whose
+ * description contains the text, and `-- recipes` those of the recipes.
  */
 import { spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Mutation } from './plant.ts';
 import { OF_THE_RECIPES } from './recipes/mutations.ts';
-
-export interface Mutation {
-  readonly defect: string;
-  /** The file, relative to `src`. */
-  readonly file: string;
-  readonly from: string;
-  readonly to: string;
-  /** Which simulation finds it. Default: that of the locks. */
-  readonly only?: 'recipes';
-}
 
 const OF_THE_LOCKS: readonly Mutation[] = [
   {
@@ -221,38 +209,17 @@ const OF_THE_LOCKS: readonly Mutation[] = [
   },
 ];
 
-export const MUTATIONS: readonly Mutation[] = [
+/** `only` says which simulation finds the defect. Default: that of the locks. */
+export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' })[] = [
   ...OF_THE_LOCKS,
   ...OF_THE_RECIPES.map((mutation) => ({ ...mutation, only: 'recipes' as const })),
 ];
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-
-/** The file with its defect. @throws Error if the code to replace is no longer there. */
-export function mutated({ defect, file, from, to }: Mutation): string {
-  const text = readFileSync(join(ROOT, 'src', file), 'utf8');
-  if (!text.includes(from)) throw new Error(`The code for the defect "${defect}" is no longer in ${file}.`);
-  return text.replace(from, to);
-}
-
 /** @returns what the simulation printed when it found the defect, or `undefined` if it did not. */
-async function findMutation(mutation: Mutation): Promise<string | undefined> {
-  const folder = mkdtempSync(join(tmpdir(), 'pawl-mutation-'));
-  try {
-    cpSync(join(ROOT, 'src'), join(folder, 'src'), { recursive: true });
-    cpSync(join(ROOT, 'test/simulation'), join(folder, 'test/simulation'), { recursive: true });
-    cpSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
-    symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-    writeFileSync(join(folder, 'src', mutation.file), mutated(mutation));
-    // The seeds are always the same, so that the result does not depend on luck.
-    const options = ['--seconds', '60', '--from', '1', '--only', mutation.only ?? 'locks'];
-    return await played(join(folder, 'test/simulation/main.ts'), options);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-function played(main: string, options: readonly string[]): Promise<string | undefined> {
+function findMutation({ defect, only = 'locks' }: (typeof MUTATIONS)[number]): Promise<string | undefined> {
+  const main = fileURLToPath(new URL('main.ts', import.meta.url));
+  // The seeds are always the same, so that the result does not depend on luck.
+  const options = ['--seconds', '60', '--from', '1', '--only', only, '--mutant', defect];
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [main, ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],

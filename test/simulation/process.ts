@@ -120,8 +120,8 @@ export class SimulatedProcess {
       return this.#count('lostReplies', { ...usual, kind: 'lost' });
     if (faults.has('refusals') && chance.happens(0.02))
       return this.#count('refusals', { ...usual, kind: 'refused' });
-    if (method === 'commit' && faults.has('lateCommits') && chance.happens(0.01))
-      return this.#count('lateCommits', { kind: 'late', delayMs: chance.from(100, 4000) });
+    if (method === 'commit' && faults.has('lateArrivals') && chance.happens(0.01))
+      return this.#count('lateArrivals', { kind: 'late', delayMs: chance.from(100, 4000) });
     if (faults.has('silences') && chance.happens(0.005)) {
       // A real engine does not let its callers wait forever.
       const gaveUp: Fault = chance.happens(0.5)

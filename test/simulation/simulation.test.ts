@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SEED } from '../support/seed.ts';
 import { allowWarning } from '../support/warnings.ts';
 import { FAULT_KINDS } from './fault-kinds.ts';
-import { MUTATIONS, mutated } from './mutations.ts';
+import { MUTATIONS } from './mutations.ts';
+import { mutated } from './plant.ts';
 import { simulate } from './simulation.ts';
 
 /** How long to simulate, in ms. For a longer run, set `PAWL_SIM_SECONDS=60`. */
