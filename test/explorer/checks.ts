@@ -1,0 +1,233 @@
+/** Checks the promises that apply to every scenario, by comparing what the users believe with what the store says. */
+import { decodeLost, decodeWaiter } from '../../src/core/records.ts';
+import { MemoryStore } from '../../src/engines/memory/index.ts';
+import { StoreWatcher } from '../simulation/invariants.ts';
+import { Violation } from '../simulation/timeline.ts';
+import type { Exception } from './exceptions.ts';
+import type { Observer, Process, Scheduler } from './scheduler.ts';
+
+/** The TTL of every session. */
+export const TTL_MS = 12_000;
+/** What "promptly" means. Messages take no time, so only a timer of Pawl can use this up. */
+const PROMPT_MS = 250;
+/** How long a waiter may take to find a grant by itself. It renews its session after a sixth of the TTL (C2). */
+const POLL_MS = TTL_MS / 6 + PROMPT_MS;
+/** How long a request may stay in the store if its cancel fails. The store ends its session after this at the latest. */
+const EXPIRY_MS = TTL_MS + 1000;
+
+/** One call of a user, including its retries. */
+export interface Call {
+  /** Pass this to Pawl, so that the checks recognize the call's requests in the store. */
+  readonly owner: { readonly call: string };
+  readonly process: Process;
+  /** Whether its request may outlive it without a lost message, as it does during a lock-delay. */
+  readonly mayLinger: boolean;
+  endedAtMs?: number;
+}
+
+/** A grant, from when its user gets it until the user starts to release it. */
+export interface Use {
+  readonly process: Process;
+  readonly name: string;
+  readonly token: bigint;
+  readonly slot: number;
+  readonly mode: string;
+  /** Whether the user still believes that it holds the lock. */
+  isValid(): boolean;
+}
+
+/** A store that tells the checks when its records have changed, because decoding them at every step would be slow. */
+class ObservedStore extends MemoryStore {
+  hasChanged = false;
+
+  override commit(write, nowMs: number) {
+    const result = super.commit(write, nowMs);
+    if (result.kind === 'committed' && write.puts.length + write.deletes.length > 0) this.hasChanged = true;
+    return result;
+  }
+}
+
+export class Checks implements Observer {
+  readonly store = new ObservedStore();
+  /** The exceptions that this run has needed. */
+  readonly exceptions = new Set<Exception>();
+  readonly #scheduler: Scheduler;
+  readonly #watcher = new StoreWatcher(this.store);
+  readonly #calls = new Map<string, Call>();
+  readonly #uses = new Set<Use>();
+  /** The use with the highest token, for each lock and slot. */
+  readonly #latest = new Map<string, Use>();
+  /** The grants that a user has heard of. */
+  readonly #heard = new Set<string>();
+  /** When each grant first appeared in the store. */
+  readonly #grantedAtMs = new Map<string, number>();
+  #holders: ReturnType<StoreWatcher['check']> = [];
+  #waiters = [];
+  #failure: string | undefined;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+    this.store.onEnded((sessions) => {
+      for (const id of sessions) {
+        const request = [...this.#holders, ...this.#waiters].find(({ session }) => session === id);
+        const call = this.#calls.get(request?.owner.call);
+        if (call !== undefined) scheduler.note(`${call.process.name}'s session has ended`);
+      }
+    });
+  }
+
+  /** Whether no lock has a holder or a waiter. */
+  get isStoreIdle(): boolean {
+    return this.#holders.length + this.#waiters.length === 0;
+  }
+
+  get hasRequests(): boolean {
+    return ['req/', 'wait/'].some((prefix) => this.store.list(prefix, 1).length > 0);
+  }
+
+  describeStore(): string {
+    return this.#watcher.describe();
+  }
+
+  /**
+   * Ends the run after this step. It doesn't throw, because Pawl would catch the error of a callback.
+   *
+   * @param violation the promise and what has broken it, such as "S2: A and B both hold x"
+   */
+  fail(violation: string): void {
+    this.#failure ??= violation;
+  }
+
+  /** Records that this run would have broken a promise, if the manual didn't state this exception. */
+  allow(exception: Exception): void {
+    this.exceptions.add(exception);
+  }
+
+  /** Runs `body` as one call of a user. Afterwards, its requests must leave the store (S6). */
+  async call<T>(process: Process, body: (owner: Call['owner']) => Promise<T>, mayLinger = false): Promise<T> {
+    const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, mayLinger };
+    this.#calls.set(call.owner.call, call);
+    try {
+      return await body(call.owner);
+    } finally {
+      call.endedAtMs = this.#scheduler.nowMs;
+    }
+  }
+
+  /** Call this when a user gets a lock. @returns a function to call before it releases the lock */
+  beginUse(use: Use): () => void {
+    const { process, name, token, slot, mode } = use;
+    this.#scheduler.note(`${process.name} has ${name}`);
+    this.#heard.add(`${process.name} ${name} ${token}`);
+    const series = mode === 'shared' ? name : `${name} ${slot}`;
+    const latest = this.#latest.get(series);
+    if (latest === undefined || token > latest.token) this.#latest.set(series, use);
+    else if ((token < latest.token || mode !== 'shared') && this.#counts(use))
+      this.fail(`S1: ${process.name} gets token ${token} after ${latest.process.name} got ${latest.token}`);
+    this.#uses.add(use);
+    return () => {
+      // A use can end within the step in which it began.
+      this.#checkUses();
+      this.#uses.delete(use);
+      this.#scheduler.note(`${process.name} is done with ${name}`);
+    };
+  }
+
+  afterStep(): void {
+    this.#checkUses();
+    if (this.#failure !== undefined) throw new Violation(this.#failure);
+  }
+
+  beforeJump(nextMs: number): void {
+    if (this.#scheduler.hasActiveFaults) return;
+    for (const request of [...this.#holders, ...this.#waiters]) {
+      const call = this.#calls.get(request.owner.call);
+      if (call?.endedAtMs !== undefined) this.#checkLeftover(call, request, nextMs);
+      else if (call !== undefined && request.token !== undefined) this.#checkWakeUp(call, request, nextMs);
+    }
+  }
+
+  #readStore(): void {
+    const { store } = this;
+    const { nowMs } = this.#scheduler;
+    store.hasChanged = false;
+    this.#holders = this.#watcher.check();
+    this.#waiters = store.list('wait/', 100).map(({ key, value }) => decodeWaiter(key, value));
+    for (const holder of this.#holders) {
+      if (this.#grantedAtMs.has(idOf(holder))) continue;
+      this.#grantedAtMs.set(idOf(holder), nowMs);
+      if (!holder.lost && !store.isLive(holder.session, nowMs))
+        this.fail(`S3: the store grants ${holder.name} to a session that has ended`);
+    }
+  }
+
+  #checkUses(): void {
+    if (this.store.hasChanged) this.#readStore();
+    for (const use of this.#uses) {
+      for (const earlier of this.#uses) {
+        if (earlier === use) break;
+        if (conflict(earlier, use) && this.#counts(earlier) && this.#counts(use))
+          this.fail(`S2: ${earlier.process.name} and ${use.process.name} both hold ${use.name}`);
+      }
+    }
+    for (const use of this.#uses)
+      if (!this.#isStored(use) && this.#counts(use))
+        this.fail(`C1: ${use.process.name} believes that it holds ${use.name}, but the store says otherwise`);
+  }
+
+  #isStored(use: Use): boolean {
+    return this.#holders.some(
+      ({ name, token, slot, session }) =>
+        name === use.name &&
+        token === use.token &&
+        slot === use.slot &&
+        this.store.isLive(session, this.#scheduler.nowMs),
+    );
+  }
+
+  /** Whether the user believes in this grant, and has a right to. */
+  #counts(use: Use): boolean {
+    if (!use.isValid()) return false;
+    const wasBroken = this.store.list(`lost/${use.name}/`, 100).some(({ key, value }) => {
+      const { token, slot } = decodeLost(key, value);
+      return key.endsWith('broken') && BigInt(token) === use.token && slot === use.slot;
+    });
+    if (wasBroken) this.allow('a holder that was force-released may not know it yet');
+    return !wasBroken;
+  }
+
+  /** Checks that the request of a call that has ended doesn't stay in the store. */
+  #checkLeftover({ process, mayLinger, endedAtMs }: Call, { session }, nextMs: number): void {
+    const isLeftAfter = this.#outlasts(endedAtMs, session, nextMs);
+    if (!isLeftAfter(PROMPT_MS)) return;
+    const mayExpire = mayLinger || process.wasPaused || this.#scheduler.hasLostMessages;
+    if (mayExpire && !isLeftAfter(EXPIRY_MS)) this.allow('an abandoned request can stay for a TTL');
+    else throw new Violation(`S6: a call of ${process.name} has ended, but its request stays in the store`);
+  }
+
+  /** Checks that a waiting call hears of its grant. Until then, the lock is of no use to anybody. */
+  #checkWakeUp({ process }: Call, holder, nextMs: number): void {
+    if (holder.lost || this.#heard.has(`${process.name} ${holder.name} ${holder.token}`)) return;
+    const isUnheardAfter = this.#outlasts(this.#grantedAtMs.get(idOf(holder)), holder.session, nextMs);
+    if (!isUnheardAfter(PROMPT_MS)) return;
+    if (this.#scheduler.hasLostMessages && !isUnheardAfter(POLL_MS))
+      this.allow('a waiter finds its grant by polling');
+    else throw new Violation(`L3: the store has granted ${holder.name} to ${process.name}, which isn't told`);
+  }
+
+  /** @returns a function that says whether a request will still be there so long after `sinceMs` and after the last fault */
+  #outlasts(sinceMs: number, session: string, nextMs: number): (limitMs: number) => boolean {
+    const startMs = Math.max(sinceMs, this.#scheduler.lastFaultMs);
+    return (limitMs) => nextMs > startMs + limitMs && this.store.isLive(session, startMs + limitMs);
+  }
+}
+
+function idOf({ name, session, request, token }): string {
+  return `${name} ${session} ${request} ${token}`;
+}
+
+function conflict(one: Use, other: Use): boolean {
+  if (one.name !== other.name) return false;
+  const shared = Number(one.mode === 'shared') + Number(other.mode === 'shared');
+  return shared === 1 || (shared === 0 && one.slot === other.slot);
+}

@@ -1,0 +1,30 @@
+/**
+ * The exceptions to Pawl's promises that the checks allow. Each one quotes the sentence of the manual that tells users about
+ * it, and a test checks that the page still has that sentence. If the manual doesn't state an exception, it is a bug.
+ */
+export const EXCEPTIONS = {
+  'a holder that was force-released may not know it yet': {
+    page: 'docs/monitoring.md',
+    sentence:
+      'The lease expired or someone force-released the lock, and the old holder may not have noticed.',
+  },
+  'an abandoned request can stay for a TTL': {
+    page: 'ARCHITECTURE.md',
+    sentence:
+      "A dead holder blocks other clients for at most its TTL, plus its lock-delay, plus the engine's `sweepMs`.",
+  },
+  'a waiter finds its grant by polling': {
+    page: 'docs/internals/stores.md',
+    sentence: 'In case a notification gets lost, a waiter also checks whenever it renews its session',
+  },
+  'a long fault can lose a tick': {
+    page: 'docs/reference/jobs.md',
+    sentence: 'It is also lost if an outage begins at that moment and lasts longer than the TTL',
+  },
+  'a crashed operation is repeated': {
+    page: 'docs/tasks/once.md',
+    sentence: "| `'repeat'` | Runs the operation again, so it happens at least once |",
+  },
+};
+
+export type Exception = keyof typeof EXCEPTIONS;

@@ -1,0 +1,93 @@
+/** Callers of the HTTP API, whose retries can reach another server and overtake their earlier requests. */
+import { TTL_MS } from '../checks.ts';
+import type { Identity } from '../http-user.ts';
+import { WITH_SERVERS } from '../setups.ts';
+import { PREVIOUS_TICK_MS, TICK_MS } from './jobs.ts';
+import type { Scenario, Scenarios } from './scenario.ts';
+
+/** A times out behind H, and retries. H then wants the lock again. */
+function retry(identity: Identity): Scenario {
+  return {
+    setups: WITH_SERVERS,
+    reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
+    create(world) {
+      world.httpUser('A', { startMs: 100 }, (a) => a.withLock('x', identity, { workMs: 1000, waitMs: 1000 }));
+      world.user('H', { isReliable: true }, async (h) => {
+        await h.withLock('x', { workMs: 1500 });
+        await h.withLock('x', { workMs: 300 });
+      });
+    },
+  };
+}
+
+/** A waits for a tick while H is still running the previous one, and B asks for the same tick later. */
+function job(identity: Identity): Scenario {
+  return {
+    setups: WITH_SERVERS,
+    reaches: 'B gets PAWL_TICK_DONE',
+    create(world) {
+      let runs = 0;
+      const onGrant = () => {
+        runs += 1;
+        if (runs > 1) world.checks.fail('J1: the tick runs twice');
+      };
+      const options = { waitMs: 1000, tick: { atMs: TICK_MS, takeOver: false }, onGrant };
+      world.httpUser('A', { startMs: 100 }, (a) => a.withLock('x', identity, { ...options, workMs: 500 }));
+      world.httpUser('B', { startMs: 2500 }, (b) => b.withLock('x', 'none', { ...options, workMs: 100 }));
+      world.httpUser('H', {}, (h) =>
+        h.withLock('x', 'none', { workMs: 1500, waitMs: 1000, tick: { atMs: PREVIOUS_TICK_MS } }),
+      );
+    },
+  };
+}
+
+/**
+ * A renews its session twice without any request, and then takes a lock, for which B waits. Each keepalive lists A's requests,
+ * and a server releases one that is missing from two lists in a row.
+ */
+const keepalive: Scenario = {
+  setups: WITH_SERVERS,
+  reaches: 'A has renewed its lease',
+  create(world) {
+    world.httpUser('A', {}, async (a) => {
+      a.timeoutMs = 1000;
+      const session = await a.openSession();
+      if (session === undefined) return;
+      const finished = new AbortController();
+      let requests: string[] = [];
+      const renew = async () => {
+        const { status, sentAtMs } = await a.post(`sessions/${session.id}/keepalive`, { requests });
+        if (status !== 200 || a.process.clock.sinceBootMs() >= session.untilMs) return;
+        session.untilMs = sentAtMs + TTL_MS;
+        if (requests.length > 0) a.note('has renewed its lease');
+      };
+      const keepRenewing = async () => {
+        for (;;) {
+          await a.sleep(TTL_MS / 4, finished.signal);
+          if (finished.signal.aborted) return;
+          await renew();
+        }
+      };
+      const work = async () => {
+        await a.sleep(8500);
+        // A keepalive without a response may still arrive, and its list would lack the new request.
+        if (!a.hasUnansweredRequest) {
+          requests = ['r'];
+          await a.withLock('x', 'session', { session, workMs: 3000 });
+        }
+        finished.abort();
+      };
+      await Promise.all([keepRenewing(), work()]);
+    });
+    world.user('B', { startMs: 10_000, isReliable: true }, (b) => b.withLock('x', { workMs: 300 }));
+  },
+};
+
+export const HTTP: Scenarios = {
+  'HTTP retry in a session': retry('session'),
+  'HTTP retry by UUID': retry('uuid'),
+  'HTTP retry without IDs': retry('none'),
+  'HTTP job in a session': job('session'),
+  'HTTP job by UUID': job('uuid'),
+  'HTTP keepalive': keepalive,
+};

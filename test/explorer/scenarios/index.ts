@@ -1,0 +1,38 @@
+/** All scenarios. Each is a small program that uses Pawl as its manual says, and knows nothing about faults or messages. */
+import type { SetupName } from '../setups.ts';
+import { FENCES } from './fences.ts';
+import { FLIGHTS } from './flights.ts';
+import { HTTP } from './http.ts';
+import { JOBS } from './jobs.ts';
+import { LEADERS } from './leaders.ts';
+import { LOCK_DELAYS } from './lock-delays.ts';
+import { LOCKS } from './locks.ts';
+import { LONG_QUEUES } from './long-queues.ts';
+import { ONCE } from './once.ts';
+import type { Scenario } from './scenario.ts';
+import { TAKEOVERS } from './takeovers.ts';
+
+const SCENARIOS = {
+  ...LOCKS,
+  ...LONG_QUEUES,
+  ...TAKEOVERS,
+  ...LOCK_DELAYS,
+  ...JOBS,
+  ...LEADERS,
+  ...FLIGHTS,
+  ...FENCES,
+  ...ONCE,
+  ...HTTP,
+};
+
+/** A scenario in one of its setups. */
+export interface Target {
+  /** For example, "retry with one server". */
+  readonly name: string;
+  readonly scenario: Scenario;
+  readonly setup: SetupName;
+}
+
+export const TARGETS: readonly Target[] = Object.entries(SCENARIOS).flatMap(([name, scenario]) =>
+  scenario.setups.map((setup) => ({ name: `${name} with ${setup}`, scenario, setup })),
+);

@@ -1,0 +1,117 @@
+/** Two instances call `oncePer` for the same tick. It must not run twice (J1), or be lost without anybody being told (J2). */
+import { isPawlError } from '../../../src/errors/index.ts';
+import { TTL_MS } from '../checks.ts';
+import { EVERYWHERE } from '../setups.ts';
+import type { User } from '../user.ts';
+import type { World } from '../world.ts';
+import type { Scenario, Scenarios } from './scenario.ts';
+
+export const TICK_MS = 1_767_225_600_000;
+export const PREVIOUS_TICK_MS = TICK_MS - 60_000;
+
+const JOB_FAILURE = new Error('The job has failed.');
+
+/** Records the runs of the tick, and what each instance is told about it. */
+class Tick {
+  readonly #world: World;
+  readonly #options;
+  readonly #runs: { readonly user: User; isComplete: boolean }[] = [];
+  readonly #outcomes: string[] = [];
+
+  /** @param options those of `oncePer`, and `failsFirst` to make the first run throw */
+  constructor(world: World, options) {
+    this.#world = world;
+    this.#options = options;
+    world.atEnd(() => this.#checkOutcomes());
+  }
+
+  readonly call = async (user: User): Promise<void> => {
+    const { checks } = this.#world;
+    const { failsFirst, ...settings } = this.#options;
+    const run = { user, isComplete: false };
+    const job = async (lease) => {
+      const earlier = this.#runs.find(({ isComplete }) => isComplete || !settings.takeOver);
+      if (earlier !== undefined) checks.fail(`J1: ${user.name} runs the tick after ${earlier.user.name}`);
+      this.#runs.push(run);
+      await user.work(lease, 500);
+      if (failsFirst && this.#runs.length === 1) throw JOB_FAILURE;
+    };
+    // With `takeOver`, a run only rules out another once the store has confirmed its release.
+    let isReleased = false;
+    user.pawl.on('released', () => (isReleased = true));
+    const outcome = await checks
+      .call(user.process, (owner) => user.pawl.oncePer('x', TICK_MS, job, { ...settings, owner }))
+      .then((result) => (result.ran ? 'ran' : result.because), outcomeOf);
+    run.isComplete = outcome === 'ran' && isReleased;
+    user.note(`is told "${outcome}"`);
+    this.#outcomes.push(outcome);
+  };
+
+  #checkOutcomes(): void {
+    const { checks, scheduler } = this.#world;
+    const outcomes = this.#outcomes;
+    if (this.#runs.length > 0) {
+      if (outcomes.includes('lost'))
+        checks.fail('J2: the tick has run, but an instance is told that it is lost');
+      return;
+    }
+    if (!outcomes.includes('done') || outcomes.includes('lost') || outcomes.includes('unknown')) return;
+    const hasGivenUp = outcomes.some((outcome) => outcome !== 'done');
+    if (hasGivenUp && scheduler.lastFaultMs >= TTL_MS - 2000) checks.allow('a long fault can lose a tick');
+    else checks.fail(`J2: nobody runs the tick, and the instances are told ${outcomes.sort().join(' and ')}`);
+  }
+}
+
+function outcomeOf(error: unknown): string {
+  if (error === JOB_FAILURE) return 'failed';
+  if (!isPawlError(error)) throw error;
+  if (error.message.includes('counts as done')) return 'lost';
+  return error.outcome === 'indefinite' ? 'unknown' : error.code;
+}
+
+/** A and B call at nearly the same time. */
+function together(options): Scenario['create'] {
+  return (world) => {
+    const tick = new Tick(world, options);
+    world.user('A', {}, tick.call);
+    world.user('B', { startMs: 100 }, tick.call);
+  };
+}
+
+/** A calls while H is still running the previous tick. B calls long after all faults, and so finds out what became of the tick. */
+function behindPreviousRun({ previousRunMs, ...options }): Scenario['create'] {
+  return (world) => {
+    const tick = new Tick(world, options);
+    world.user('A', { startMs: 100 }, tick.call);
+    world.user('B', { startMs: 40_000, isReliable: true }, tick.call);
+    world.user('H', { isReliable: true }, (h) =>
+      h.pawl.oncePer('x', PREVIOUS_TICK_MS, (lease) => h.work(lease, previousRunMs)),
+    );
+  };
+}
+
+export const JOBS: Scenarios = {
+  job: { setups: EVERYWHERE, reaches: 'B is told "done"', create: together({}) },
+
+  'waiting job': { setups: EVERYWHERE, reaches: 'B is told "done"', create: together({ waitMs: 3000 }) },
+
+  'job takeover': { setups: EVERYWHERE, reaches: 'B has queued for x', create: together({ takeOver: true }) },
+
+  'failed job': {
+    setups: EVERYWHERE,
+    reaches: 'B is told "ran"',
+    create: together({ takeOver: true, failsFirst: true }),
+  },
+
+  'job behind a run': {
+    setups: EVERYWHERE,
+    reaches: 'A has queued for x',
+    create: behindPreviousRun({ waitMs: 3000, previousRunMs: 500 }),
+  },
+
+  'job that gives up': {
+    setups: EVERYWHERE,
+    reaches: 'A is told "busy"',
+    create: behindPreviousRun({ waitMs: 1000, previousRunMs: 2500 }),
+  },
+};
