@@ -29,7 +29,7 @@ const WITH_INSTALLS = { hookTimeout: 600_000 };
 
 /** Small files that take long. */
 const SLOW =
-  /\/(docs|python|simulation|over-a-server|zookeeper|sqlite-conformance|finished-calls|cli\/[\w-]+)\.test\.ts$/;
+  /\/(docs|python|simulation|explorer|over-a-server|zookeeper|sqlite-conformance|finished-calls|cli\/[\w-]+)\.test\.ts$/;
 
 /** In a fresh clone, Vitest starts the largest files first. Then a small, slow file would run alone at the end. */
 class SlowFirst extends BaseSequencer {

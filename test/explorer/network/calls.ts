@@ -34,7 +34,9 @@ export function callDatabase<T>(scheduler: Scheduler, from: Process, to: Process
   const { kind, payload, effect, perform, connectionError = resetError } = call;
   const faults = FAULTS[effect === 'read' ? 'read' : 'write'];
   return new Promise((resolve, reject) => {
+    let hasFailed = false;
     const breakConnection = () => {
+      hasFailed = true;
       timer.cancel();
       scheduler.hasLostMessages = true;
       reject(connectionError());
@@ -47,6 +49,7 @@ export function callDatabase<T>(scheduler: Scheduler, from: Process, to: Process
         kind: `${kind} response`,
         payload: outcome,
         faults: faults.response,
+        isMoot: () => hasFailed,
         breakConnection,
         deliver() {
           timer.cancel();
@@ -60,6 +63,7 @@ export function callDatabase<T>(scheduler: Scheduler, from: Process, to: Process
       payload,
       faults: faults.request,
       isWrite: effect === 'write',
+      isMoot: () => hasFailed && effect === 'read',
       breakConnection,
       deliver: () =>
         void new Promise((run) => run(perform())).then(respondWith(resolve), respondWith(reject)),

@@ -43,6 +43,7 @@ export class Socket extends EventEmitter {
     this.post(this.kindOf(frame), () => peer.#receive('message', frame), {
       payload: frame,
       faults: this.faults,
+      isMoot: () => peer.readyState !== OPEN,
       deliverCopy: () => peer.emit('copy', frame),
       breakConnection: (isLost) => {
         if (isLost) for (const end of [this, peer]) this.#scheduler.clear(end.#channel);

@@ -31,6 +31,8 @@ class Account {
       return store.begin(key, run, options);
     };
     this.#attempts = { ...store, begin };
+    // Pawl deletes the record of an attempt that never started once more after 5 seconds.
+    world.atEnd(() => this.#checkRecords(), { afterMs: 6000 });
   }
 
   /** @returns the access token, or `undefined` if the call has failed */
@@ -58,8 +60,7 @@ class Account {
     return value;
   }
 
-  /** Call this when Pawl has had the time to delete the records of attempts that never started. */
-  checkRecords(): void {
+  #checkRecords(): void {
     const isRecorded = (key: string) =>
       this.#attempts.begin(key, 'probe', { runMs: 1, takeOver: false }).state !== 'begun';
     if ([...this.#keys].filter(isRecorded).length > this.#spent.size)
@@ -103,6 +104,17 @@ export const FLIGHTS: Scenarios = {
     },
   },
 
+  /** A is the only caller, so nobody else uses the refresh token if its attempt fails before `compute`. */
+  'lone token refresh': {
+    setups: ['no server'],
+    reaches: 'A gets PAWL_ENGINE_UNAVAILABLE',
+    given: () => "lose the database's first begin response to A",
+    create(world) {
+      const account = new Account(world);
+      world.user('A', {}, (a) => account.getAccessToken(a));
+    },
+  },
+
   /** A refreshes while B waits. When both have the access token, it expires, and A has to refresh it again. */
   'token refresh': {
     setups: ['no server'],
@@ -115,6 +127,8 @@ export const FLIGHTS: Scenarios = {
       world.user('A', {}, async (a) => {
         const tokens = [await account.getAccessToken(a), await tokenOfB.promise];
         if (tokens.includes(undefined)) return;
+        // The second refresh only shows that the first has left nothing in its way.
+        scheduler.isInjecting = false;
         await a.sleep(1);
         account.accessToken = undefined;
         const startMs = scheduler.nowMs;
@@ -124,7 +138,6 @@ export const FLIGHTS: Scenarios = {
           checks.fail('G3: A gets no new token, although all faults were over before its call');
       });
       world.user('B', { startMs: 100 }, (b) => account.getAccessToken(b).then(tokenOfB.resolve));
-      world.atEnd(() => account.checkRecords(), { afterMs: 6000 });
     },
   },
 };

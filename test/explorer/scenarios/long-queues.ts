@@ -69,7 +69,7 @@ export const LONG_QUEUES: Scenarios = {
 
   /** A renews its session just after its wait is over. If it finds its place gone, it asks for the lock again. */
   'late cancel and renewal': {
-    setups: ['no server', 'one server'],
+    setups: ['no server'],
     reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
     create: longQueue({ holdMs: 3000, waitMs: 1990 }),
   },

@@ -1,0 +1,146 @@
+/** The explorer replaces parts of Node and plants mutants for its whole process, so these tests run it in child processes. */
+import { execFile } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { mutated } from '../simulation/plant.ts';
+import { SEED } from '../support/seed.ts';
+import { EXCEPTIONS } from './exceptions.ts';
+import { OF_THE_RACES } from './mutants.ts';
+import { parseRace } from './race.ts';
+import { formatFault, Names, parseFault } from './schedule.ts';
+
+const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
+const read = (relative: string) => readFileSync(pathOf(relative), 'utf8');
+const RACES = readdirSync(pathOf('races')).map((name) => ({
+  name,
+  file: pathOf(`races/${name}`),
+  ...parseRace(read(`races/${name}`)),
+}));
+
+function explore(...options: string[]): Promise<{ code: number; output: string }> {
+  return new Promise((resolve) =>
+    execFile(process.execPath, [pathOf('main.ts'), ...options], { maxBuffer: 2 ** 26 }, (error, out, err) =>
+      resolve({ code: error === null ? 0 : error.code, output: out + err }),
+    ),
+  );
+}
+
+async function raceFile(text: string): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'pawl-race-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await writeFile(join(folder, 'race.txt'), text);
+  return join(folder, 'race.txt');
+}
+
+describe('the kept races', () => {
+  it('S1–S3, S6, S7, C1, J1, J2: break no promise, and take the same steps when they are replayed', async () => {
+    const files = RACES.map(({ file }) => file);
+    // The second round runs in another order, so that nothing can depend on the runs before it.
+    const { code, output } = await explore('--replay', ...files, ...files.toReversed());
+    const runs = output.split(/^(?=scenario: )/m);
+    expect(runs.filter((run) => !run.endsWith('No promise was broken.\n'))).toEqual([]);
+    expect(runs.slice(files.length).toReversed()).toEqual(runs.slice(0, files.length));
+    expect([code, runs.length]).toEqual([0, 2 * files.length]);
+  });
+
+  for (const { name, file, breaks } of RACES)
+    it(`${breaks.split(':')[0]}: ${name} breaks the promise if its fix is taken out`, async () => {
+      const { code, output } = await explore('--replay', '--unfixed', file);
+      expect([code, output.trim().split('\n').at(-1)], output).toEqual([1, `breaks: ${breaks}`]);
+    });
+
+  it('cover every mutant of the explorer', () => {
+    const used = RACES.flatMap(({ mutants }) => mutants);
+    for (const mutation of OF_THE_RACES) {
+      expect(used).toContain(mutation.defect);
+      expect(mutated(mutation)).toContain(mutation.to);
+    }
+  });
+
+  it('fail if a message that they name is never sent', async () => {
+    const line = "lose A's ninth cancel to the store";
+    const { code, output } = await explore(
+      '--replay',
+      await raceFile(`scenario: job with no server\n${line}`),
+    );
+    expect([code, output]).toEqual([2, expect.stringContaining(`The run never got to "${line}"`)]);
+  });
+});
+
+describe('the search', () => {
+  it('S1–S3, S6–S8, L1, L3, L5, C1, J1, J2, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
+    const { code, output } = await explore('--samples', '4', '--seed', String(SEED));
+    expect([code, output], output).toEqual([0, expect.stringContaining('No promise was broken.')]);
+  }, 300_000);
+
+  it('S6: finds a planted defect, and prints a race that shows it again', async () => {
+    const mutant = 'a client sends no second cancel after a late "queued"';
+    const found = await explore('^lock-delay and abort with no server', '--first', '--mutant', mutant);
+    const [race, breaks] = /^scenario: .+?^(breaks: S6.+?)$/ms.exec(found.output) ?? [];
+    expect([found.code, race], found.output).toEqual([1, expect.any(String)]);
+    const replayed = await explore('--replay', '--unfixed', await raceFile(race));
+    expect(replayed).toEqual({ code: 1, output: expect.stringContaining(breaks) });
+  });
+
+  it('runs each schedule in exactly one share', async () => {
+    const count = async (share: string) => {
+      const { output } = await explore('^once that refuses', '--share', share);
+      // Every share runs the schedule without faults.
+      return Number(/(\d+) schedules in .+, complete/.exec(output)?.[1]) - 1;
+    };
+    expect((await count('1/2')) + (await count('2/2'))).toBe(await count('1/1'));
+  });
+
+  it("doesn't pass if it runs out of time", async () => {
+    const { code, output } = await explore('^job with no server', '--seconds', '0');
+    expect([code, output]).toEqual([2, expect.stringContaining('OUT OF TIME')]);
+  });
+
+  it("doesn't pass if a scenario no longer reaches what it is about", async () => {
+    const mutant = 'the fence refuses an equal token';
+    const { code, output } = await explore(
+      '^fenced update with no server',
+      '--faults',
+      '0',
+      '--mutant',
+      mutant,
+    );
+    expect([code, output]).toEqual([1, expect.stringContaining('NEVER REACHED')]);
+  });
+
+  it.each(Object.entries(EXCEPTIONS))(
+    'only allows that %s because the manual says so',
+    (_, { page, sentence }) => {
+      expect(read(`../../${page}`)).toContain(sentence);
+    },
+  );
+});
+
+describe('a schedule', () => {
+  it('can use each line that the documentation shows', () => {
+    const lines = [...read('../../docs/internals/explorer.md').matchAll(/^\| `(.+'s .+?)` \|/gm)];
+    const faults = lines.map(([, line]) => parseFault(line));
+    expect(faults.map(formatFault)).toEqual(lines.map(([, line]) => line));
+    expect(new Set(faults.map(({ kind }) => kind)).size).toBe(6);
+  });
+
+  it("rejects a line without an ending, and a pause of a process that isn't the receiver", () => {
+    for (const line of [
+      "hold A's first cancel to S1",
+      "pause B just before A's first cancel to S1, until B has x",
+    ])
+      expect(() => parseFault(line)).toThrow('is not a fault');
+  });
+
+  it('counts only the messages with the same sender, kind and receiver', () => {
+    const names = new Names();
+    names.message('A', 'cancel', 'S1');
+    names.message('A', 'acquire', 'S1');
+    names.message('A', 'cancel', 'S2');
+    expect(names.message('A', 'cancel', 'S1')).toBe("A's second cancel to S1");
+  });
+});
