@@ -12,16 +12,18 @@ export const TTL_MS = 12_000;
 const PROMPT_MS = 250;
 /** How long a waiter may take to find a grant by itself. It renews its session after a sixth of the TTL (C2). */
 const POLL_MS = TTL_MS / 6 + PROMPT_MS;
-/** How long a request may stay in the store if its cancel fails. The store ends its session after this at the latest. */
-const EXPIRY_MS = TTL_MS + 1000;
+/** How long a client may take to notice a request that it failed to cancel, which it does when it renews its session. */
+const RENEWAL_MS = TTL_MS / 3 + PROMPT_MS;
+/** How long the store may take to end a session that nobody renews. */
+const EXPIRY_MS = TTL_MS + PROMPT_MS;
 
 /** One call of a user, including its retries. */
 export interface Call {
   /** Pass this to Pawl, so that the checks recognize the call's requests in the store. */
   readonly owner: { readonly call: string };
   readonly process: Process;
-  /** Whether its request may outlive it without a lost message, as it does during a lock-delay. */
-  readonly mayLinger: boolean;
+  /** The reason why its request may stay until its session expires, if it has one of its own. */
+  readonly lingers: Exception | undefined;
   endedAtMs?: number;
 }
 
@@ -104,8 +106,12 @@ export class Checks implements Observer {
   }
 
   /** Runs `body` as one call of a user. Afterwards, its requests must leave the store (S6). */
-  async call<T>(process: Process, body: (owner: Call['owner']) => Promise<T>, mayLinger = false): Promise<T> {
-    const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, mayLinger };
+  async call<T>(
+    process: Process,
+    body: (owner: Call['owner']) => Promise<T>,
+    lingers?: Exception,
+  ): Promise<T> {
+    const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, lingers };
     this.#calls.set(call.owner.call, call);
     try {
       return await body(call.owner);
@@ -197,11 +203,16 @@ export class Checks implements Observer {
   }
 
   /** Checks that the request of a call that has ended doesn't stay in the store. */
-  #checkLeftover({ process, mayLinger, endedAtMs }: Call, { session }, nextMs: number): void {
+  #checkLeftover({ process, lingers, endedAtMs }: Call, { session }, nextMs: number): void {
     const isLeftAfter = this.#outlasts(endedAtMs, session, nextMs);
     if (!isLeftAfter(PROMPT_MS)) return;
-    const mayExpire = mayLinger || process.wasPaused || this.#scheduler.hasLostMessages;
-    if (mayExpire && !isLeftAfter(EXPIRY_MS)) this.allow('an abandoned request can stay for a TTL');
+    const { hasLostMessages, longestFaultMs } = this.#scheduler;
+    // After a long fault, a client may have given up a session that the store still has. To the store, that client is dead.
+    const expiry =
+      longestFaultMs >= TTL_MS / 2 ? 'an abandoned session keeps its locks until it expires' : lingers;
+    if (hasLostMessages && !isLeftAfter(RENEWAL_MS))
+      this.allow('a failed cancel is repeated at the next renewal');
+    else if (expiry !== undefined && !isLeftAfter(EXPIRY_MS)) this.allow(expiry);
     else throw new Violation(`S6: a call of ${process.name} has ended, but its request stays in the store`);
   }
 

@@ -51,7 +51,9 @@ export async function search(options: SearchOptions): Promise<number> {
 async function searchTarget(target: Target, report: Report, options: SearchOptions): Promise<number> {
   const { maxFaults, samples, seed, share, seconds, stopsAtFirst } = options;
   const visits =
-    samples === undefined ? enumerate(target, maxFaults, share) : sample(target, maxFaults, new Chance(seed));
+    samples === undefined
+      ? enumerate(target, maxFaults, share)
+      : sample(target, maxFaults, new Chance(seed + TARGETS.indexOf(target)));
   const sampled = new Set<string>();
   let [drawn, printedAt] = [0, 0];
   const end = (code: number, status: string) => {

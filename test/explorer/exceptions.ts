@@ -8,7 +8,19 @@ export const EXCEPTIONS = {
     sentence:
       'The lease expired or someone force-released the lock, and the old holder may not have noticed.',
   },
-  'an abandoned request can stay for a TTL': {
+  'a failed cancel is repeated at the next renewal': {
+    page: 'ARCHITECTURE.md',
+    sentence: 'A lease without a grant is lost, and a grant without a lease is released',
+  },
+  'a lock-delay keeps a lost lock': {
+    page: 'docs/client.md',
+    sentence: 'Keeps the lock unavailable for this long after you lose it',
+  },
+  'an HTTP caller that misses its grant keeps it until it expires': {
+    page: 'docs/reference/http.md',
+    sentence: 'the response gets lost, the lock stays held for `ttlMs` without anyone using it.',
+  },
+  'an abandoned session keeps its locks until it expires': {
     page: 'ARCHITECTURE.md',
     sentence:
       "A dead holder blocks other clients for at most its TTL, plus its lock-delay, plus the engine's `sweepMs`.",

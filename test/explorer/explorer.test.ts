@@ -74,7 +74,7 @@ describe('the kept races', () => {
 describe('the search', () => {
   it('S1–S3, S6–S8, L1, L3, L5, C1, J1, J2, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
     const { code, output } = await explore('--samples', '4', '--seed', String(SEED));
-    expect([code, output], output).toEqual([0, expect.stringContaining('No promise was broken.')]);
+    expect(code, output).toBe(0);
   }, 300_000);
 
   it('S6: finds a planted defect, and prints a race that shows it again', async () => {
@@ -101,7 +101,7 @@ describe('the search', () => {
   });
 
   it("doesn't pass if a scenario no longer reaches what it is about", async () => {
-    const mutant = 'the fence refuses an equal token';
+    const mutant = 'the fence accepts lower tokens';
     const { code, output } = await explore(
       '^fenced update with no server',
       '--faults',

@@ -69,7 +69,6 @@ export class HttpUser extends Actor {
       end();
       await this.post(`locks/${name}/release`, body);
     };
-    // This client sends no cancels, so a request whose response it has missed stays until its session ends.
-    await this.checks.call(process, call, true);
+    await this.checks.call(process, call, 'an HTTP caller that misses its grant keeps it until it expires');
   }
 }

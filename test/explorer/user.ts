@@ -43,7 +43,7 @@ export class User extends Actor {
    *
    * @returns `undefined` if the call has failed with one of Pawl's errors
    */
-  call<T>(body: (owner: Call['owner']) => Promise<T>, { tries = 1, mayLinger = false } = {}) {
+  call<T>(body: (owner: Call['owner']) => Promise<T>, { tries = 1, mayStartLockDelay = false } = {}) {
     const attempts = async (owner: Call['owner']) => {
       for (let left = tries; left > 0; left -= 1) {
         try {
@@ -55,7 +55,11 @@ export class User extends Actor {
         }
       }
     };
-    return this.checks.call(this.process, attempts, mayLinger);
+    return this.checks.call(
+      this.process,
+      attempts,
+      mayStartLockDelay ? 'a lock-delay keeps a lost lock' : undefined,
+    );
   }
 
   /** Takes a lock, or a permit if `permits` is set, and works for `workMs`. The other options are those of `withLock`. */
@@ -77,6 +81,6 @@ export class User extends Actor {
         timer?.cancel();
       }
     };
-    return this.call(attempt, { tries, mayLinger: lockDelayMs > 0 && maxHoldMs > 0 });
+    return this.call(attempt, { tries, mayStartLockDelay: lockDelayMs > 0 && maxHoldMs > 0 });
   }
 }

@@ -20,6 +20,7 @@ class Account {
   readonly #spent = new Set<string>();
   #refreshToken = 'token';
   accessToken: string | undefined;
+  lastRefresher: User | undefined;
 
   constructor(world: World) {
     this.#world = world;
@@ -70,6 +71,7 @@ class Account {
   async #refresh(user: User, old: string): Promise<string> {
     if (this.#spent.has(old)) this.#world.checks.fail(`G5: ${user.name} spends a refresh token again`);
     this.#spent.add(old);
+    this.lastRefresher = user;
     const next = await user.write(this.#provider, 'refresh', () => `${old}+`);
     await user.sleep(200);
     const save = () => {
@@ -134,8 +136,9 @@ export const FLIGHTS: Scenarios = {
         const startMs = scheduler.nowMs;
         const second = await account.getAccessToken(a);
         if (second !== undefined && a.process.wasPaused) a.note('has refreshed again after a pause');
-        if (second === undefined && scheduler.lastFaultMs < startMs && !scheduler.hasActiveFaults)
-          checks.fail('G3: A gets no new token, although all faults were over before its call');
+        const isCalm = scheduler.lastFaultMs < startMs && !scheduler.hasActiveFaults;
+        if (isCalm && (second === undefined || tokens.includes(second) || account.lastRefresher !== a))
+          checks.fail("G3: A doesn't refresh again, although all faults were over before its call");
       });
       world.user('B', { startMs: 100 }, (b) => account.getAccessToken(b).then(tokenOfB.resolve));
     },

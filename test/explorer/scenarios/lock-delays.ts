@@ -26,7 +26,7 @@ export const LOCK_DELAYS: Scenarios = {
           a.pawl.withLock('x', { owner, lockDelayMs: LOCK_DELAY_MS }, (lease) =>
             a.use(lease, () => work(lease)),
           );
-        return a.call(call, { mayLinger: true });
+        return a.call(call, { mayStartLockDelay: true });
       });
       world.user('B', { startMs: 100, isReliable: true }, (b) =>
         b.call((owner) =>
