@@ -50,6 +50,8 @@ export class Listener extends EventEmitter {
       queueMicrotask(() => near.emit('error', new Error('connect ECONNREFUSED')));
       return near;
     }
+    // For a client, an outage lasts until its backoff is over and it has connected again.
+    this.#scheduler.lastFaultMs = this.#scheduler.nowMs;
     nameFrames(near, far);
     const request = { url: SESSION_PATH, headers: HEADERS, socket: far };
     near.post('handshake', () => this.#accept(far) && this.emit('upgrade', request, far));

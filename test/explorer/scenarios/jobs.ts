@@ -57,7 +57,7 @@ class Tick {
     }
     if (!outcomes.includes('done') || outcomes.includes('lost') || outcomes.includes('unknown')) return;
     const hasGivenUp = outcomes.some((outcome) => outcome !== 'done');
-    if (hasGivenUp && scheduler.lastFaultMs >= TTL_MS - 2000) checks.allow('a long fault can lose a tick');
+    if (hasGivenUp && scheduler.longestFaultMs >= TTL_MS - 2000) checks.allow('a long fault can lose a tick');
     else checks.fail(`J2: nobody runs the tick, and the instances are told ${outcomes.sort().join(' and ')}`);
   }
 }
