@@ -22,8 +22,8 @@ export interface Call {
   /** Pass this to Pawl, so that the checks recognize the call's requests in the store. */
   readonly owner: { readonly call: string };
   readonly process: Process;
-  /** The reason why its request may stay until its session expires, if it has one of its own. */
-  readonly lingers: Exception | undefined;
+  /** Set if its request may stay until its session expires. That session may still be renewed for `renewedForMs`. */
+  readonly lingers: { readonly reason: Exception; readonly renewedForMs: number } | undefined;
   endedAtMs?: number;
 }
 
@@ -109,7 +109,7 @@ export class Checks implements Observer {
   async call<T>(
     process: Process,
     body: (owner: Call['owner']) => Promise<T>,
-    lingers?: Exception,
+    lingers?: Call['lingers'],
   ): Promise<T> {
     const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, lingers };
     this.#calls.set(call.owner.call, call);
@@ -208,11 +208,13 @@ export class Checks implements Observer {
     if (!isLeftAfter(PROMPT_MS)) return;
     const { hasLostMessages, longestFaultMs } = this.#scheduler;
     // After a long fault, a client may have given up a session that the store still has. To the store, that client is dead.
-    const expiry =
-      longestFaultMs >= TTL_MS / 2 ? 'an abandoned session keeps its locks until it expires' : lingers;
+    const mayBeAbandoned = longestFaultMs >= TTL_MS / 2;
     if (hasLostMessages && !isLeftAfter(RENEWAL_MS))
       this.allow('a failed cancel is repeated at the next renewal');
-    else if (expiry !== undefined && !isLeftAfter(EXPIRY_MS)) this.allow(expiry);
+    else if (lingers !== undefined && !isLeftAfter(lingers.renewedForMs + EXPIRY_MS))
+      this.allow(lingers.reason);
+    else if (mayBeAbandoned && !isLeftAfter(EXPIRY_MS))
+      this.allow('an abandoned session keeps its locks until it expires');
     else throw new Violation(`S6: a call of ${process.name} has ended, but its request stays in the store`);
   }
 
@@ -221,8 +223,14 @@ export class Checks implements Observer {
     if (holder.lost || this.#heard.has(`${process.name} ${holder.name} ${holder.token}`)) return;
     const isUnheardAfter = this.#outlasts(this.#grantedAtMs.get(idOf(holder)), holder.session, nextMs);
     if (!isUnheardAfter(PROMPT_MS)) return;
+    // A call that has lost its session asks again in a new one, and then waits behind its own earlier request.
+    const isAbandoned = this.#waiters.some(
+      ({ owner, session }) => owner.call === holder.owner.call && session !== holder.session,
+    );
     if (this.#scheduler.hasLostMessages && !isUnheardAfter(POLL_MS))
       this.allow('a waiter finds its grant by polling');
+    else if (isAbandoned && !isUnheardAfter(EXPIRY_MS))
+      this.allow('an abandoned session keeps its locks until it expires');
     else throw new Violation(`L3: the store has granted ${holder.name} to ${process.name}, which isn't told`);
   }
 

@@ -69,6 +69,8 @@ export class HttpUser extends Actor {
       end();
       await this.post(`locks/${name}/release`, body);
     };
-    await this.checks.call(process, call, 'an HTTP caller that misses its grant keeps it until it expires');
+    // A retry that arrives late starts the TTL again when it is granted, which can take all of its wait.
+    const reason = 'an HTTP caller that misses its grant keeps it until it expires';
+    await this.checks.call(process, call, { reason, renewedForMs: fields.waitMs ?? 0 });
   }
 }

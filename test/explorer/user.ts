@@ -55,11 +55,8 @@ export class User extends Actor {
         }
       }
     };
-    return this.checks.call(
-      this.process,
-      attempts,
-      mayStartLockDelay ? 'a lock-delay keeps a lost lock' : undefined,
-    );
+    const lockDelay = { reason: 'a lock-delay keeps a lost lock', renewedForMs: 0 } as const;
+    return this.checks.call(this.process, attempts, mayStartLockDelay ? lockDelay : undefined);
   }
 
   /** Takes a lock, or a permit if `permits` is set, and works for `workMs`. The other options are those of `withLock`. */
