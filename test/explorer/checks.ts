@@ -53,6 +53,8 @@ export class Checks implements Observer {
   readonly store = new ObservedStore();
   /** The exceptions that this run has needed. */
   readonly exceptions = new Set<Exception>();
+  /** The process whose call the store has most recently granted a lock to, whether or not it has heard of that. */
+  lastGrantee: Process | undefined;
   readonly #scheduler: Scheduler;
   readonly #watcher = new StoreWatcher(this.store);
   readonly #calls = new Map<string, Call>();
@@ -162,6 +164,7 @@ export class Checks implements Observer {
     for (const holder of this.#holders) {
       if (this.#grantedAtMs.has(idOf(holder))) continue;
       this.#grantedAtMs.set(idOf(holder), nowMs);
+      this.lastGrantee = this.#calls.get(holder.owner.call)?.process;
       if (!holder.lost && !store.isLive(holder.session, nowMs))
         this.fail(`S3: the store grants ${holder.name} to a session that has ended`);
     }
@@ -209,10 +212,9 @@ export class Checks implements Observer {
     const { hasLostMessages, longestFaultMs } = this.#scheduler;
     // After a long fault, a client may have given up a session that the store still has. To the store, that client is dead.
     const mayBeAbandoned = longestFaultMs >= TTL_MS / 2;
-    if (hasLostMessages && !isLeftAfter(RENEWAL_MS))
+    if (lingers !== undefined && !isLeftAfter(lingers.renewedForMs + EXPIRY_MS)) this.allow(lingers.reason);
+    else if (hasLostMessages && !isLeftAfter(RENEWAL_MS))
       this.allow('a failed cancel is repeated at the next renewal');
-    else if (lingers !== undefined && !isLeftAfter(lingers.renewedForMs + EXPIRY_MS))
-      this.allow(lingers.reason);
     else if (mayBeAbandoned && !isLeftAfter(EXPIRY_MS))
       this.allow('an abandoned session keeps its locks until it expires');
     else throw new Violation(`S6: a call of ${process.name} has ended, but its request stays in the store`);

@@ -29,6 +29,10 @@ export const EXCEPTIONS = {
     page: 'docs/internals/stores.md',
     sentence: 'In case a notification gets lost, a waiter also checks whenever it renews its session',
   },
+  'a tick can be lost if its caller is told so': {
+    page: 'docs/reference/jobs.md',
+    sentence: "If the error's `outcome` was `indefinite`, though, the second call may skip the tick.",
+  },
   'a long fault can lose a tick': {
     page: 'docs/reference/jobs.md',
     sentence: 'It is also lost if an outage begins at that moment and lasts longer than the TTL',

@@ -1,6 +1,7 @@
 /** Two instances call `oncePer` for the same tick. It must not run twice (J1), or be lost without anybody being told (J2). */
 import { isPawlError } from '../../../src/errors/index.ts';
 import { TTL_MS } from '../checks.ts';
+import type { Process } from '../scheduler.ts';
 import { EVERYWHERE } from '../setups.ts';
 import type { User } from '../user.ts';
 import type { World } from '../world.ts';
@@ -16,7 +17,7 @@ class Tick {
   readonly #world: World;
   readonly #options;
   readonly #runs: { readonly user: User; isComplete: boolean }[] = [];
-  readonly #outcomes: string[] = [];
+  readonly #outcomes = new Map<Process, string>();
 
   /** @param options those of `oncePer`, and `failsFirst` to make the first run throw */
   constructor(world: World, options) {
@@ -44,21 +45,24 @@ class Tick {
       .then((result) => (result.ran ? 'ran' : result.because), outcomeOf);
     run.isComplete = outcome === 'ran' && isReleased;
     user.note(`is told "${outcome}"`);
-    this.#outcomes.push(outcome);
+    this.#outcomes.set(user.process, outcome);
   };
 
   #checkOutcomes(): void {
     const { checks, scheduler } = this.#world;
-    const outcomes = this.#outcomes;
-    if (this.#runs.length > 0) {
-      if (outcomes.includes('lost'))
-        checks.fail('J2: the tick has run, but an instance is told that it is lost');
-      return;
-    }
-    if (!outcomes.includes('done') || outcomes.includes('lost') || outcomes.includes('unknown')) return;
-    const hasGivenUp = outcomes.some((outcome) => outcome !== 'done');
-    if (hasGivenUp && scheduler.longestFaultMs >= TTL_MS - 2000) checks.allow('a long fault can lose a tick');
-    else checks.fail(`J2: nobody runs the tick, and the instances are told ${outcomes.sort().join(' and ')}`);
+    const outcomes = [...this.#outcomes.values()];
+    if (this.#runs.length > 0 && outcomes.includes('lost'))
+      checks.fail('J2: the tick has run, but an instance is told that it is lost');
+    if (this.#runs.length > 0 || !outcomes.includes('done')) return;
+    // The tick counts as done, but hasn't run. The others can't know that, so it is the instance that used it up that must be told.
+    const { lastGrantee } = checks;
+    const outcome = this.#outcomes.get(lastGrantee);
+    if (outcome === 'lost' || outcome === 'unknown')
+      checks.allow('a tick can be lost if its caller is told so');
+    else if (outcome !== 'done' && scheduler.longestFaultMs >= TTL_MS - 2000)
+      checks.allow('a long fault can lose a tick');
+    else
+      checks.fail(`J2: ${lastGrantee?.name} uses up the tick without running it, and is told "${outcome}"`);
   }
 }
 
