@@ -24,6 +24,10 @@ export interface Call {
   readonly process: Process;
   /** Set if its request may stay until its session expires. That session may still be renewed for `renewedForMs`. */
   readonly lingers: { readonly reason: Exception; readonly renewedForMs: number } | undefined;
+  /** While it believes that it is in a queue: when its wait is over. */
+  queuedUntilMs?: number;
+  /** The session of its latest request in the store. */
+  session?: string;
   endedAtMs?: number;
 }
 
@@ -66,14 +70,15 @@ export class Checks implements Observer {
   /** When each grant first appeared in the store. */
   readonly #grantedAtMs = new Map<string, number>();
   #holders: ReturnType<StoreWatcher['check']> = [];
-  #waiters = [];
+  /** The holders and the waiters. */
+  #requests = [];
   #failure: string | undefined;
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
     this.store.onEnded((sessions) => {
       for (const id of sessions) {
-        const request = [...this.#holders, ...this.#waiters].find(({ session }) => session === id);
+        const request = this.#requests.find(({ session }) => session === id);
         const call = this.#calls.get(request?.owner.call);
         if (call !== undefined) scheduler.note(`${call.process.name}'s session has ended`);
       }
@@ -82,7 +87,7 @@ export class Checks implements Observer {
 
   /** Whether no lock has a holder or a waiter. */
   get isStoreIdle(): boolean {
-    return this.#holders.length + this.#waiters.length === 0;
+    return this.#requests.length === 0;
   }
 
   get hasRequests(): boolean {
@@ -122,6 +127,11 @@ export class Checks implements Observer {
     }
   }
 
+  /** Says that a call is waiting in a queue until this time, or with `undefined`, that it no longer is. */
+  setQueued(owner: Call['owner'], untilMs: number | undefined): void {
+    this.#calls.get(owner.call).queuedUntilMs = untilMs;
+  }
+
   /** Call this when a user gets a lock. @returns a function to call before it releases the lock */
   beginUse(use: Use): () => void {
     const { process, name, token, slot, mode } = use;
@@ -148,7 +158,7 @@ export class Checks implements Observer {
 
   beforeJump(nextMs: number): void {
     if (this.#scheduler.hasActiveFaults) return;
-    for (const request of [...this.#holders, ...this.#waiters]) {
+    for (const request of this.#requests) {
       const call = this.#calls.get(request.owner.call);
       if (call?.endedAtMs !== undefined) this.#checkLeftover(call, request, nextMs);
       else if (call !== undefined && request.token !== undefined) this.#checkWakeUp(call, request, nextMs);
@@ -160,7 +170,13 @@ export class Checks implements Observer {
     const { nowMs } = this.#scheduler;
     store.hasChanged = false;
     this.#holders = this.#watcher.check();
-    this.#waiters = store.list('wait/', 100).map(({ key, value }) => decodeWaiter(key, value));
+    const waiters = store.list('wait/', 100).map(({ key, value }) => decodeWaiter(key, value));
+    this.#requests = [...this.#holders, ...waiters];
+    for (const { owner, session } of this.#requests) {
+      const call = this.#calls.get(owner.call);
+      if (call !== undefined) call.session = session;
+    }
+    for (const call of this.#calls.values()) this.#checkPlace(call);
     for (const holder of this.#holders) {
       if (this.#grantedAtMs.has(idOf(holder))) continue;
       this.#grantedAtMs.set(idOf(holder), nowMs);
@@ -205,6 +221,14 @@ export class Checks implements Observer {
     return !wasBroken;
   }
 
+  /** Checks that nothing takes a waiting call out of its queue while its session is alive. */
+  #checkPlace({ owner, process, session, queuedUntilMs = 0 }: Call): void {
+    const { nowMs } = this.#scheduler;
+    if (queuedUntilMs <= nowMs || !this.store.isLive(session, nowMs)) return;
+    if (!this.#requests.some((request) => request.owner.call === owner.call))
+      this.fail(`L2: ${process.name} is still waiting, but has lost its place in the queue`);
+  }
+
   /** Checks that the request of a call that has ended doesn't stay in the store. */
   #checkLeftover({ process, lingers, endedAtMs }: Call, { session }, nextMs: number): void {
     const isLeftAfter = this.#outlasts(endedAtMs, session, nextMs);
@@ -226,7 +250,7 @@ export class Checks implements Observer {
     const isUnheardAfter = this.#outlasts(this.#grantedAtMs.get(idOf(holder)), holder.session, nextMs);
     if (!isUnheardAfter(PROMPT_MS)) return;
     // A call that has lost its session asks again in a new one, and then waits behind its own earlier request.
-    const isAbandoned = this.#waiters.some(
+    const isAbandoned = this.#requests.some(
       ({ owner, session }) => owner.call === holder.owner.call && session !== holder.session,
     );
     if (this.#scheduler.hasLostMessages && !isUnheardAfter(POLL_MS))

@@ -4,6 +4,7 @@ import type { HttpResponse, Listener } from './network/listener.ts';
 import type { Process, Scheduler } from './scheduler.ts';
 
 const MAX_TRIES = 4;
+const SESSION_ENDED = 410;
 
 /** How an acquire can be recognized when it is repeated: by its session and request ID, by a UUID, or not at all. */
 export type Identity = 'session' | 'uuid' | 'none';
@@ -14,6 +15,8 @@ export class HttpUser extends Actor {
   timeoutMs = 3000;
   /** Whether it has given up on a response, so that the request may still arrive. */
   hasUnansweredRequest = false;
+  /** The code of the latest error that a server has sent it. */
+  lastError: string | undefined;
   readonly #servers: readonly Listener[];
 
   constructor(scheduler: Scheduler, checks: Checks, process: Process, servers: readonly Listener[]) {
@@ -32,9 +35,10 @@ export class HttpUser extends Actor {
       const server = this.#servers[i % this.#servers.length];
       const response = await server.post(this.process, `/v1/${path}`, body, this.timeoutMs);
       if (response.status === 0) this.hasUnansweredRequest = true;
+      this.lastError = response.body.code ?? this.lastError;
       if (response.status !== 200) this.note(`gets ${response.body.code ?? 'no response'}`);
-      if (response.status === 200 || response.body.retryable === false || i + 1 === MAX_TRIES)
-        return { ...response, sentAtMs };
+      const isFinal = [200, SESSION_ENDED].includes(response.status) || response.body.retryable === false;
+      if (isFinal || i + 1 === MAX_TRIES) return { ...response, sentAtMs };
     }
   }
 

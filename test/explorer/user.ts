@@ -66,8 +66,18 @@ export class User extends Actor {
     const attempt = async (owner: Call['owner']) => {
       const onOverdue = () => process.wasPaused || checks.fail(`L5: ${name} waits for longer than it may`);
       const timer = waitMs > 0 ? process.clock.setTimer(waitMs + OVERTIME_MS + 1, onOverdue) : undefined;
-      const callback = (lease: Lease | LeaseSet) => {
+      const untilMs = process.clock.sinceBootMs() + waitMs;
+      // Only a request ID says which of the client's calls has queued.
+      const onQueued = ({ requestId }) =>
+        requestId === settings.requestId && checks.setQueued(owner, untilMs);
+      const stopListening = pawl.on('queued', onQueued);
+      const stopWaiting = () => {
         timer?.cancel();
+        stopListening();
+        checks.setQueued(owner, undefined);
+      };
+      const callback = (lease: Lease | LeaseSet) => {
+        stopWaiting();
         if (signal?.aborted) checks.fail(`L5: ${name} runs its callback although its call was aborted`);
         return this.work(lease, workMs);
       };
@@ -75,7 +85,7 @@ export class User extends Actor {
         if (permits === undefined) return await pawl.withLock(names, { ...settings, owner }, callback);
         return await pawl.semaphore(names, permits).withPermit({ ...settings, owner }, callback);
       } finally {
-        timer?.cancel();
+        stopWaiting();
       }
     };
     return this.call(attempt, { tries, mayStartLockDelay: lockDelayMs > 0 && maxHoldMs > 0 });

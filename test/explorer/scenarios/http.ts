@@ -5,17 +5,15 @@ import { WITH_SERVERS } from '../setups.ts';
 import { PREVIOUS_TICK_MS, TICK_MS } from './jobs.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
-/** A times out behind H, and retries. H then wants the lock again. */
+/** A times out behind H, and retries. B then queues behind it. */
 function retry(identity: Identity): Scenario {
   return {
     setups: WITH_SERVERS,
     reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
     create(world) {
       world.httpUser('A', { startMs: 100 }, (a) => a.withLock('x', identity, { workMs: 1000, waitMs: 1000 }));
-      world.user('H', { isReliable: true }, async (h) => {
-        await h.withLock('x', { workMs: 1500 });
-        await h.withLock('x', { workMs: 300 });
-      });
+      world.user('H', { isReliable: true }, (h) => h.withLock('x', { workMs: 1500 }));
+      world.user('B', { startMs: 1200, isReliable: true }, (b) => b.withLock('x', { workMs: 300 }));
     },
   };
 }
@@ -32,7 +30,13 @@ function job(identity: Identity): Scenario {
         if (runs > 1) world.checks.fail('J1: the tick runs twice');
       };
       const options = { waitMs: 1000, tick: { atMs: TICK_MS, takeOver: false }, onGrant };
-      world.httpUser('A', { startMs: 100 }, (a) => a.withLock('x', identity, { ...options, workMs: 500 }));
+      world.httpUser('A', { startMs: 100 }, async (a) => {
+        await a.withLock('x', identity, { ...options, workMs: 500 });
+        world.atEnd(() => {
+          if (runs === 0 && world.checks.lastGrantee === a.process && a.lastError === 'PAWL_TICK_DONE')
+            world.checks.fail('J2: A uses up the tick without running it, and is told that it is done');
+        });
+      });
       world.httpUser('B', { startMs: 2500 }, (b) => b.withLock('x', 'none', { ...options, workMs: 100 }));
       world.httpUser('H', {}, (h) =>
         h.withLock('x', 'none', { workMs: 1500, waitMs: 1000, tick: { atMs: PREVIOUS_TICK_MS } }),

@@ -83,10 +83,12 @@ function together(options): Scenario['create'] {
 }
 
 /** A calls while H is still running the previous tick. B calls long after all faults, and so finds out what became of the tick. */
-function behindPreviousRun({ previousRunMs, ...options }): Scenario['create'] {
+function behindPreviousRun({ previousRunMs, otherWorkMs = 0, ...options }): Scenario['create'] {
   return (world) => {
     const tick = new Tick(world, options);
-    world.user('A', { startMs: 100 }, tick.call);
+    world.user('A', { startMs: 100 }, (a) =>
+      Promise.all([tick.call(a), otherWorkMs > 0 && a.withLock('y', { workMs: otherWorkMs })]),
+    );
     world.user('B', { startMs: 40_000, isReliable: true }, tick.call);
     world.user('H', { isReliable: true }, (h) =>
       h.pawl.oncePer('x', PREVIOUS_TICK_MS, (lease) => h.work(lease, previousRunMs)),
@@ -117,5 +119,12 @@ export const JOBS: Scenarios = {
     setups: EVERYWHERE,
     reaches: 'A is told "busy"',
     create: behindPreviousRun({ waitMs: 1000, previousRunMs: 2500 }),
+  },
+
+  /** A also holds another lock. So it doesn't close its session after the call, but finds what is left of it at a renewal. */
+  'job that gives up in a busy client': {
+    setups: ['two servers'],
+    reaches: 'A is told "busy"',
+    create: behindPreviousRun({ waitMs: 1000, previousRunMs: 2500, otherWorkMs: 9000 }),
   },
 };
