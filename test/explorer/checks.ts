@@ -141,7 +141,7 @@ export class Checks implements Observer {
     const latest = this.#latest.get(series);
     if (latest === undefined || token > latest.token) this.#latest.set(series, use);
     else if ((token < latest.token || mode !== 'shared') && this.#counts(use))
-      this.fail(`S1: ${process.name} gets token ${token} after ${latest.process.name} got ${latest.token}`);
+      this.fail(`S1: ${process.name} gets a token that isn't higher than that of ${latest.process.name}`);
     this.#uses.add(use);
     return () => {
       // A use can end within the step in which it began.

@@ -33,9 +33,23 @@ export const EXCEPTIONS = {
     page: 'docs/reference/jobs.md',
     sentence: "If the error's `outcome` was `indefinite`, though, the second call may skip the tick.",
   },
+  'an HTTP acquire without IDs is new each time': {
+    page: 'docs/reference/http.md',
+    sentence: 'To be able to retry, add a `"request"` field with a new UUID as an idempotency key.',
+  },
+  'an HTTP job without a session can lose its tick': {
+    page: 'docs/reference/jobs.md',
+    sentence: "Without a session, a retry can't find that out once `ttlMs` has passed.",
+  },
+  'a very late record can spend a single-use input': {
+    page: 'ARCHITECTURE.md',
+    sentence:
+      'It can also count as spent if the write that records its attempt reaches that store more than 5 seconds after Pawl has given up on it.',
+  },
   'a long fault can lose a tick': {
     page: 'docs/reference/jobs.md',
-    sentence: 'It is also lost if an outage begins at that moment and lasts longer than the TTL',
+    sentence:
+      'That call throws `PAWL_OUTCOME_UNKNOWN`, or, if its wait is over, ends with `busy`, `PAWL_SESSION_ENDED` or `PAWL_ENGINE_UNAVAILABLE`.',
   },
   'a crashed operation is repeated': {
     page: 'docs/tasks/once.md',

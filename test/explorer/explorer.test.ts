@@ -37,7 +37,7 @@ async function raceFile(text: string): Promise<string> {
 }
 
 describe('the kept races', () => {
-  it('S1–S3, S6, S7, C1, J1, J2: break no promise, and take the same steps when they are replayed', async () => {
+  it('S1, S3, S6, S7, L2, L3, C1, J2: break no promise, and take the same steps when they are replayed', async () => {
     const files = RACES.map(({ file }) => file);
     // The second round runs in another order, so that nothing can depend on the runs before it.
     const { code, output } = await explore('--replay', ...files, ...files.toReversed());

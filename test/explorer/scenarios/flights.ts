@@ -8,6 +8,9 @@ import type { World } from '../world.ts';
 import { remoteOnceStore } from './once.ts';
 import type { Scenarios } from './scenario.ts';
 
+/** Pawl deletes the record of an attempt that it has given up on, and does so once more after this long. */
+const REPEAT_DELAY_MS = 5000;
+
 /** An account as in examples/token-refresh. Its refresh token works only once, and each refresh returns the next one. */
 class Account {
   readonly #world: World;
@@ -18,6 +21,7 @@ class Account {
   readonly #keys = new Set<string>();
   /** The refresh tokens that were passed to `compute`. */
   readonly #spent = new Set<string>();
+  #hasHadVeryLateBegin = false;
   #refreshToken = 'token';
   accessToken: string | undefined;
   lastRefresher: User | undefined;
@@ -27,13 +31,18 @@ class Account {
     this.#database = world.service('the database');
     this.#provider = world.service('the provider', { timeoutMs: 30_000 });
     const store = memoryOnceStore(this.#database.clock);
+    const givenUpAtMs = new Map<string, number>();
     const begin = (key: string, run: string, options) => {
       this.#keys.add(key);
+      this.#hasHadVeryLateBegin ||= world.scheduler.nowMs > givenUpAtMs.get(run) + REPEAT_DELAY_MS;
       return store.begin(key, run, options);
     };
-    this.#attempts = { ...store, begin };
-    // Pawl deletes the record of an attempt that never started once more after 5 seconds.
-    world.atEnd(() => this.#checkRecords(), { afterMs: 6000 });
+    const forget = (key: string, run: string) => {
+      if (!givenUpAtMs.has(run)) givenUpAtMs.set(run, world.scheduler.nowMs);
+      store.forget(key, run);
+    };
+    this.#attempts = { ...store, begin, forget };
+    world.atEnd(() => this.#checkRecords(), { afterMs: REPEAT_DELAY_MS + 1000 });
   }
 
   /** @returns the access token, or `undefined` if the call has failed */
@@ -64,7 +73,10 @@ class Account {
   #checkRecords(): void {
     const isRecorded = (key: string) =>
       this.#attempts.begin(key, 'probe', { runMs: 1, takeOver: false }).state !== 'begun';
-    if ([...this.#keys].filter(isRecorded).length > this.#spent.size)
+    if ([...this.#keys].filter(isRecorded).length <= this.#spent.size) return;
+    if (this.#hasHadVeryLateBegin)
+      this.#world.checks.allow('a very late record can spend a single-use input');
+    else
       this.#world.checks.fail('G5: a refresh token counts as spent, although it was never passed to compute');
   }
 

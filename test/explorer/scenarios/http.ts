@@ -1,7 +1,8 @@
 /** Callers of the HTTP API, whose retries can reach another server and overtake their earlier requests. */
 import { TTL_MS } from '../checks.ts';
-import type { Identity } from '../http-user.ts';
+import type { HttpUser, Identity } from '../http-user.ts';
 import { WITH_SERVERS } from '../setups.ts';
+import type { World } from '../world.ts';
 import { PREVIOUS_TICK_MS, TICK_MS } from './jobs.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
@@ -18,32 +19,54 @@ function retry(identity: Identity): Scenario {
   };
 }
 
+/** @returns a function with which a user asks for the tick, and runs it for `workMs` */
+function tickIn(world: World): (user: HttpUser, identity: Identity, workMs: number) => Promise<void> {
+  const { checks } = world;
+  let runs = 0;
+  const onGrant = () => {
+    runs += 1;
+    if (runs > 1) checks.fail('J1: the tick runs twice');
+  };
+  return async (user, identity, workMs) => {
+    await user.withLock('x', identity, { workMs, waitMs: 1000, tick: { atMs: TICK_MS }, onGrant });
+    world.atEnd(() => {
+      if (runs > 0 || checks.lastGrantee !== user.process || user.lastError !== 'PAWL_TICK_DONE') return;
+      const mayHaveExpired = world.scheduler.longestFaultMs >= TTL_MS / 2;
+      if (identity === 'none') checks.allow('an HTTP acquire without IDs is new each time');
+      else if (identity === 'uuid' && mayHaveExpired)
+        checks.allow('an HTTP job without a session can lose its tick');
+      else checks.fail(`J2: ${user.name} uses up the tick without running it, and is told that it is done`);
+    });
+  };
+}
+
 /** A waits for a tick while H is still running the previous one, and B asks for the same tick later. */
 function job(identity: Identity): Scenario {
   return {
     setups: WITH_SERVERS,
     reaches: 'B gets PAWL_TICK_DONE',
     create(world) {
-      let runs = 0;
-      const onGrant = () => {
-        runs += 1;
-        if (runs > 1) world.checks.fail('J1: the tick runs twice');
-      };
-      const options = { waitMs: 1000, tick: { atMs: TICK_MS, takeOver: false }, onGrant };
-      world.httpUser('A', { startMs: 100 }, async (a) => {
-        await a.withLock('x', identity, { ...options, workMs: 500 });
-        world.atEnd(() => {
-          if (runs === 0 && world.checks.lastGrantee === a.process && a.lastError === 'PAWL_TICK_DONE')
-            world.checks.fail('J2: A uses up the tick without running it, and is told that it is done');
-        });
-      });
-      world.httpUser('B', { startMs: 2500 }, (b) => b.withLock('x', 'none', { ...options, workMs: 100 }));
+      const runTick = tickIn(world);
+      world.httpUser('A', { startMs: 100 }, (a) => runTick(a, identity, 500));
+      world.httpUser('B', { startMs: 2500 }, (b) => runTick(b, 'none', 100));
       world.httpUser('H', {}, (h) =>
         h.withLock('x', 'none', { workMs: 1500, waitMs: 1000, tick: { atMs: PREVIOUS_TICK_MS } }),
       );
     },
   };
 }
+
+/** A gets the tick at S1, and B asks for it at S2. A's retry thus reaches a server that knows the job, but not A's session. */
+const jobOnFreeLock: Scenario = {
+  setups: ['two servers'],
+  reaches: 'A gets PAWL_SESSION_ENDED',
+  given: () => "pause A just before S1's first acquire response to A, for 20 seconds",
+  create(world) {
+    const runTick = tickIn(world);
+    world.httpUser('A', {}, (a) => runTick(a, 'session', 500));
+    world.httpUser('B', { startMs: 100, isReliable: true }, (b) => runTick(b, 'none', 100));
+  },
+};
 
 /**
  * A renews its session twice without any request, and then takes a lock, for which B waits. Each keepalive lists A's requests,
@@ -93,5 +116,6 @@ export const HTTP: Scenarios = {
   'HTTP retry without IDs': retry('none'),
   'HTTP job in a session': job('session'),
   'HTTP job by UUID': job('uuid'),
+  'HTTP job on a free lock': jobOnFreeLock,
   'HTTP keepalive': keepalive,
 };
