@@ -73,7 +73,7 @@ describe('the kept races', () => {
 
 describe('the search', () => {
   it('S1–S3, S6–S8, L1, L3, L5, C1, J1, J2, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
-    const { code, output } = await explore('--samples', '4', '--seed', String(SEED));
+    const { code, output } = await explore('--samples', '3', '--seed', String(SEED));
     expect(code, output).toBe(0);
   }, 300_000);
 

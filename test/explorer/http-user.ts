@@ -29,12 +29,15 @@ export class HttpUser extends Actor {
    *
    * @returns the last response, and when its request was sent
    */
-  async post(path: string, body: object): Promise<HttpResponse & { sentAtMs: number }> {
+  async post(path: string, body): Promise<HttpResponse & { sentAtMs: number }> {
     for (let i = 0; ; i += 1) {
       const sentAtMs = this.process.clock.sinceBootMs();
       const server = this.#servers[i % this.#servers.length];
       const response = await server.post(this.process, `/v1/${path}`, body, this.timeoutMs);
       if (response.status === 0) this.hasUnansweredRequest = true;
+      // An acquire with a UUID goes on at its server, and may get the notification that its retry at another server waits for.
+      if (response.body.code === 'PAWL_OUTCOME_UNKNOWN' && body.request && !body.session)
+        this.scheduler.hasLostMessages = true;
       this.lastError = response.body.code ?? this.lastError;
       if (response.status !== 200) this.note(`gets ${response.body.code ?? 'no response'}`);
       const isFinal = [200, SESSION_ENDED].includes(response.status) || response.body.retryable === false;
