@@ -66,16 +66,17 @@ export class User extends Actor {
     const attempt = async (owner: Call['owner']) => {
       const onOverdue = () => process.wasPaused || checks.fail(`L5: ${name} waits for longer than it may`);
       const timer = waitMs > 0 ? process.clock.setTimer(waitMs + OVERTIME_MS + 1, onOverdue) : undefined;
-      const untilMs = process.clock.sinceBootMs() + waitMs;
+      const untilMs = process.clock.sinceBootMs() + (waitMs ?? Number.POSITIVE_INFINITY);
       // Only a request ID says which of the client's calls has queued.
       const onQueued = ({ requestId }) =>
-        requestId === settings.requestId && checks.setQueued(owner, untilMs);
+        requestId === settings.requestId && !signal?.aborted && checks.setQueued(owner, untilMs);
       const stopListening = pawl.on('queued', onQueued);
       const stopWaiting = () => {
         timer?.cancel();
         stopListening();
         checks.setQueued(owner, undefined);
       };
+      signal?.addEventListener('abort', () => checks.setQueued(owner, undefined));
       const callback = (lease: Lease | LeaseSet) => {
         stopWaiting();
         if (signal?.aborted) checks.fail(`L5: ${name} runs its callback although its call was aborted`);

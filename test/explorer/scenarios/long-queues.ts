@@ -1,9 +1,20 @@
 /** A call that has joined behind 16 waiters may use a grant that the store makes while its wait is ending (L5). */
 import { EVERYWHERE } from '../setups.ts';
+import type { World } from '../world.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
+/** H holds the lock for `holdMs`. Crowd queues 16 calls at 10 ms that soon give up, and C queues at 300 ms. */
+function addOthers(world: World, holdMs: number): void {
+  world.user('H', {}, (h) => h.withLock('x', { workMs: holdMs }));
+  world.user('Crowd', { startMs: 10, isReliable: true }, (crowd) => {
+    const wait = () => crowd.pawl.withLock('x', { signal: crowd.abortAfter(200) }, () => {});
+    return Promise.allSettled(Array.from({ length: 16 }, wait));
+  });
+  world.user('C', { startMs: 300, isReliable: true }, (c) => c.withLock('x', { workMs: 300 }));
+}
+
 /**
- * A queues at 100 ms, behind 16 calls of Crowd that soon give up. H holds the lock for `holdMs`, and C waits behind A.
+ * A queues at 100 ms, between Crowd and C.
  *
  * @param options those of A's call, whose wait is over at 1,000 ms by default
  */
@@ -21,12 +32,7 @@ function longQueue({ holdMs, names = 'x', ...options }): Scenario['create'] {
       a.pawl.on('acquired', () => isFarBack && scheduler.nowMs >= 100 + waitMs && a.note('has a late grant'));
       return a.withLock(names, { workMs: 1000, ...options, waitMs });
     });
-    world.user('H', {}, (h) => h.withLock('x', { workMs: holdMs }));
-    world.user('Crowd', { startMs: 10, isReliable: true }, (crowd) => {
-      const wait = () => crowd.pawl.withLock('x', { signal: crowd.abortAfter(200) }, () => {});
-      return Promise.allSettled(Array.from({ length: 16 }, wait));
-    });
-    world.user('C', { startMs: 300, isReliable: true }, (c) => c.withLock('x', { workMs: 300 }));
+    addOthers(world, holdMs);
   };
 }
 
@@ -72,5 +78,27 @@ export const LONG_QUEUES: Scenarios = {
     setups: ['no server'],
     reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
     create: longQueue({ holdMs: 3000, waitMs: 1990 }),
+  },
+
+  /**
+   * A's first call, for the lock y, is aborted if its grant is slow. A then reuses the request ID for x, and is busy with a third
+   * lock when that wait ends. The late message about y can make it ask for x again.
+   */
+  'late cancel and stale grant': {
+    setups: ['no server'],
+    reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
+    given: () => "hold the store's first granted notification to A for 20 seconds",
+    create(world) {
+      world.user('A', { startMs: 10 }, async (a) => {
+        await a.withLock('y', { workMs: 10, requestId: 'r', signal: a.abortAfter(90) });
+        await Promise.all([
+          a.withLock('x', { workMs: 300, requestId: 'r', waitMs: 900 }),
+          a.sleep(890).then(() => a.withLock('z', { workMs: 2000 })),
+          a.sleep(901).then(() => a.note('is in its grace period')),
+        ]);
+      });
+      world.user('B', { isReliable: true }, (b) => b.withLock('y', { workMs: 50 }));
+      addOthers(world, 3000);
+    },
   },
 };
