@@ -105,8 +105,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'a job that may wait gives up in an outage',
     file: 'recipes/jobs/ask-for-tick.ts',
-    from: 'if (settings.wait) return acquireThroughOutage(locks, lock, settings);',
-    to: '',
+    from: 'settings.wait ? acquireThroughOutage : acquireWithoutWaiting',
+    to: 'acquireWithoutWaiting',
   },
   {
     defect: 'a drain does not wait for running works',
