@@ -2,10 +2,11 @@
 import { EVERYWHERE } from '../setups.ts';
 import type { Scenarios } from './scenario.ts';
 
-const LOCK_DELAY_MS = 3000;
+/** Longer than the time between two renewals. A shorter delay could be missing, and a renewal that A hasn't heard of would hide that. */
+const LOCK_DELAY_MS = 6000;
 
 export const LOCK_DELAYS: Scenarios = {
-  /** A works across one renewal while B waits. If A loses the lock, B may only get it after the lock-delay. */
+  /** A works across two renewals while B waits. If A loses the lock, B may only get it after the lock-delay. */
   'lock-delay': {
     setups: ['no server', 'one server'],
     reaches: 'B has waited for the lock-delay',
@@ -16,7 +17,7 @@ export const LOCK_DELAYS: Scenarios = {
       let deadlineMs: number | undefined;
       world.user('A', {}, (a) => {
         const work = async (lease) => {
-          for (let round = 0; round < 10 && lease.held; round += 1) {
+          for (let round = 0; round < 17 && lease.held; round += 1) {
             deadlineMs = scheduler.nowMs + lease.remainingMs;
             await a.sleep(500);
           }
