@@ -8,10 +8,10 @@ export class Actor {
   readonly name: string;
   readonly process: Process;
   protected readonly checks: Checks;
-  protected readonly scheduler: Scheduler;
+  readonly #scheduler: Scheduler;
 
   constructor(scheduler: Scheduler, checks: Checks, process: Process) {
-    this.scheduler = scheduler;
+    this.#scheduler = scheduler;
     this.checks = checks;
     this.process = process;
     this.name = process.name;
@@ -19,7 +19,7 @@ export class Actor {
 
   /** Records an event. For example, `note('has paid')` lets a schedule say "until A has paid". */
   note(text: string): void {
-    this.scheduler.note(`${this.name} ${text}`);
+    this.#scheduler.note(`${this.name} ${text}`);
   }
 
   /** Waits for `ms` of simulated time, or until the signal aborts. */
@@ -35,11 +35,11 @@ export class Actor {
 
   /** Sends a message called `kind` to a database or service of the application, where `perform` reads something. */
   read<T>(database: Process, kind: string, perform: () => T): Promise<T> {
-    return callDatabase(this.scheduler, this.process, database, { kind, effect: 'read', perform });
+    return callDatabase(this.#scheduler, this.process, database, { kind, effect: 'read', perform });
   }
 
   /** Like {@link read}, for a call that changes something. It can take effect even after it has failed. */
   write<T>(database: Process, kind: string, perform: () => T): Promise<T> {
-    return callDatabase(this.scheduler, this.process, database, { kind, effect: 'write', perform });
+    return callDatabase(this.#scheduler, this.process, database, { kind, effect: 'write', perform });
   }
 }

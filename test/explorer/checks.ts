@@ -17,18 +17,29 @@ const RENEWAL_MS = TTL_MS / 3 + PROMPT_MS;
 /** How long the store may take to end a session that nobody renews. */
 const EXPIRY_MS = TTL_MS + PROMPT_MS;
 
+interface Allowance {
+  readonly reason: Exception;
+  readonly ms: number;
+}
+
 /** One call of a user, including its retries. */
 export interface Call {
   /** Pass this to Pawl, so that the checks recognize the call's requests in the store. */
   readonly owner: { readonly call: string };
   readonly process: Process;
-  /** Set if its request may stay until its session expires. That session may still be renewed for `renewedForMs`. */
-  readonly lingers: { readonly reason: Exception; readonly renewedForMs: number } | undefined;
+  /** Set if its request may stay in the store until its session expires, plus `ms`. */
+  readonly lingers?: Allowance;
+  /** Set if it may hear of its grant `ms` late, even if no message was lost. */
+  readonly hearsLate?: Allowance;
   /** While it believes that it is in a queue: when its wait is over. */
   queuedUntilMs?: number;
   /** The session of its latest request in the store. */
   session?: string;
   endedAtMs?: number;
+  /** Whether a request of it has entered the store after it had ended. */
+  hasArrivedLate?: boolean;
+  /** Whether a session has expired while a request of it was in the store. Closing a session removes its requests first. */
+  hasExpired?: boolean;
 }
 
 /** A grant, from when its user gets it until the user starts to release it. */
@@ -57,8 +68,8 @@ export class Checks implements Observer {
   readonly store = new ObservedStore();
   /** The exceptions that this run has needed. */
   readonly exceptions = new Set<Exception>();
-  /** The process whose call the store has most recently granted a lock to, whether or not it has heard of that. */
-  lastGrantee: Process | undefined;
+  /** The latest grant in the store, whether or not its call has heard of it. */
+  lastGrant: { readonly call: Call | undefined; readonly wasDuringFault: boolean } | undefined;
   readonly #scheduler: Scheduler;
   readonly #watcher = new StoreWatcher(this.store);
   readonly #calls = new Map<string, Call>();
@@ -80,7 +91,9 @@ export class Checks implements Observer {
       for (const id of sessions) {
         const request = this.#requests.find(({ session }) => session === id);
         const call = this.#calls.get(request?.owner.call);
-        if (call !== undefined) scheduler.note(`${call.process.name}'s session has ended`);
+        if (call === undefined) continue;
+        call.hasExpired = true;
+        scheduler.note(`${call.process.name}'s session has ended`);
       }
     });
   }
@@ -116,9 +129,9 @@ export class Checks implements Observer {
   async call<T>(
     process: Process,
     body: (owner: Call['owner']) => Promise<T>,
-    lingers?: Call['lingers'],
+    allowances?: Pick<Call, 'lingers' | 'hearsLate'>,
   ): Promise<T> {
-    const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, lingers };
+    const call: Call = { owner: { call: String(this.#calls.size + 1) }, process, ...allowances };
     this.#calls.set(call.owner.call, call);
     try {
       return await body(call.owner);
@@ -171,16 +184,23 @@ export class Checks implements Observer {
     store.hasChanged = false;
     this.#holders = this.#watcher.check();
     const waiters = store.list('wait/', 100).map(({ key, value }) => decodeWaiter(key, value));
+    const before = this.#requests;
     this.#requests = [...this.#holders, ...waiters];
     for (const { owner, session } of this.#requests) {
       const call = this.#calls.get(owner.call);
-      if (call !== undefined) call.session = session;
+      if (call === undefined) continue;
+      call.session = session;
+      call.hasArrivedLate ||=
+        call.endedAtMs !== undefined && !before.some((each) => each.owner.call === owner.call);
     }
     for (const call of this.#calls.values()) this.#checkPlace(call);
     for (const holder of this.#holders) {
       if (this.#grantedAtMs.has(idOf(holder))) continue;
       this.#grantedAtMs.set(idOf(holder), nowMs);
-      this.lastGrantee = this.#calls.get(holder.owner.call)?.process;
+      this.lastGrant = {
+        call: this.#calls.get(holder.owner.call),
+        wasDuringFault: this.#scheduler.hasActiveFaults,
+      };
       if (!holder.lost && !store.isLive(holder.session, nowMs))
         this.fail(`S3: the store grants ${holder.name} to a session that has ended`);
     }
@@ -236,7 +256,7 @@ export class Checks implements Observer {
     const { hasLostMessages, longestFaultMs } = this.#scheduler;
     // After a long fault, a client may have given up a session that the store still has. To the store, that client is dead.
     const mayBeAbandoned = longestFaultMs >= TTL_MS / 2;
-    if (lingers !== undefined && !isLeftAfter(lingers.renewedForMs + EXPIRY_MS)) this.allow(lingers.reason);
+    if (lingers !== undefined && !isLeftAfter(lingers.ms + EXPIRY_MS)) this.allow(lingers.reason);
     else if (hasLostMessages && !isLeftAfter(RENEWAL_MS))
       this.allow('a failed cancel is repeated at the next renewal');
     else if (mayBeAbandoned && !isLeftAfter(EXPIRY_MS))
@@ -245,7 +265,7 @@ export class Checks implements Observer {
   }
 
   /** Checks that a waiting call hears of its grant. Until then, the lock is of no use to anybody. */
-  #checkWakeUp({ process }: Call, holder, nextMs: number): void {
+  #checkWakeUp({ process, hearsLate }: Call, holder, nextMs: number): void {
     if (holder.lost || this.#heard.has(`${process.name} ${holder.name} ${holder.token}`)) return;
     const isUnheardAfter = this.#outlasts(this.#grantedAtMs.get(idOf(holder)), holder.session, nextMs);
     if (!isUnheardAfter(PROMPT_MS)) return;
@@ -253,7 +273,8 @@ export class Checks implements Observer {
     const isAbandoned = this.#requests.some(
       ({ owner, session }) => owner.call === holder.owner.call && session !== holder.session,
     );
-    if (this.#scheduler.hasLostMessages && !isUnheardAfter(POLL_MS))
+    if (hearsLate !== undefined && !isUnheardAfter(hearsLate.ms)) this.allow(hearsLate.reason);
+    else if (this.#scheduler.hasLostMessages && !isUnheardAfter(POLL_MS))
       this.allow('a waiter finds its grant by polling');
     else if (isAbandoned && !isUnheardAfter(EXPIRY_MS))
       this.allow('an abandoned session keeps its locks until it expires');

@@ -13,8 +13,8 @@ export const EXCEPTIONS = {
     sentence: 'A lease without a grant is lost, and a grant without a lease is released',
   },
   'a lock-delay keeps a lost lock': {
-    page: 'docs/client.md',
-    sentence: 'Keeps the lock unavailable for this long after you lose it',
+    page: 'ARCHITECTURE.md',
+    sentence: 'blocks other clients for at most its TTL, plus its lock-delay',
   },
   'an HTTP caller that misses its grant keeps it until it expires': {
     page: 'docs/reference/http.md',
@@ -46,7 +46,20 @@ export const EXCEPTIONS = {
     sentence:
       'It can also count as spent if the write that records its attempt reaches that store more than 5 seconds after Pawl has given up on it.',
   },
-  'a long fault can lose a tick': {
+  'HTTP calls with one UUID get their lease up to a second apart': {
+    page: 'docs/reference/http.md',
+    sentence: 'get the same lease, in any order and on any server, though up to a second apart.',
+  },
+  'a late acquire can use up a tick while its session closes': {
+    page: 'docs/reference/jobs.md',
+    sentence:
+      "It stays used up if the client then closes its session while the call's messages are still delayed.",
+  },
+  'an instance can skip a tick before it reopens': {
+    page: 'docs/reference/jobs.md',
+    sentence: 'other instances can skip the tick before it reopens.',
+  },
+  'a fault that outlasts the TTL can lose a tick': {
     page: 'docs/reference/jobs.md',
     sentence:
       'That call throws `PAWL_OUTCOME_UNKNOWN`, or, if its wait is over, ends with `busy`, `PAWL_SESSION_ENDED` or `PAWL_ENGINE_UNAVAILABLE`.',

@@ -29,15 +29,12 @@ export class HttpUser extends Actor {
    *
    * @returns the last response, and when its request was sent
    */
-  async post(path: string, body): Promise<HttpResponse & { sentAtMs: number }> {
+  async post(path: string, body: object): Promise<HttpResponse & { sentAtMs: number }> {
     for (let i = 0; ; i += 1) {
       const sentAtMs = this.process.clock.sinceBootMs();
       const server = this.#servers[i % this.#servers.length];
       const response = await server.post(this.process, `/v1/${path}`, body, this.timeoutMs);
       if (response.status === 0) this.hasUnansweredRequest = true;
-      // An acquire with a UUID goes on at its server, and may get the notification that its retry at another server waits for.
-      if (response.body.code === 'PAWL_OUTCOME_UNKNOWN' && body.request && !body.session)
-        this.scheduler.hasLostMessages = true;
       this.lastError = response.body.code ?? this.lastError;
       if (response.status !== 200) this.note(`gets ${response.body.code ?? 'no response'}`);
       const isFinal = [200, SESSION_ENDED].includes(response.status) || response.body.retryable === false;
@@ -76,8 +73,17 @@ export class HttpUser extends Actor {
       end();
       await this.post(`locks/${name}/release`, body);
     };
-    // A retry that arrives late starts the TTL again when it is granted, which can take all of its wait.
-    const reason = 'an HTTP caller that misses its grant keeps it until it expires';
-    await this.checks.call(process, call, { reason, renewedForMs: fields.waitMs ?? 0 });
+    await this.checks.call(process, call, {
+      // A retry that arrives late starts the TTL again when it is granted, which can take all of its wait.
+      lingers: {
+        reason: 'an HTTP caller that misses its grant keeps it until it expires',
+        ms: fields.waitMs ?? 0,
+      },
+      // The store only notifies one server, which may be that of an earlier try.
+      hearsLate:
+        identity === 'uuid'
+          ? { reason: 'HTTP calls with one UUID get their lease up to a second apart', ms: 1000 }
+          : undefined,
+    });
   }
 }

@@ -35,7 +35,7 @@ process.on('unhandledRejection', (error) => current?.checks.fail(`C6: an unhandl
 
 /** @param maxFaults how many faults the successors in the result may have */
 export async function run(
-  { scenario, setup }: Target,
+  { name, scenario, setup }: Target,
   schedule: Schedule,
   { maxFaults = 0, hasTimeline = false } = {},
 ): Promise<Result> {
@@ -49,7 +49,11 @@ export async function run(
   try {
     await world.play();
   } catch (error) {
-    if (!(error instanceof Violation)) throw error;
+    if (!(error instanceof Violation))
+      throw new Error(
+        `The explorer has failed in:\nscenario: ${name}\n${schedule.map(formatFault).join('\n')}`,
+        { cause: error },
+      );
     violation = error.message;
     // The abandoned processes finish their step now, so that it doesn't draw IDs or fail a check in the next run.
     await new Promise(setImmediate);

@@ -39,11 +39,12 @@ export class User extends Actor {
   }
 
   /**
-   * Makes a call, and repeats it after a retryable error if `tries` is above 1. Pass `owner` on to Pawl.
+   * Makes a call, and repeats it after a retryable error if `tries` is above 1. Pass `owner` on to Pawl. If the call
+   * can lose a lock that has a lock-delay, set `lockDelayMs` here too.
    *
    * @returns `undefined` if the call has failed with one of Pawl's errors
    */
-  call<T>(body: (owner: Call['owner']) => Promise<T>, { tries = 1, mayStartLockDelay = false } = {}) {
+  call<T>(body: (owner: Call['owner']) => Promise<T>, { tries = 1, lockDelayMs = 0 } = {}) {
     const attempts = async (owner: Call['owner']) => {
       for (let left = tries; left > 0; left -= 1) {
         try {
@@ -55,8 +56,8 @@ export class User extends Actor {
         }
       }
     };
-    const lockDelay = { reason: 'a lock-delay keeps a lost lock', renewedForMs: 0 } as const;
-    return this.checks.call(this.process, attempts, mayStartLockDelay ? lockDelay : undefined);
+    const lingers = { reason: 'a lock-delay keeps a lost lock', ms: lockDelayMs } as const;
+    return this.checks.call(this.process, attempts, lockDelayMs > 0 ? { lingers } : {});
   }
 
   /** Takes a lock, or a permit if `permits` is set, and works for `workMs`. The other options are those of `withLock`. */
@@ -89,6 +90,6 @@ export class User extends Actor {
         stopWaiting();
       }
     };
-    return this.call(attempt, { tries, mayStartLockDelay: lockDelayMs > 0 && maxHoldMs > 0 });
+    return this.call(attempt, { tries, lockDelayMs: maxHoldMs > 0 ? lockDelayMs : 0 });
   }
 }

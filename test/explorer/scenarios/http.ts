@@ -30,7 +30,8 @@ function tickIn(world: World): (user: HttpUser, identity: Identity, workMs: numb
   return async (user, identity, workMs) => {
     await user.withLock('x', identity, { workMs, waitMs: 1000, tick: { atMs: TICK_MS }, onGrant });
     world.atEnd(() => {
-      if (runs > 0 || checks.lastGrantee !== user.process || user.lastError !== 'PAWL_TICK_DONE') return;
+      if (runs > 0 || checks.lastGrant?.call?.process !== user.process || user.lastError !== 'PAWL_TICK_DONE')
+        return;
       const mayHaveExpired = world.scheduler.longestFaultMs >= TTL_MS / 2;
       if (identity === 'none') checks.allow('an HTTP acquire without IDs is new each time');
       else if (identity === 'uuid' && mayHaveExpired)

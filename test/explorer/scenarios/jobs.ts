@@ -1,6 +1,6 @@
 /** Two instances call `oncePer` for the same tick. It must not run twice (J1), or be lost without anybody being told (J2). */
+import { decodeLock } from '../../../src/core/records.ts';
 import { isPawlError } from '../../../src/errors/index.ts';
-import { TTL_MS } from '../checks.ts';
 import type { Process } from '../scheduler.ts';
 import { EVERYWHERE } from '../setups.ts';
 import type { User } from '../user.ts';
@@ -49,20 +49,27 @@ class Tick {
   };
 
   #checkOutcomes(): void {
-    const { checks, scheduler } = this.#world;
+    const { checks } = this.#world;
     const outcomes = [...this.#outcomes.values()];
     if (this.#runs.length > 0 && outcomes.includes('lost'))
       checks.fail('J2: the tick has run, but an instance is told that it is lost');
     if (this.#runs.length > 0 || !outcomes.includes('done')) return;
     // The tick counts as done, but hasn't run. The others can't know that, so it is the instance that used it up that must be told.
-    const { lastGrantee } = checks;
-    const outcome = this.#outcomes.get(lastGrantee);
-    if (outcome === 'lost' || outcome === 'unknown')
+    const { call, wasDuringFault } = checks.lastGrant;
+    const outcome = this.#outcomes.get(call?.process);
+    const hasReopened = !checks.store
+      .list('lock/x', 1)
+      .some(({ key, value, version }) => decodeLock(key, value, version).doneTickMs >= TICK_MS);
+    const fail = () =>
+      checks.fail(`J2: ${call?.process.name} uses up the tick without running it, and is told "${outcome}"`);
+    if (outcome === 'done') fail();
+    else if (outcome === 'lost' || outcome === 'unknown')
       checks.allow('a tick can be lost if its caller is told so');
-    else if (outcome !== 'done' && scheduler.longestFaultMs >= TTL_MS - 2000)
-      checks.allow('a long fault can lose a tick');
-    else
-      checks.fail(`J2: ${lastGrantee?.name} uses up the tick without running it, and is told "${outcome}"`);
+    else if (hasReopened) checks.allow('an instance can skip a tick before it reopens');
+    else if (call?.hasExpired) checks.allow('a fault that outlasts the TTL can lose a tick');
+    else if (call?.hasArrivedLate && wasDuringFault)
+      checks.allow('a late acquire can use up a tick while its session closes');
+    else fail();
   }
 }
 

@@ -27,7 +27,7 @@ export const LOCK_DELAYS: Scenarios = {
           a.pawl.withLock('x', { owner, lockDelayMs: LOCK_DELAY_MS }, (lease) =>
             a.use(lease, () => work(lease)),
           );
-        return a.call(call, { mayStartLockDelay: true });
+        return a.call(call, { lockDelayMs: LOCK_DELAY_MS });
       });
       world.user('B', { startMs: 100, isReliable: true }, (b) =>
         b.call((owner) =>
