@@ -10,15 +10,16 @@ const DRIZZLE_QUERY = /Failed query: .*/s;
 /** The `mariadb` driver appends the query to the reason. */
 const MARIADB_QUERY = /\nsql: .*/s;
 /** MikroORM appends Postgres's detail, which lists the values of the rejected row. */
-const MIKRO_ORM_DETAIL = /\n - (?:detail|hint): .*/s;
+const MIKRO_ORM_DETAIL = /\n - detail: .*/s;
 /** Prisma 7 prints the arguments of an invalid call between these words and the reason. */
-const PRISMA_ARGUMENTS = /(Invalid `[^`\n]+` invocation[^\n]*)\n.*\n\}\n\n/s;
+const PRISMA_CALL = /Invalid `[^`\n]+` invocation[^\n]*/;
+const PRISMA_ARGUMENTS_END = '\n}\n\n';
 /**
  * Knex 3, and MikroORM 6 through it, puts the query with its values and " - " in front of the driver's message. It doesn't mark
  * the error, so we can only tell by how SQL begins.
  */
 const SQL_START =
-  /^[\s(]*(?:\/\*|--\s|select\s|(?:insert|replace|merge)\s+(?:into|ignore|or)\s|delete\s+(?:from\s|[`"])|update\s+(?:[`"]|.{1,200}\sset\s)|with\s.{1,200}\sas\s[\w\s]{0,20}\(|call\s+\S+\(|set\s+(?:\w+\s+)?\S+\s*=|do\s+['$])/is;
+  /^[\s(]*(?:\/\*|--\s|select\s|(?:insert|replace|merge)\s+(?:into|ignore|or)\s|delete\s+(?:from\s|[`"])|update\s.{1,200}\sset\s[^=]{1,200}=|with\s.{1,200}\sas\s[\w\s]{0,20}\(|call\s+\S+\(.*\);?\s*-\s|set\s+(?:\w+\s+)?\S+\s*=|do\s+['$])/is;
 /** An application's own message can begin with the same words, as in "Select a plan - none is chosen". */
 const SENTENCE_START = /^[A-Z][a-z]+ [a-z]/;
 const KNEX_SEPARATOR = ' - ';
@@ -41,7 +42,14 @@ export function withoutQuery(message: string, cause?: unknown, depth = 0): strin
   const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
   // The query and its values can contain the separator too, so only the last one is safe.
   if (SQL_START.test(rest) && !SENTENCE_START.test(rest)) return rest.split(KNEX_SEPARATOR).at(-1) ?? '';
-  return rest.replace(PRISMA_ARGUMENTS, '$1 ');
+  return withoutPrismaArguments(rest);
+}
+
+function withoutPrismaArguments(message: string): string {
+  const call = PRISMA_CALL.exec(message);
+  const [start, end] = [call && call.index + call[0].length, message.lastIndexOf(PRISMA_ARGUMENTS_END)];
+  if (start === null || end < start) return message;
+  return `${message.slice(0, start)} ${message.slice(end + PRISMA_ARGUMENTS_END.length)}`;
 }
 
 /** An error's message. If a host has several addresses and none of them responds, Node's error has only a code. */

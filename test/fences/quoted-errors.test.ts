@@ -30,6 +30,10 @@ describe("the text of another error in Pawl's messages", () => {
   it.each([
     'Update failed - try again',
     'Select a plan - none is chosen',
+    'update "acme" failed - HTTP 503',
+    'call stripe.charge(17) failed - timeout',
+    'update of order 17 failed: could not set status - 409',
+    'Config invalid:\n - hint: set FOO',
     'call to billing failed - 502',
     'Failed query: no such user',
   ])("U1: keeps the application's own message: %s", (message) =>

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable
 from urllib.parse import quote
@@ -61,4 +62,4 @@ def _may_be_lost(servers: Servers, name: str, options: dict, patience: float) ->
         return True
     run = (answer.get("job") or {}).get("lastRun") or {}
     tick = options["tick"].get("atMs", options["tick"].get("calledAtMs"))
-    return run.get("outcome") == "lost" and run["tickMs"] == tick and run["owner"] == owner_of(options)
+    return run.get("outcome") == "lost" and run["tickMs"] == tick and run["owner"] == json.loads(json.dumps(owner_of(options)))

@@ -20,6 +20,8 @@ import {
 } from './protocol.ts';
 import { type Access, type Server, socketOptionsFor } from './servers.ts';
 
+/** The upper half of a transaction id counts the elections, and a standalone server has none. */
+const FIRST_ENSEMBLE_ZXID = 2n ** 32n;
 const FIRST_DELAY_MS = 50;
 const MAX_DELAY_MS = 500;
 
@@ -100,8 +102,8 @@ async function wasRestored(rejecting: readonly Server[], options: DialOptions): 
  * One server proves nothing. It may be a replacement that runs empty and standalone until it gets its configuration, while the
  * real ensemble holds an election. A client that moved there would get locks that others hold (S2).
  *
- * A restored ensemble only works once a majority is up, so we wait for a majority. Exactly half is enough if this engine has
- * never reached the rest, as when a list of two still names a retired server.
+ * A restored ensemble only works once a majority is up, so we wait for a majority. Servers that this engine has never reached
+ * may be retired, so we don't wait for them if they are only half of the list, or if our data came from a standalone server.
  */
 async function haveEnoughLostData(options: DialOptions): Promise<boolean> {
   const { access, clock, welcomeTimeoutMs } = options;
@@ -110,8 +112,10 @@ async function haveEnoughLostData(options: DialOptions): Promise<boolean> {
   const members = found.value;
   const hasLost = await Promise.all(members.map((member) => hasLostData(member, options)));
   const rest = members.filter((_, i) => !hasLost[i]);
-  if (2 * rest.length === members.length) return !rest.some((member) => access.servers.wasReached(member));
-  return 2 * rest.length < members.length;
+  if (2 * rest.length < members.length) return true;
+  const wasStandalone = options.lastZxid < FIRST_ENSEMBLE_ZXID && rest.length < members.length;
+  const mayIgnoreRest = wasStandalone || 2 * rest.length === members.length;
+  return mayIgnoreRest && !rest.some((member) => access.servers.wasReached(member));
 }
 
 /**
