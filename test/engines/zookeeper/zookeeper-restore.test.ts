@@ -29,9 +29,9 @@ describe.skipIf(!haveZooKeeper()).each(['backup', 'nothing'])(
     beforeAll(async () => {
       await stores.server.start();
       proxy = new TcpProxy(stores.server.port);
-      // The first client's list also has a server that is down.
+      // The first client's list also has two retired servers, which a standalone server has no need of.
       const addresses = [
-        `127.0.0.1:${await freePort()},${stores.newStore()}`,
+        `127.0.0.1:${await freePort()},127.0.0.1:${await freePort()},${stores.newStore()}`,
         stores.newStore(await proxy.listen()),
       ];
       const engines = addresses.map((address) => stores.openEngine(address));
