@@ -26,6 +26,8 @@ export interface ListeningOptions {
   readonly onBroken: (to: RequestId, name: string, reason: string) => void;
   /** Called with a request to finish that was made before the node subscribed. */
   readonly onFinishRequested: (to: RequestId, name: string, token: Version) => void;
+  /** Called when a subscription begins. Earlier messages are lost. */
+  readonly onSubscribed: () => void;
   readonly onIdle: () => void;
 }
 
@@ -96,18 +98,17 @@ export class Listening {
     if (this.#unsubscribedHolders.size > 0) this.subscribe();
   }
 
-  /** @returns whether the subscription is new, so that messages may have been missed. */
-  subscribe(): boolean {
-    if (this.#unsubscribe !== undefined || this.#isClosed) return false;
-    const { engine, inbox, onMessage } = this.#options;
+  subscribe(): void {
+    if (this.#unsubscribe !== undefined || this.#isClosed) return;
+    const { engine, inbox, onMessage, onSubscribed } = this.#options;
     this.#unsubscribe = unlessClosed(() => engine.subscribe(inbox, onMessage));
+    onSubscribed();
     // Restart the idle timer, because the session may have ended while its request was in flight.
     this.sessionsChanged();
     // If this fails, the next renewal shows that a lock is gone.
     if (this.#unsubscribedHolders.size > 0)
       this.#catchUp([...this.#unsubscribedHolders.values()]).catch(() => {});
     this.#unsubscribedHolders.clear();
-    return true;
   }
 
   close(): void {

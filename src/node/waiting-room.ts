@@ -52,6 +52,7 @@ export class WaitingRoom {
   readonly #quickPolls: QuickPolls;
   #timer: Timer | undefined;
   #pollDelayMs = 0;
+  #mayHaveMissedGrant = false;
 
   constructor(options: WaitingRoomOptions) {
     this.#options = options;
@@ -76,6 +77,17 @@ export class WaitingRoom {
     if (!isFirst && this.#pollDelayMs === pollMs) return;
     this.#schedulePoll(pollMs);
     if (isFirst) onWaiting(true);
+    if (!this.#mayHaveMissedGrant) return;
+    this.#mayHaveMissedGrant = false;
+    void this.pollNow();
+  }
+
+  /**
+   * Call this when the node subscribes to its messages. An acquire that is in flight may already have joined its queue and got
+   * the lock, so the next request that is queued polls immediately.
+   */
+  noteSubscribed(): void {
+    this.#mayHaveMissedGrant = this.#bySession.size > 0;
   }
 
   find(id: KeyedRequest): AcquireCommand | undefined {
