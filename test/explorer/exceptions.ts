@@ -64,6 +64,10 @@ export const EXCEPTIONS = {
     sentence:
       'That call throws `PAWL_OUTCOME_UNKNOWN`, or, if its wait is over, ends with `busy`, `PAWL_SESSION_ENDED` or `PAWL_ENGINE_UNAVAILABLE`.',
   },
+  "an instance throws if it can't read the job's record": {
+    page: 'docs/reference/jobs.md',
+    sentence: 'If an outage or a missing `read` permission prevents that, it throws too.',
+  },
   'a crashed operation is repeated': {
     page: 'docs/tasks/once.md',
     sentence: "| `'repeat'` | Runs the operation again, so it happens at least once |",

@@ -9,6 +9,7 @@ import {
   SessionEndedError,
   type TickDoneError,
 } from '../../errors/index.ts';
+import { messageOf } from '../../errors/message-of.ts';
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
 import type { Locks } from '../../leases/locks.ts';
 import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts';
@@ -68,8 +69,12 @@ export class MissedGrants {
     const { clock } = this.#locks;
     const leftMs = untilMs - clock.monotonicMs();
     const limitMs = leftMs > 0 ? leftMs : OVERDUE_CHECK_MS;
-    const found = await within(clock, limitMs, this.#check(done), this.#settings.signal).catch(() => {});
-    if (found === undefined || found.value === 'lost') throw this.#lostTickError();
+    const found = await within(clock, limitMs, this.#check(done), this.#settings.signal).catch((error) => {
+      throw this.#lostTickError(` Pawl could not read the job's record to find out (${messageOf(error)}).`);
+    });
+    if (found === undefined)
+      throw this.#lostTickError(" Pawl could not read the job's record in time to find out.");
+    if (found.value === 'lost') throw this.#lostTickError();
     return found.value === 'open';
   }
 
@@ -110,10 +115,10 @@ export class MissedGrants {
     );
   }
 
-  #lostTickError(): OutcomeUnknownError {
+  #lostTickError(detail = ''): OutcomeUnknownError {
     return outcomeUnknown(
       `the acquire of the job "${this.#lock.name}"`,
-      'This tick counts as done, but the job may not have run on any instance. Check its last run with "pawl jobs".',
+      `This tick counts as done, but the job may not have run on any instance.${detail} Check its last run with "pawl jobs".`,
       { cause: this.#requests.at(-1)?.error },
     );
   }

@@ -49,10 +49,15 @@ class Tick {
   };
 
   #checkOutcomes(): void {
-    const { checks } = this.#world;
+    const { checks, scheduler } = this.#world;
     const outcomes = [...this.#outcomes.values()];
     if (this.#runs.length > 0 && outcomes.includes('lost'))
       checks.fail('J2: the tick has run, but an instance is told that it is lost');
+    if (outcomes.includes('unreadable')) {
+      if (scheduler.hasLostMessages) checks.allow("an instance throws if it can't read the job's record");
+      else
+        checks.fail("J2: an instance says that it can't read the job's record, although no call has failed");
+    }
     if (this.#runs.length > 0 || !outcomes.includes('done')) return;
     // The tick counts as done, but hasn't run. The others can't know that, so it is the instance that used it up that must be told.
     const { call, wasDuringFault } = checks.lastGrant;
@@ -63,7 +68,7 @@ class Tick {
     const fail = () =>
       checks.fail(`J2: ${call?.process.name} uses up the tick without running it, and is told "${outcome}"`);
     if (outcome === 'done') fail();
-    else if (outcome === 'lost' || outcome === 'unknown')
+    else if (['lost', 'unreadable', 'unknown'].includes(outcome))
       checks.allow('a tick can be lost if its caller is told so');
     else if (hasReopened) checks.allow('an instance can skip a tick before it reopens');
     else if (call?.hasExpired) checks.allow('a fault that outlasts the TTL can lose a tick');
@@ -76,6 +81,7 @@ class Tick {
 function outcomeOf(error: unknown): string {
   if (error === JOB_FAILURE) return 'failed';
   if (!isPawlError(error)) throw error;
+  if (error.message.includes('could not read')) return 'unreadable';
   if (error.message.includes('counts as done')) return 'lost';
   return error.outcome === 'indefinite' ? 'unknown' : error.code;
 }
