@@ -89,11 +89,10 @@ export class Checks implements Observer {
     this.#scheduler = scheduler;
     this.store.onEnded((sessions) => {
       for (const id of sessions) {
-        const request = this.#requests.find(({ session }) => session === id);
-        const call = this.#calls.get(request?.owner.call);
-        if (call === undefined) continue;
-        call.hasExpired = true;
-        scheduler.note(`${call.process.name}'s session has ended`);
+        const requests = this.#requests.filter(({ session }) => session === id);
+        const calls = requests.flatMap(({ owner }) => this.#calls.get(owner.call) ?? []);
+        for (const call of calls) call.hasExpired = true;
+        if (calls.length > 0) scheduler.note(`${calls[0].process.name}'s session has ended`);
       }
     });
   }
