@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable
+from typing import Any
 from urllib.parse import quote
 
 from .clock import now
@@ -50,7 +51,7 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
         time.sleep(RETRY_PAUSE)
 
 
-def _may_be_lost(servers: Servers, name: str, options: dict, patience: float) -> bool:
+def _may_be_lost(servers: Servers, name: str, options: dict[str, Any], patience: float) -> bool:
     """Whether nobody may have run a tick that the store calls done.
 
     A grant marks its tick as done. If the grant went to our own expired session, a TickDoneError would hide that the job never
