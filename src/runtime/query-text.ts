@@ -11,6 +11,8 @@ const DRIZZLE_QUERY = /Failed query: .*/s;
 const MARIADB_QUERY = /\nsql: .*/s;
 /** MikroORM appends Postgres's detail, which lists the values of the rejected row. */
 const MIKRO_ORM_DETAIL = /\n - detail: .*/s;
+/** Its hint has no values, but begins like the separator of Knex, and would be taken for the reason. */
+const MIKRO_ORM_HINT = /\n - hint: .*/s;
 /** Prisma 7 prints the arguments of an invalid call between these words and the reason. */
 const PRISMA_CALL = /Invalid `[^`\n]+` invocation[^\n]*/;
 const PRISMA_ARGUMENTS_END = '\n}\n\n';
@@ -41,7 +43,8 @@ export function withoutQuery(message: string, cause?: unknown, depth = 0): strin
   }
   const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
   // The query and its values can contain the separator too, so only the last one is safe.
-  if (SQL_START.test(rest) && !SENTENCE_START.test(rest)) return rest.split(KNEX_SEPARATOR).at(-1) ?? '';
+  if (SQL_START.test(rest) && !SENTENCE_START.test(rest))
+    return rest.replace(MIKRO_ORM_HINT, '').split(KNEX_SEPARATOR).at(-1) ?? '';
   return withoutPrismaArguments(rest);
 }
 

@@ -19,6 +19,11 @@ describe("the text of another error in Pawl's messages", () => {
       'not unique',
     ],
     [
+      'MikroORM on Knex',
+      new Error('update "t" set "to" = \'ann@example.com\' - gone\n - hint: retry'),
+      'gone',
+    ],
+    [
       'mariadb',
       new Error("(SQLState: 08S01) gone\nsql: select ? - parameters:['ann@example.com']"),
       '(SQLState: 08S01) gone',
