@@ -143,8 +143,10 @@ function statementsOf(
       group.map(({ id }) => id),
     ),
   );
+  // The rows are already locked, but only a locking read is sure to see them. MariaDB unlocks a new row a moment before
+  // snapshots include its commit (MDEV-39263), so a plain read could miss the row that a rival has just created.
   statements.push(
-    `SELECT GROUP_CONCAT(${KEY_HASH}) INTO @differing${i} FROM ${entry} ${BY_ID} WHERE ${anyOf(differs)}`,
+    `SELECT GROUP_CONCAT(${KEY_HASH}) INTO @differing${i} FROM ${entry} ${BY_ID} WHERE ${anyOf(differs)} FOR UPDATE`,
   );
   const happens = `(@go AND @differing${i} IS NULL)`;
   const version = `@base + @step${i}`;

@@ -1,9 +1,27 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Connection } from '../../../src/engines/mysql/connection.ts';
 import { connect } from '../../../src/index.ts';
 import { commit, mustCommit, put, write } from '../../../src/testing/conformance/subject.ts';
 import { release } from '../../releases/release.ts';
 import { MYSQL_SERVERS, MysqlFixture } from './mysql-fixture.ts';
+
+/**
+ * In MariaDB, a plain read can miss a row whose lock it has just taken, for as long as the thread that inserted the row is
+ * stalled in its commit. A test can't stall a thread, so this gives each transaction a snapshot from before it takes its locks.
+ */
+function makeSnapshotsLag() {
+  const { run } = Connection.prototype;
+  const lagging = [
+    'SET TRANSACTION ISOLATION LEVEL REPEATABLE READ',
+    'START TRANSACTION WITH CONSISTENT SNAPSHOT',
+  ];
+  const spy = vi.spyOn(Connection.prototype, 'run').mockImplementation(function (statements, timeoutMs) {
+    const changed = statements.flatMap((each) => (each === 'START TRANSACTION' ? lagging : [each]));
+    return run.call(this, changed, timeoutMs);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
 
 describe.each(MYSQL_SERVERS)('the check for conflicts on $kind', { timeout: 90_000 }, ({ Server }) => {
   const server = new Server();
@@ -37,6 +55,26 @@ describe.each(MYSQL_SERVERS)('the check for conflicts on $kind', { timeout: 90_0
       { kind: 'conflict', keys: taken },
       { kind: 'conflict', keys: ['a'] },
     ]);
+  });
+
+  it.each([
+    ['creates', 'taken'],
+    ['only checks', 'other'],
+  ])('S2: finds a rival that no snapshot shows yet, for a key that the write %s', async (_, written) => {
+    const store = mysql.newStore();
+    const engine = await store.open();
+    await mustCommit(engine, put('first', '1'));
+    const rival = await mysql.connect();
+    await rival.query('START TRANSACTION');
+    await rival.query(`INSERT INTO ${store.prefix}entry (id, version, value) VALUES ('taken', 1, 'rival')`);
+    makeSnapshotsLag();
+
+    const result = commit(engine, { ...put(written, '1'), conditions: [{ key: 'taken', version: null }] });
+    const inserts = `SELECT 1 FROM information_schema.processlist WHERE info LIKE 'INSERT INTO ${store.prefix}entry%'`;
+    await expect.poll(() => mysql.ask(inserts)).toHaveLength(1);
+    await rival.query('COMMIT');
+
+    expect(await result).toEqual({ kind: 'conflict', keys: ['taken'] });
   });
 
   it('U3: grants a lock to one holder at a time while 0.4.0 competes for it', async () => {
