@@ -30,6 +30,14 @@ describe.each([
     ({ database, isInBun, lacks }) => database === name && !isInBun && !lacks.support && !lacks.reconnection,
   );
 
+  // On a busy machine, loading all the libraries blocks the event loop for longer than a driver waits for a connection. So load
+  // them one at a time, before the tests connect concurrently.
+  beforeAll(async () => {
+    const database = await (await deployment.reserve())();
+    for (const { connect: open } of cells) await (await open(await database.address())).close();
+    await database.stop();
+  }, 600_000);
+
   /** Runs `fault`, and then checks that the client still works and can be closed. */
   async function expectToSurvive(expect, open, fault) {
     const database = await (await deployment.reserve())();
