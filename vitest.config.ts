@@ -75,8 +75,8 @@ export default defineConfig({
           ...WITH_INSTALLS,
         },
       },
-      // The cells of this table mostly wait for leases to expire, so two cores can run many of them at a time.
-      { test: { name: 'guides', include: GUIDES, maxConcurrency: 12 } },
+      // The cells of this table mostly wait for leases to expire, but each starts several processes. More would overload two cores.
+      { test: { name: 'guides', include: GUIDES, maxConcurrency: 8 } },
       { test: { name: 'long', include: LONG, exclude: [...GUIDES, ...INSTALLED], ...WITH_INSTALLS } },
     ],
     globalSetup: 'test/support/global-setup.ts',

@@ -16,6 +16,9 @@ const secondCalls = (scene: Scene) => {
     outside.calls.slice(before).some(({ by }) => by === second.name),
   );
 };
+/** Keeps an outage going until the second instance has met it. On a busy machine, a command may only start after `OUTAGE_MS`. */
+const secondFails = (scene: Scene) =>
+  scene.until('the second instance has failed', () => scene.second.story !== '');
 const SEPARATE_LOCKS = { DATABASE_URL: 'LOCKS_URL' };
 const LIMITS = { 'waitMs: 30_000': 'waitMs: 5000', 'maxHoldMs: 60_000': 'maxHoldMs: 10_000' };
 
@@ -409,7 +412,12 @@ const migrations: Row = {
       first: 'failed (1)',
       second: /applied \(0\)$/,
     },
-    fails: { says: 'the next instance tries', first: 'failed (1)', second: 'failed (1), applied (0)' },
+    fails: {
+      says: 'the next instance tries',
+      first: 'failed (1)',
+      second: 'failed (1), applied (0)',
+      meanwhile: secondFails,
+    },
     hangs: {
       says: 'waiters exit with 75 until the operator runs pawl break',
       first: /\(121\)$/,
@@ -599,11 +607,13 @@ const tutorial: Row = {
       says: 'the checkout fails, and can be run again',
       first: 'Checkout failed: Error: service failed (1)',
       second: `Checkout failed: Error: service failed (1), ${PAID}`,
+      meanwhile: secondFails,
     },
     hangs: {
       says: 'the checkout times out, and can be run again',
       first: /^Checkout failed: .*timeout/,
       second: /^(Checkout failed[^,]*, )+Order 1 is paid/,
+      meanwhile: secondFails,
     },
     sigterm: {
       says: 'the charge is repeated after a minute',
