@@ -9,14 +9,18 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 import { documentedPrograms, freePort, saveProgram } from '../support/servers/server-tools.ts';
 import { startLogging } from './process.ts';
 
-/** Saves the page's program, with a tick each second. Its TTL outlasts the test, so only a release frees a lock. */
+/**
+ * Saves the page's program, with a tick each second. The job may still wait for as long as on the page, because a busy machine can
+ * need more than a quarter of a second to queue it. The TTL outlasts the test, so only a release frees a lock.
+ */
 function saveService(): string {
   const folder = mkdtempSync(fileURLToPath(new URL('../.snippets-', import.meta.url)));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const program = documentedPrograms('deploy/service')[0]
     .replace('EVERY_MS = 60_000', 'EVERY_MS = 1000')
+    .replace('waitMs: EVERY_MS / 4', 'waitMs: 15_000')
     .replace('defaults: {', '$& ttlMs: 600_000,');
-  expect(program).toMatch(/ttlMs.*EVERY_MS = 1000/s);
+  expect(program).toMatch(/ttlMs.*EVERY_MS = 1000.*waitMs: 15_000/s);
   saveProgram(join(folder, 'service.js'), program);
   return join(folder, 'service.js');
 }
