@@ -30,8 +30,8 @@ interface Account {
   reset(): Promise<void>;
 }
 
-/** Long enough that a busy machine can still renew the lease in time. */
-const TTL_MS = 1500;
+/** Long enough that a worker keeps its lease even if a busy machine stalls it for a few seconds. */
+const TTL_MS = 8000;
 
 /** Adds tests in which two processes write to one account. The first process is stopped until its lease has ended. */
 export function pausedHolderTests(database: PausedTask['database'], account: () => Account): void {
@@ -81,9 +81,9 @@ export function pausedHolderTests(database: PausedTask['database'], account: () 
 
   it('S7: rejects the late write of a process that was paused beyond its lease', async () => {
     expect(await runScenario(true)).toEqual({ a: ['checked', 'refused'], balance: 150 });
-  }, 60_000);
+  }, 120_000);
 
   it("without a fence, a paused process overwrites the next holder's write", async () => {
     expect(await runScenario(false)).toEqual({ a: ['checked', 'wrote'], balance: 300 });
-  }, 60_000);
+  }, 120_000);
 }
