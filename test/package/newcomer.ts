@@ -47,7 +47,8 @@ export class Newcomer {
   async installBetterSqlite(kept: string): Promise<void> {
     const addon = join(this.project, 'node_modules/better-sqlite3/build/Release/better_sqlite3.node');
     const isKept = existsSync(kept);
-    await this.run(`npm install better-sqlite3@12 ${isKept ? '--ignore-scripts' : ''}`);
+    // Where npm has to compile SQLite, the optimizer alone would take several minutes.
+    await this.run(`CFLAGS=-O0 npm install better-sqlite3@12 ${isKept ? '--ignore-scripts' : ''}`);
     cpSync(...(isKept ? [kept, addon] : [addon, kept]));
   }
 
