@@ -3,7 +3,8 @@ set -eu
 
 export PAWL_SEED="${PAWL_SEED:-$(node -p 'crypto.randomInt(2 ** 31)')}"
 echo "PAWL_SEED=$PAWL_SEED"
-vitest run --project long
+# Most of these files start servers and processes of their own. With six at a time, two cores stall each process for seconds.
+vitest run --project long --maxWorkers 4
 vitest run --project guides
 # The property tests of `npm test` again, with the new seed.
 vitest run --project short $(grep -rlE 'fast-check|seed\.ts|random-play' test --include='*.test.ts')

@@ -58,7 +58,7 @@ describe.skipIf(!haveEtcd())('sessions in etcd', () => {
       await engine.close();
       await single.stop();
     }
-  }, 90_000);
+  }, 240_000);
 
   it('S3: reports an unknown outcome, not an expiry, when a session key exists but the leader does not know its lease', async () => {
     const prefix = newPrefix();
