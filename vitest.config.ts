@@ -75,7 +75,7 @@ export default defineConfig({
           ...WITH_INSTALLS,
         },
       },
-      // The cells of this table mostly wait for leases to expire, but each starts several processes. More would overload two cores.
+      // The cells of this table mostly wait, but each starts several processes, so more than eight at once overload two cores.
       { test: { name: 'guides', include: GUIDES, maxConcurrency: 8 } },
       { test: { name: 'long', include: LONG, exclude: [...GUIDES, ...INSTALLED], ...WITH_INSTALLS } },
     ],
