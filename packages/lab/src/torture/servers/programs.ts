@@ -1,5 +1,6 @@
 import { type ChildProcess, execFileSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { createSocket } from 'node:dgram';
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
@@ -22,14 +23,31 @@ export function versionedFolders(base: string): string[] {
 
 /**
  * A free port below 32768. The system uses the higher ports for outgoing connections. Such a connection could take the port while
- * the server is down.
+ * the server is down. No other caller gets the same port, in any process, until this process exits.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < 100; attempt += 1) {
     const port = randomInt(10_000, 32_768);
-    if (await isFree(port)) return port;
+    if ((await reserve(port)) && (await isFree(port))) return port;
   }
   throw new Error('There is no free port from 10000 to 32767.');
+}
+
+/**
+ * A TCP port looks free while its server is starting or restarting. So we bind the UDP port with the same number as a marker that
+ * other processes can see. It doesn't interfere with the server, and the system removes it when this process exits.
+ *
+ * @returns false if somebody has reserved the port already
+ */
+function reserve(port: number): Promise<boolean> {
+  const marker = createSocket('udp4').unref();
+  return new Promise((resolve) => {
+    // A machine that forbids UDP can still run servers, only without reservations.
+    marker.once('error', ({ code }: NodeJS.ErrnoException) =>
+      marker.close(() => resolve(code !== 'EADDRINUSE')),
+    );
+    marker.bind(port, '127.0.0.1', () => resolve(true));
+  });
 }
 
 function isFree(port: number): Promise<boolean> {
