@@ -7,7 +7,7 @@ import type {
   Metadata,
 } from '@grpc/grpc-js';
 import { ClosedError } from '../../errors/index.ts';
-import type { Clock, Timer } from '../../runtime/clock.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
@@ -77,7 +77,8 @@ export class EtcdConnection {
   readonly #clients = new Map<Endpoint, Client>();
   readonly #lastResponses = new WeakMap<Client, LastResponse>();
   readonly #inFlight = new Set<ClientUnaryCall>();
-  #graceTimer: Timer | undefined;
+  /** Tells `close` that the last request in flight has ended. */
+  #onIdle: (() => void) | undefined;
   #current = 0;
   /** Resolves with `undefined` while etcd has authentication switched off. */
   #token: Promise<string | undefined> | undefined;
@@ -171,14 +172,17 @@ export class EtcdConnection {
     this.#token = undefined;
   }
 
-  close(): void {
+  /** Waits up to {@link CLOSE_GRACE_MS} for the requests in flight, and then cancels them. */
+  async close(): Promise<void> {
     this.#closed = true;
     for (const client of this.#clients.values()) client.close();
     if (this.#inFlight.size === 0) return;
-    // A closed client of gRPC lets the requests that it has sent run until their deadline.
-    this.#graceTimer ??= this.clock.setTimer(CLOSE_GRACE_MS, () => {
-      for (const call of this.#inFlight) call.cancel();
+    const idle = new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
     });
+    await within(this.clock, CLOSE_GRACE_MS, idle);
+    // A closed client of gRPC lets the requests that it has sent run until their deadline.
+    for (const call of this.#inFlight) call.cancel();
   }
 
   /**
@@ -294,7 +298,7 @@ export class EtcdConnection {
         options,
         (error, response) => {
           this.#inFlight.delete(call);
-          if (this.#inFlight.size === 0) this.#graceTimer?.cancel();
+          if (this.#inFlight.size === 0) this.#onIdle?.();
           if (error === null || !FAILOVER_CODES.has(error.code)) this.#lastResponses.get(client)?.markAlive();
           if (error !== null) reject(error);
           else if (response === undefined) reject(new Error('etcd sent an empty response'));

@@ -78,7 +78,7 @@ export async function etcdEngine(options: EtcdEngineOptions): Promise<Engine> {
       await leaveSlashedPrefix(connection, new Layout(prefix), layout);
     return engineOn(connection, layout, floors);
   } catch (error) {
-    connection.close();
+    void connection.close();
     throw error;
   }
 }
@@ -104,7 +104,7 @@ function engineOn(connection: EtcdConnection, layout: Layout, floors: Floors): E
     close: async () => {
       watches.close();
       sessions.close();
-      connection.close();
+      await connection.close();
     },
   });
   return engine;
