@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../../packages/lab/src/torture/tcp-proxy.ts';
 import { open } from '../../../src/client/open.ts';
 import { etcdEngine } from '../../../src/engines/etcd/index.ts';
@@ -75,9 +75,13 @@ describe.skipIf(!haveEtcd())('sessions in etcd', () => {
   });
 
   it('checks that holders are alive without adding to the Raft log', async () => {
-    const engine = await engineOn(newPrefix());
+    // On the shared cluster, an election or the expiry of an earlier test's lease would add to the log.
+    const own = new EtcdServer();
+    onTestFinished(() => own.stop());
+    await own.start();
+    const engine = await etcdEngine({ endpoints: own.endpoints });
     await engine.openSession('holder', 60_000);
-    const logged = async () => JSON.parse(await gateway(server, 'maintenance/status', {})).raftIndex;
+    const logged = async () => JSON.parse(await gateway(own, 'maintenance/status', {})).raftIndex;
     const before = await logged();
     const ask = {
       conditions: [{ key: 'x', version: null }],

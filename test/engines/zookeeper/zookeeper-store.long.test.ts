@@ -230,7 +230,11 @@ describe.skipIf(!have)('the store in ZooKeeper', () => {
   });
 
   it('checks that holders are alive without a ZooKeeper transaction', async () => {
-    const [engine, main] = [stores.openEngine(stores.newStore()), stores.openMainConnection()];
+    // On the shared server, the idle sessions of earlier tests expire, and each expiry is a transaction.
+    const own = new ZooKeeperStores();
+    onTestFinished(() => own.stop());
+    await own.server.start();
+    const [engine, main] = [own.openEngine(own.newStore()), own.openMainConnection()];
     await engine.openSession('holder', 60_000);
     const last = async () => (await main.multiRead([dataOperation('/')])).zxid;
     const before = await last();
