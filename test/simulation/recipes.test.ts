@@ -19,3 +19,8 @@ it('H1–H4, G1–G5, R1–R3, J1, J2, F3, C6–C9: the recipes keep their promi
 it('the recipe simulation is deterministic for a given seed', async () => {
   expect(await simulateRecipes(6)).toEqual(await simulateRecipes(6));
 });
+
+it('C8: a read that yields to the real event loop finishes in the recipe simulation', async () => {
+  // With this seed, `oncePer` reads the incidents of a lock that is held.
+  expect((await simulateRecipes(1256245905)).violation).toBeUndefined();
+});

@@ -2,6 +2,7 @@
  * The simulation of the recipes. All of them run at once in three replicas, with the faults of the lock's simulation, and with user
  * code that is hostile. Then the faults end, and nothing may be left behind.
  */
+import { setImmediate as turn } from 'node:timers/promises';
 import { newRequestId } from '../../../src/leases/requests/request.ts';
 import { drawIdsFrom } from '../chance.ts';
 import { Injuries } from '../injuries.ts';
@@ -153,6 +154,8 @@ class Run {
     this.#injuries.healWithin(ms);
     for (const replica of [...this.#replicas, ...this.#leaving]) replica.observe(time.nowMs + ms);
     await time.advance(ms);
+    // Some reads yield to the real event loop, which never gets a turn while simulated time advances.
+    await turn();
     store.endStep();
     this.#works.holds.check();
     this.#flights.check();
