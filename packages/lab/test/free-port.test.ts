@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 
-/** Among twice this many random ports, two are the same in all but one of a million draws. */
+/** Enough ports that two processes would almost certainly get a duplicate without reservations. */
 const PORTS_PER_PROCESS = 400;
 
 /** Prints its ports, and keeps running without listening on any of them, like a server that is slow to start. */

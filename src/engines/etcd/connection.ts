@@ -7,6 +7,7 @@ import type {
   Metadata,
 } from '@grpc/grpc-js';
 import { ClosedError } from '../../errors/index.ts';
+import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, within } from '../../runtime/clock.ts';
 import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
@@ -177,9 +178,8 @@ export class EtcdConnection {
     this.#closed = true;
     for (const client of this.#clients.values()) client.close();
     if (this.#inFlight.size === 0) return;
-    const idle = new Promise<void>((resolve) => {
-      this.#onIdle = resolve;
-    });
+    const { promise: idle, resolve } = withResolvers<void>();
+    this.#onIdle = resolve;
     await within(this.clock, CLOSE_GRACE_MS, idle);
     // A closed client of gRPC lets the requests that it has sent run until their deadline.
     for (const call of this.#inFlight) call.cancel();

@@ -2,8 +2,8 @@
  * The simulation of the recipes. All of them run at once in three replicas, with the faults of the lock's simulation, and with user
  * code that is hostile. Then the faults end, and nothing may be left behind.
  */
-import { setImmediate as turn } from 'node:timers/promises';
 import { newRequestId } from '../../../src/leases/requests/request.ts';
+import { turn } from '../../../src/runtime/clock.ts';
 import { drawIdsFrom } from '../chance.ts';
 import { Injuries } from '../injuries.ts';
 import { FlightUsers } from './flights.ts';
