@@ -192,7 +192,7 @@ function asyncCallbackError(resource: string): FenceUsageError {
   return new FenceUsageError(
     resource,
     `Your callback for "${resource}" returns a promise, but this fence needs a synchronous callback, so that no other write can come between its check and your write. ` +
-      'Await slow calls first, and then write in a callback without async or await.',
+      'Await slow calls first, and then read and write your data in a callback without async or await.',
   );
 }
 

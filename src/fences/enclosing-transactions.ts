@@ -96,6 +96,6 @@ export function nestedTransactionError(resource: string): FenceUsageError {
   return new FenceUsageError(
     resource,
     `The transaction on "${resource}" was started inside the callback of another fenced transaction, and would wait for it forever. ` +
-      'Pass the outer tx to this code instead.',
+      'Pass the outer tx to this code instead. If it needs another lock, acquire both as a list, so that the outer transaction checks both tokens.',
   );
 }

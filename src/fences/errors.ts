@@ -144,7 +144,8 @@ export class FenceBusyError extends FenceError {
 
 /**
  * The database connection failed before the commit, so the transaction was rolled back or never began. This happens when the
- * database restarts, for example, or when it terminates the transaction of a paused process.
+ * database restarts, for example, or when it terminates the transaction of a paused process. On MongoDB, a write conflict
+ * causes it too.
  */
 export class TransactionEndedError extends FenceError {
   static override readonly name: string = 'TransactionEndedError';
@@ -156,17 +157,20 @@ export class TransactionEndedError extends FenceError {
       resource,
       `The transaction on "${resource}" ended before its commit, so it was rolled back (${messageOf(cause)}). ` +
         'Earlier transactions are saved, and so are writes that bypassed tx or that a procedure committed. ' +
-        `To retry, acquire the lock again.${idleAdvice(cause)}`,
+        `To retry, acquire the lock again.${adviceFor(cause)}`,
       { cause },
     );
   }
 }
 
 /** A database doesn't always say why it has closed a connection, so the advice is only as certain as `cause` is. */
-function idleAdvice(cause: unknown): string {
+function adviceFor(cause: unknown): string {
   const message = messageOf(cause);
   if (/administrator|shut(ting )?down|crash|ECONNREFUSED|failover/i.test(message)) return '';
-  const remedy = 'make slow calls before the transaction, or raise ttlMs.';
+  if (/write ?conflict/i.test(message))
+    return ' Another writer changed the same document. To avoid that, let all of its writers take the same lock.';
+  const remedy =
+    'raise ttlMs, or read in one fenced transaction, make the slow call, and write in a second one.';
   return /idle|inactivity/i.test(message)
     ? ` The transaction was idle for too long, so ${remedy}`
     : ` Either the database was interrupted, or it ended the transaction for being idle too long. If your callback waits for something slow, ${remedy}`;

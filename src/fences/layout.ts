@@ -22,6 +22,6 @@ export function checkLayout(resource: string, found: unknown, where: string): vo
 export function unreadableState(resource: string, where: string, expected = 'token'): FenceUsageError {
   return new FenceUsageError(
     resource,
-    `${where} has no ${expected}, so another program wrote it. Nothing was written. Correct it, or configure the fence to store its tokens elsewhere.`,
+    `${where} has no ${expected}, so another program wrote it. Nothing was written. Correct it, or stop all writers and configure their fence to store its tokens elsewhere.`,
   );
 }

@@ -126,7 +126,7 @@ function tokensOf(resource: string, client: unknown, place: object): [Handle, To
     throw new FenceUsageError(
       resource,
       `A transaction on this database has no option "${wrong}". Its options are "${dialect.options.join('" and "')}". ` +
-        'Options of the lock, such as ttlMs, go to withLock. For options of your database library, such as an isolation level, begin the transaction yourself and use lease.fence.',
+        'Options of the lock, such as ttlMs, go to withLock. For options of your database library, such as an isolation level, begin the transaction yourself and use lease.fence as its first step.',
     );
   }
   const owner = 'owner' in handle ? handle.owner : (client as object);

@@ -191,7 +191,7 @@ export class TransactionFence {
     if (mongo.session !== undefined) {
       throw new FenceUsageError(
         first.resource,
-        'A fenced transaction needs the client, but got a session. To fence the transaction of a session, use lease.fence(session).',
+        'A fenced transaction needs the client, but got a session. To fence the transaction of a session, use lease.fence(session) as its first step.',
       );
     }
     const fencedResource = await findFencedByCaller(
@@ -255,7 +255,7 @@ export class TransactionFence {
       throw new FenceUsageError(
         resource,
         `This database user may not use ${db.databaseName}.${this.#collection}, so nothing was written. ` +
-          'Allow find, insert, update and remove there, or set the option "database".',
+          'Allow find, insert, update and remove there, or set the option "database" to the same value in every process.',
         { cause },
       );
     }

@@ -22,7 +22,7 @@ export async function runTransaction<T>(
       why === 'ending'
         ? `Your callback for "${resource}" tried to begin or end a transaction in the fenced session. Return to commit, or throw to abort.`
         : `The fenced transaction on "${resource}" has ended, so this operation was not sent. Await every operation before your callback returns. ` +
-            'To use a Mongoose document afterwards, call $session(null) on it.',
+            "To save a Mongoose document later, start another fenced transaction, and call save({ session }) with that transaction's session.",
     );
   });
   let isCommitting = false;

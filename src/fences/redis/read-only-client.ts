@@ -209,6 +209,6 @@ function writeAttemptError(resource: string, name: string): FenceUsageError {
   return new FenceUsageError(
     resource,
     `Your callback for "${resource}" called ${name} on tx, but in Redis, tx can only read. Nothing was written. ` +
-      "Return each write as a command, such as [['SET', key, value]]. Before Redis 7, run a script that only reads on your own client.",
+      "Return each write as a command, such as [['SET', key, value]]. Before Redis 7, tx also rejects a script that only reads, so run it on your own client, inside the callback and on the primary.",
   );
 }

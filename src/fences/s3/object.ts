@@ -51,7 +51,7 @@ export function objectStateOf(resource: string, head: S3Head): ObjectState {
   if ((text ?? metadata[WRITES]) !== undefined && token === undefined) {
     throw new FenceUsageError(
       resource,
-      `The metadata ${TOKEN} of "${resource}" is "${text}" and not a token, so another program wrote it. Correct or remove it.`,
+      `The metadata ${TOKEN} of "${resource}" is "${text}" and not a token, so another program wrote it. Set it to the token of the lock's current holder, because without a token the fence accepts earlier holders.`,
     );
   }
   return {

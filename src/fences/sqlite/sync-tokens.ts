@@ -83,6 +83,6 @@ export class SyncSqliteTokens {
 function alreadyOpen(resource: string): FenceUsageError {
   return new FenceUsageError(
     resource,
-    `The database for "${resource}" has an open transaction. Pass its tx to this code, or call lease.fence(db) in it.`,
+    `The database for "${resource}" has an open transaction. If this lease has fenced it, pass its tx to this code. Otherwise, call lease.fence(db) in it.`,
   );
 }
