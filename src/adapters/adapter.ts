@@ -29,6 +29,10 @@ export interface Adapter<Handle> {
   unwrap?(error: ErrorFields): unknown;
   /** Matches `name code message` of the library's own errors for a connection or transaction that has ended. */
   readonly ended?: RegExp;
+  /** Like `ended`, for a call that got no connection, because connecting took too long or the pool had none free. */
+  readonly unavailable?: RegExp;
+  /** Like `ended`, for a client that the application has closed. Only needed if that can look like a lost connection. */
+  readonly closed?: RegExp;
   /** For a library whose objects show its version: how to read it, perhaps as a promise, and the newest major version that Pawl is tested with. */
   readonly version?: { of(client: unknown): unknown; readonly newestMajor: number };
 }

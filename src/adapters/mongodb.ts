@@ -53,6 +53,7 @@ export interface MongoHandle {
 
 export const mongodb: Adapter<MongoHandle> = {
   name: 'mongodb',
+  unavailable: /^MongoWaitQueueTimeoutError /,
   version: { of: versionOf, newestMajor: 8 },
   open(object) {
     if (has<Driver>(object, 'db', 'startSession')) return driverHandle(object, true);

@@ -54,6 +54,9 @@ const POOL_PROPERTIES = ['pool', 'poolCluster', 'poolNamespace'];
 export const mysql2: Adapter<SqlHandle> = {
   name: 'mysql2/promise',
   ended: /\bPROTOCOL_CONNECTION_LOST\b|when connection is in closed state/,
+  // These come from `waitForConnections: false`, `queueLimit` and a cluster's `restoreNodeTimeout`. Version 3.0 has no codes for the
+  // first two.
+  unavailable: /No connections available\.|Queue limit reached\.|\bPOOL_NONEONLINE\b/,
   open(client) {
     if (has(client, 'promise', 'query')) {
       return unsupported(

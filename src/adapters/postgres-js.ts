@@ -56,6 +56,8 @@ const VERSION_3_MESSAGE =
 export const postgresJs: Adapter<SqlHandle> = {
   name: 'postgres (postgres.js)',
   ended: /\bCONNECT(ION)?_(CLOSED|ENDED|DESTROYED|TIMEOUT)\b/,
+  unavailable: /\bQUEUE_TIMEOUT\b/,
+  closed: /\bCONNECTION_ENDED\b/,
   open(sql) {
     if (typeof sql !== 'function' || !has<Sql>(sql, 'unsafe', 'typed')) return undefined;
     const { options } = sql;

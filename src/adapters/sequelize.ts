@@ -74,6 +74,7 @@ interface Database {
 export const sequelize: Adapter<SqlHandle> = {
   name: 'Sequelize',
   ended: /has been called on this transaction/,
+  unavailable: /^SequelizeConnection(AcquireTimeout|TimedOut)Error /,
   version: { of: (client) => classOf((client as Transaction).sequelize ?? client).version, newestMajor: 6 },
   unwrap: (error) => error.original,
   open(client) {
@@ -94,7 +95,7 @@ export const sequelize: Adapter<SqlHandle> = {
       owner: db,
       inTransaction: current !== null && current.finished === undefined,
       noTransaction: version?.startsWith('7.')
-        ? 'lease.transaction does not support Sequelize 7. Begin the transaction with sequelize.transaction, and call lease.fence(transaction) in it.'
+        ? 'lease.transaction does not support Sequelize 7. Begin the transaction with sequelize.transaction, and call lease.fence(transaction) as its first step.'
         : undefined,
       ...statements(db, current),
       transaction(body, guard) {

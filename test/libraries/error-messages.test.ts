@@ -59,22 +59,18 @@ describe.each([
 
   if (deployment !== postgres) return;
 
-  // Before a fence's first use, Prisma 7 reports an unreachable server with its own error.
-  it.for(cells.filter(({ library }) => library !== 'Prisma'))(
-    'mention no rollback if the transaction could not begin: $library',
-    async (cell) => {
-      const database = await (await deployment.reserve())();
-      const proxy = new TcpProxy(database.server.port);
-      const client = await cell.connect(await database.address({ proxyPort: await proxy.listen() }));
-      const pawl = await connect(memoryEngine());
-      onTestFinished(() => Promise.all([pawl.close(), client.close(), database.stop()]));
-      await proxy.close();
-      const error = await pawl.transaction('a', client.db, () => {}).catch((error) => error);
-      expect(error).toMatchObject({ code: 'PAWL_TRANSACTION_ENDED', retryable: true });
-      expect(error.message).toContain('could not begin');
-      expect(error.message).not.toMatch(/rolled back|idle/);
-    },
-  );
+  it.for(cells)('mention no rollback if the transaction could not begin: $library', async (cell) => {
+    const database = await (await deployment.reserve())();
+    const proxy = new TcpProxy(database.server.port);
+    const client = await cell.connect(await database.address({ proxyPort: await proxy.listen() }));
+    const pawl = await connect(memoryEngine());
+    onTestFinished(() => Promise.all([pawl.close(), client.close(), database.stop()]));
+    await proxy.close();
+    const error = await pawl.transaction('a', client.db, () => {}).catch((error) => error);
+    expect(error).toMatchObject({ code: 'PAWL_TRANSACTION_ENDED', retryable: true });
+    expect(error.message).toContain('could not begin');
+    expect(error.message).not.toMatch(/rolled back|idle/);
+  });
 
   it('leave out the arguments of an invalid Prisma call', async () => {
     const { db } = await setUp(deployment, prisma);

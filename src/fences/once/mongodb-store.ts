@@ -1,11 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { handleOf } from '../../adapters/list.ts';
 import {
+  type Driver,
   isCollectionName,
   isDatabaseName,
   type MongoDatabase,
   type MongoDocument,
 } from '../../adapters/mongodb.ts';
+import { noteClientOfError } from '../../adapters/mongodb-outages.ts';
 import { FenceUsageError } from '../errors.ts';
 import { checkLayout, FORMAT } from '../layout.ts';
 import { READ_OPTIONS } from '../mongodb/tokens.ts';
@@ -98,6 +100,7 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
   };
   const markers = new MarkerWatch(collection);
   let isChecked = false;
+  let client: Driver | undefined;
   const check = async (mongoDb: MongoDatabase): Promise<void> => {
     const [found] = await mongoDb.collection(collection).find({ _id: 0 }, READ_OPTIONS).toArray();
     const { layout, marker = '' } =
@@ -108,7 +111,8 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
   };
   const open = async (checksAgain = false): Promise<MongoDatabase> => {
     const found = await handle.connect();
-    const mongoDb = database === undefined ? found?.db : found?.client.db(database);
+    client = found?.client;
+    const mongoDb = database === undefined ? found?.db : client?.db(database);
     if (mongoDb === undefined)
       throw new FenceUsageError(collection, 'Mongoose is not connected. Await mongoose.connect() first.');
     if (checksAgain || !isChecked) await check(mongoDb);
@@ -141,7 +145,11 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
     },
     async finish(key, value, keepMs) {
       const done = finishedRecord(value, keepMs);
-      return String((await replaceIf(await open(), key, { $not: '$done' }, done)).value);
+      const record = await replaceIf(await open(), key, { $not: '$done' }, done).catch((error) => {
+        noteClientOfError(error, client);
+        throw error;
+      });
+      return String(record.value);
     },
     async forget(key, run) {
       await remove({ _id: key, run, done: false });

@@ -4,13 +4,9 @@ import { once, runOnce } from '../../../src/fences/once/once.ts';
 import type { OnceStore } from '../../../src/fences/once/store.ts';
 import { UnusedRuns } from '../../../src/fences/once/unused-runs.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
+import { slowClock } from './slow-clock.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
-
-/** A busy machine can't restart a server within the 5 seconds of retries, so this clock stretches them to 50. */
-const slowClock = Object.create(systemClock, {
-  monotonicMs: { value: () => systemClock.monotonicMs() / 10 },
-});
 
 /**
  * Checks that `once` records a payment although the database is interrupted right after it.

@@ -96,6 +96,16 @@ describe.skipIf(!haveMongodb())('once on a MongoDB replica set', () => {
     await expectRecordedDespite(store, interrupt, () => failover);
   });
 
+  it("records its result if the driver hasn't noticed a planned failover yet", async () => {
+    const options = { serverMonitoringMode: 'poll', heartbeatFrequencyMS: 600_000 };
+    const store = mongodbOnceStore(closing(new MongoClient(trio.address(), options)));
+    await expectRecordedDespite(
+      store,
+      () => trio.elect(),
+      () => {},
+    );
+  });
+
   it("doesn't retry on a server that has become read-only", async () => {
     const client = connectToPrimary();
     const store = mongodbOnceStore(client);

@@ -5,8 +5,8 @@ import { BUSY_TIMEOUT_MS, manualTransaction, READ, statements } from './sql.ts';
 
 /* These clients exist only in Bun. */
 
-export async function bunSql({ url }) {
-  const sql = new Bun.SQL(url);
+export async function bunSql({ url, driver }) {
+  const sql = new Bun.SQL(url, driver);
   return {
     ...statements(sql, (tx, text) => tx.unsafe(text)),
     read: async (tx) => (await tx`SELECT total FROM invoice WHERE id = ${1}`)[0].total,
@@ -45,6 +45,7 @@ export async function drizzleOnBunSqlite(address) {
 
 export async function bunRedis({ port, account }) {
   const login = account.username === undefined ? '' : `${account.username}:${account.password}@`;
-  const db = new Bun.RedisClient(`redis://${login}${HOST}:${port}`);
+  const { tls } = account;
+  const db = new Bun.RedisClient(`${tls ? 'rediss' : 'redis'}://${login}${HOST}:${port}`, tls && { tls });
   return methods(db, () => db.close());
 }

@@ -9,9 +9,9 @@ const pgMethods = (db) => ({
   close: () => db.end(),
 });
 
-export async function pgPool({ url }, from = 'pg') {
+export async function pgPool({ url, driver }, from = 'pg') {
   const { default: pg } = await import(from);
-  const pool = new pg.Pool({ connectionString: url }).on('error', ignore);
+  const pool = new pg.Pool({ connectionString: url, ...driver }).on('error', ignore);
   return {
     ...pgMethods(pool),
     async transaction(work) {
@@ -23,16 +23,20 @@ export async function pgPool({ url }, from = 'pg') {
   };
 }
 
-export async function pgClient({ url }) {
+export async function pgClient({ url, driver }) {
   const { default: pg } = await import('pg');
-  const client = new pg.Client({ connectionString: url }).on('error', ignore);
+  const client = new pg.Client({ connectionString: url, ...driver }).on('error', ignore);
   await client.connect();
   return { ...pgMethods(client), transaction: (work) => manualTransaction(client, query, work) };
 }
 
-export async function postgresJs({ url }, from = 'postgres') {
+export async function postgresJs({ url, driver }, from = 'postgres') {
   const { default: postgres } = await import(from);
-  const sql = postgres(url, { onnotice: ignore, debug: (_connection, text) => logStatement(text) });
+  const sql = postgres(url, {
+    onnotice: ignore,
+    debug: (_connection, text) => logStatement(text),
+    ...driver,
+  });
   return {
     ...statements(sql, (tx, text) => tx.unsafe(text)),
     read: async (tx) => (await tx`SELECT total FROM invoice WHERE id = ${1}`)[0].total,
@@ -42,9 +46,19 @@ export async function postgresJs({ url }, from = 'postgres') {
   };
 }
 
-export async function mysql2({ url }, from = 'mysql2') {
+export async function mysql2({ url, driver }, from = 'mysql2') {
   const { default: mysql } = await import(`${from}/promise`);
-  const pool = mysql.createPool(url);
+  return onMysqlPool(mysql.createPool(driver === undefined ? url : { uri: url, ...driver }));
+}
+
+export async function mysql2Cluster({ url, driver, options }) {
+  const { default: mysql } = await import('mysql2/promise');
+  const cluster = mysql.createPoolCluster(options);
+  cluster.add({ uri: url, ...driver });
+  return onMysqlPool(cluster);
+}
+
+function onMysqlPool(pool) {
   return {
     ...statements(pool, query),
     read: async (tx) => (await tx.execute(READ))[0][0].total,

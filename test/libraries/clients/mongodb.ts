@@ -6,9 +6,11 @@ const logCommand = ({ commandName }) => logStatement(commandName);
 /** Opens a transaction as the driver's manual shows it, with the retries that it brings. */
 const withTransaction = (client, work) => client.withSession((session) => session.withTransaction(work));
 
-export async function mongodb({ url }, from = 'mongodb') {
+export async function mongodb({ url, driver }, from = 'mongodb') {
   const { MongoClient } = await import(from);
-  const client = await new MongoClient(url, MONITORED).on('commandStarted', logCommand).connect();
+  const client = await new MongoClient(url, { ...MONITORED, ...driver })
+    .on('commandStarted', logCommand)
+    .connect();
   const invoices = client.db().collection('invoice');
   const write = (session, total) => invoices.updateOne({ _id: 1 }, { $set: { total } }, { session });
   return {
@@ -23,9 +25,9 @@ export async function mongodb({ url }, from = 'mongodb') {
   };
 }
 
-export async function mongoose({ url }) {
+export async function mongoose({ url, driver }) {
   const { default: library } = await import('mongoose');
-  const connection = await library.createConnection(url).asPromise();
+  const connection = await library.createConnection(url, driver).asPromise();
   connection.set('debug', (_collection, method) => logStatement(method));
   const schema = new library.Schema({ _id: Number, total: Number }, { autoCreate: false, versionKey: false });
   const Invoice = connection.model('Invoice', schema, 'invoice');

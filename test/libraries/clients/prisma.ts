@@ -3,7 +3,8 @@ import { logStatement } from './logger.ts';
 import { statements } from './sql.ts';
 
 const ADAPTERS = {
-  postgres: async (url) => new (await import('@prisma/adapter-pg')).PrismaPg({ connectionString: url }),
+  postgres: async (url, driver) =>
+    new (await import('@prisma/adapter-pg')).PrismaPg({ connectionString: url, ...driver }),
   mysql: async (url) => new (await import('@prisma/adapter-mariadb')).PrismaMariaDb(url),
   sqlite: async (path) => new (await import('@prisma/adapter-libsql')).PrismaLibSql({ url: `file:${path}` }),
 };
@@ -11,11 +12,11 @@ const ADAPTERS = {
 /** Prisma's own limits of 5 s and 2 s are too short for a busy machine, and would end a stopped holder in place of Pawl. */
 const transactionOptions = { timeout: 120_000, maxWait: 120_000 };
 
-export async function prisma({ dialect, url, options }) {
+export async function prisma({ dialect, url, options, driver }) {
   const provider = dialect === 'postgres' ? 'postgresql' : dialect;
   const { PrismaClient } = await import(`../generated/${provider}/client.ts`);
   const db = new PrismaClient({
-    adapter: await ADAPTERS[dialect](url),
+    adapter: await ADAPTERS[dialect](url, driver),
     transactionOptions,
     log: [{ level: 'query', emit: 'event' }],
     ...options,

@@ -45,7 +45,7 @@ function deployment(have: () => boolean, server: MysqlServer | MariadbServer): D
   return { have, start: () => server.start(), stop: () => server.stop(), reserve: async () => open };
 }
 
-const LEAN = [
+export const LEAN = [
   '--skip-log-bin',
   '--performance-schema=OFF',
   '--innodb-flush-method=nosync',
