@@ -36,7 +36,10 @@ export type Mysql2Transaction<D> = D extends MysqlPool ? Awaited<ReturnType<D['g
 
 /** A pool or connection from mysql2's callback API. */
 interface CallbackClient {
-  readonly config?: { readonly stream?: unknown; readonly connectionConfig?: { readonly stream?: unknown } };
+  readonly config?: {
+    readonly stream?: unknown;
+    readonly connectionConfig?: { readonly stream?: unknown; pool?: unknown };
+  };
   promise(): MysqlClient & { end(): Promise<unknown> };
   on(event: 'error', listener: () => void): unknown;
 }
@@ -131,6 +134,8 @@ function spareLike(core: CallbackClient | undefined): WithConnection | undefined
     return undefined;
   return async (use) => {
     const other: CallbackClient = Reflect.construct((core as CallbackClient).constructor, [{ config }]);
+    // A new pool enters itself into its settings, which belong to the application's pool.
+    if (config.connectionConfig?.pool === other) config.connectionConfig.pool = core;
     other.on('error', ignore);
     const client = other.promise();
     try {

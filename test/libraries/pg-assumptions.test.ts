@@ -145,3 +145,9 @@ it('PGlite has other result types than pg, and fails the statement after a query
   await expect(db.query(Object(''))).rejects.toThrow();
   await expect(db.query('SELECT 1')).rejects.toThrow('insufficient data');
 });
+
+it('hides the key in the TLS settings that it is given', () => {
+  const ssl = { cert: 'public', key: 'secret' };
+  new pg.Pool({ ssl });
+  expect({ ...ssl }).toEqual({ cert: 'public' });
+});

@@ -30,10 +30,11 @@ export class PostgresServer extends PlainPostgres {
     for (const line of this.#settings) appendFileSync(join(this.data, 'postgresql.conf'), `${line}\n`);
   }
 
-  /** Restarts the server so that it accepts connections with and without TLS. */
-  async useTls(): Promise<void> {
+  /** Restarts the server so that it accepts connections with and without TLS, or only those with a client certificate. */
+  async useTls({ needsCertificate = false } = {}): Promise<void> {
     await this.kill();
     for (const [name, pem] of [
+      ['ca.crt', 'ca'],
       ['server.crt', 'server'],
       ['server.key', 'server-key'],
     ] as const) {
@@ -45,6 +46,10 @@ export class PostgresServer extends PlainPostgres {
       this.own(file);
     }
     appendFileSync(join(this.data, 'postgresql.conf'), 'ssl = on\n');
+    if (needsCertificate) {
+      appendFileSync(join(this.data, 'postgresql.conf'), "ssl_ca_file = 'ca.crt'\n");
+      writeFileSync(join(this.data, 'pg_hba.conf'), 'hostssl all all all trust clientcert=verify-ca\n');
+    }
     await this.start();
   }
 
