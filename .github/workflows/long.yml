@@ -1,4 +1,4 @@
-# Each run draws a new seed and prints it. To repeat a failure, set PAWL_SEED to that seed.
+# Each run draws a new seed, and ends with the command that repeats each failed group. The output is uploaded as an artifact.
 name: Long tests
 on:
   schedule:

@@ -41,3 +41,11 @@ jobs:
         run: sh -ec "$COMMAND"
         env:
           COMMAND: ${{ inputs.command }}
+      # Only some commands write these files.
+      - name: Upload the output of the tests
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-logs-${{ github.run_attempt }}
+          path: test-logs
+          if-no-files-found: ignore
