@@ -35,6 +35,20 @@ describe.skipIf(!haveEtcd())('an etcd key prefix', () => {
   );
 });
 
+it.skipIf(!haveEtcd())(
+  "C1: pawl engines warns about a cluster of Debian's etcd 3.4.23, and exits with 0",
+  async ({ skip }) => {
+    const server = new EtcdServer(3);
+    onTestFinished(() => server.stop());
+    await server.start();
+    const { code, stdout } = await bench.start(['engines', '--db', `etcd://127.0.0.1:${server.port(0)}`])
+      .ended;
+    expect(code).toBe(0);
+    skip(!stdout.includes('version 3.4.23'), 'this machine has another version');
+    expect(stdout).toMatch(/warning +version 3\.4\.23: .* two holders/);
+  },
+);
+
 describe('every command works', () => {
   it.skipIf(!havePostgres())('on Postgres', async () => {
     const server = new PostgresServer();

@@ -29,7 +29,7 @@ export async function etcdFindings(
   return [
     ...(status === undefined
       ? [{ setting: 'version and alarms hidden from this user', warning: null }]
-      : statusFindings(status)),
+      : statusFindings(status, members)),
     ...(members === undefined ? [] : [{ setting: `members ${members}`, warning: membersWarning(members) }]),
     ...(status?.hasLeader === false ? [] : await trialFindings(engine, TRIAL_TTL_MS)),
   ];
@@ -40,11 +40,11 @@ function unlessDenied(error: unknown): undefined {
   if (codeOf(error) !== STATUS.PERMISSION_DENIED) throw error;
 }
 
-function statusFindings(status: ReturnType<typeof decodeStatus>): Finding[] {
+function statusFindings(status: ReturnType<typeof decodeStatus>, members: number | undefined): Finding[] {
   const findings: Finding[] = [
     {
       setting: `version ${status.version}`,
-      warning: isOld(status.version) ? 'older than 3.4, the oldest version that Pawl supports' : null,
+      warning: versionWarning(status.version, members),
     },
   ];
   if (!status.hasLeader)
@@ -65,7 +65,12 @@ function membersWarning(members: number): string | null {
   return members % 2 === 0 ? 'a cluster with one member fewer would tolerate just as many failures' : null;
 }
 
-function isOld(version: string): boolean {
-  const [major = 0, minor = 0] = version.split('.').map(Number);
-  return major < 3 || (major === 3 && minor < 4);
+/** @param members `undefined` if this user may not list them */
+export function versionWarning(version: string, members: number | undefined): string | null {
+  const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
+  if (major < 3 || (major === 3 && minor < 4)) return 'older than 3.4, the oldest version that Pawl supports';
+  // In these versions, a former leader revokes leases that the new one has renewed: https://github.com/etcd-io/etcd/issues/15247
+  const revokesLeases = major === 3 && ((minor === 4 && patch < 31) || (minor === 5 && patch < 13));
+  if (!revokesLeases || members === 1) return null;
+  return `if the disk of the cluster's leader stalls, a lock can have two holders. Upgrade to ${minor === 4 ? '3.4.31' : '3.5.13'} or a later patch release`;
 }
