@@ -47,7 +47,7 @@ const HINT_REJECTED = [1175, 1176];
 /** Error numbers: the user lacks a privilege. */
 const NOT_ALLOWED = [1044, 1142];
 
-/** One statement that creates the table for `once` in MySQL. It is idempotent, even on a table from an earlier release. */
+/** One statement that creates the table for `once` in MySQL. It is idempotent. */
 export function mysqlOnceSql(table = DEFAULT_TABLE): string {
   return `CREATE TABLE IF NOT EXISTS ${table}
   (id VARBINARY(${MAX_KEY_BYTES}) PRIMARY KEY, run BLOB NOT NULL, done INT NOT NULL, value LONGBLOB NOT NULL, until_ms BIGINT)

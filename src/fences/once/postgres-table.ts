@@ -93,7 +93,7 @@ END; END IF;`;
 }
 
 /**
- * One statement that creates the table for `once` in Postgres. It is idempotent, even on a table from an earlier release.
+ * One statement that creates the table for `once` in Postgres. It is idempotent.
  *
  * @param wasPlain whether the caller has seen a plain table. If that was dropped, the new one is plain too.
  */

@@ -38,8 +38,7 @@ export interface DatabaseOnceStore extends OnceStore {
   deleteExpired(): Promise<void>;
   /**
    * Deletes the records of operations that finished at least `ageMs` ago, regardless of their `keepMs`. Those operations can
-   * then run again. Unfinished runs are kept. Early releases didn't store when an operation finished, so the age of their
-   * records counts from the first call of this method.
+   * then run again. Unfinished runs are kept.
    *
    * @returns the number of deleted records
    */
