@@ -2,8 +2,8 @@ import type { DefaultTheme } from 'vitepress';
 import { LAB_LESSONS, LAB_LINK } from './lab.ts';
 import type { Entry, Section } from './navigation.ts';
 
-/** This page matters only during an upgrade, so readers reach it from `docs/upgrading.md`. */
-const LEFT_OUT = ['docs/reference/early-releases.md'];
+/** These pages matter only during an upgrade, so readers reach them from `docs/upgrading.md`. */
+const LEFT_OUT = ['docs/reference/early-releases.md', 'docs/internals/first-releases.md'];
 
 export function sidebarOf(sections: readonly Section[]): DefaultTheme.SidebarItem[] {
   const shown = sections

@@ -198,7 +198,7 @@ describe.each(MYSQL_SERVERS)('operating $kind', { timeout: 90_000 }, ({ kind, Se
         for (const each of [engine, await previous(copy.client, release('0.2.0'))])
           expect(await each.keepAlive(['s'])).toEqual(new Set(['s']));
         const page = readFileSync(
-          new URL('../../../docs/reference/early-releases.md', import.meta.url),
+          new URL('../../../docs/internals/first-releases.md', import.meta.url),
           'utf8',
         );
         if (kind === 'MySQL') await ask(copy.client, /`(ALTER TABLE pawl_session[^`]+)`/.exec(page)[1]);
