@@ -29,6 +29,8 @@ interface BunSql extends Pick<Sql, 'unsafe'> {
 export const bunSql: Adapter<SqlHandle> = {
   name: 'Bun.SQL',
   ended: /\bERR_POSTGRES_(CONNECTION_\w+|IDLE_TIMEOUT|LIFETIME_TIMEOUT)\b/,
+  // With TLS, this is all that Bun says if a full Pgpool-II turns it away before the handshake.
+  unavailable: /\bERR_POSTGRES_UNEXPECTED_MESSAGE\b/,
   version: { of: () => process.versions.bun, newestMajor: 1 },
   unwrap: ({ code, errno, message, detail }) =>
     code === 'ERR_POSTGRES_SERVER_ERROR' ? { code: errno, message, detail } : undefined,

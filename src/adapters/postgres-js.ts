@@ -57,7 +57,8 @@ const VERSION_3_MESSAGE =
 export const postgresJs: Adapter<SqlHandle> = {
   name: 'postgres (postgres.js)',
   ended: /\bCONNECT(ION)?_(CLOSED|ENDED|DESTROYED|TIMEOUT)\b/,
-  unavailable: /\bQUEUE_TIMEOUT\b/,
+  // A full Pgpool-II turns a client away before the TLS handshake, which looks as if it had no TLS.
+  unavailable: /\b(QUEUE_TIMEOUT|SSL_NOT_SUPPORTED)\b/,
   closed: /\bCONNECTION_ENDED\b/,
   open(sql) {
     if (typeof sql !== 'function' || !has<Sql>(sql, 'unsafe', 'typed')) return undefined;
