@@ -1,4 +1,4 @@
-import { EngineUnavailableError } from '../../errors/index.ts';
+import { EngineUnavailableError, isPawlError, type PawlError } from '../../errors/index.ts';
 import type { CallOf } from '../../protocol/calls.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, type Timer, within } from '../../runtime/clock.ts';
@@ -29,14 +29,30 @@ export async function closeSession(
   try {
     // `closeSession` removes all remaining requests, but can't reopen the tick of an unused grant. So cancel those first.
     const early = unusedJobs.concat(cancels.filter((call) => call.unused || cancels.length > BATCH_SIZE));
+    const failed = new Map<CallOf<'cancel'>, PawlError>();
+    const cancel = async (call: CallOf<'cancel'>) => {
+      failed.delete(call);
+      try {
+        await service.ask(call);
+      } catch (error) {
+        if (call.unused && isPawlError(error) && error.retryable) failed.set(call, error);
+      }
+    };
     for (let from = 0; from < early.length; from += BATCH_SIZE)
-      await withCloseTimeout(
-        clock,
-        Promise.allSettled(early.slice(from, from + BATCH_SIZE).map((call) => service.ask(call))),
-      );
-    const close = () => service.ask({ method: 'closeSession', session: id });
+      await withCloseTimeout(clock, Promise.all(early.slice(from, from + BATCH_SIZE).map(cancel)));
+
+    const mayRetry = whileUnknown(clock);
+    let tries = 0;
+    const close = async () => {
+      tries += 1;
+      // The failed cancels of jobs share this step's attempts and its timeout, so that an outage doesn't delay closing twice.
+      if (failed.size > 0) await Promise.all([...failed.keys()].map(cancel));
+      // The last attempt closes the session regardless. Its expiry would use up the tick too, and block its other locks until then.
+      for (const error of failed.values()) if (mayRetry(error, tries)) throw error;
+      return service.ask({ method: 'closeSession', session: id });
+    };
     const { promise, resolve, reject } = withResolvers<unknown>();
-    retries = retry(clock, close, whileUnknown(clock), { answered: resolve, failed: reject });
+    retries = retry(clock, close, mayRetry, { answered: resolve, failed: reject });
     await withCloseTimeout(clock, promise);
     return true;
   } catch (error) {

@@ -1,0 +1,47 @@
+import { describe, expect, it } from 'vitest';
+import { pause } from '../../src/runtime/clock.ts';
+import { World } from '../client/world.ts';
+
+/** The connection breaks, and the write never arrives in time to matter. */
+const RESET = { kind: 'late', delayMs: 600_000 };
+
+/** Closes a client whose call for tick 2 waits behind its own run of tick 1. Its next commits get these faults. */
+async function closeWith(commitFaults: object[]) {
+  const world = new World();
+  const [{ pawl, clock, faults }, other] = [world.process(), world.process()];
+  pawl.oncePer('job', 1, ({ signal }) => pause(clock, 60_000, signal)).catch(() => {});
+  await world.advance(10);
+  const waiting = pawl.oncePer('job', 2, () => {}, { waitMs: 60_000 }).catch((error) => error);
+  await world.advance(10);
+  const failures = [];
+  pawl.on('closeFailed', ({ names }) => failures.push(...names));
+  const left = [...commitFaults];
+  faults.onCall = (method) => (method === 'commit' ? left.shift() : undefined);
+  const startMs = world.time.nowMs;
+  await world.settle(pawl.close());
+  expect(await waiting).toMatchObject({ code: 'PAWL_CLOSED' });
+  return { world, other: other.pawl, failures, seconds: Math.round((world.time.nowMs - startMs) / 1000) };
+}
+
+describe('a client that closes while one of its jobs waits for a tick', () => {
+  it.each([
+    ['a connection reset', [RESET]],
+    ['three connection resets', [RESET, RESET, RESET]],
+    ['a refused connection', [{ kind: 'refused' }]],
+  ])('J2: leaves the tick to another instance after %s', async (_, faults) => {
+    const { world, other, failures } = await closeWith(faults);
+    expect(await world.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(failures).toEqual([]);
+  });
+
+  it("L1: still frees its locks if every attempt to cancel the job's request fails", async () => {
+    const { world, other, failures } = await closeWith(Array(5).fill(RESET));
+    expect(await world.settle(other.inspect('job'))).toMatchObject({ holders: [], waiters: [] });
+    expect(failures).toEqual([]);
+  });
+
+  it('U1: has one timeout for the repeated cancel and the end of its session', async () => {
+    const { failures, seconds } = await closeWith([RESET, { delayMs: 2800 }, { delayMs: 2800 }]);
+    expect([failures, seconds]).toEqual([['job'], 5]);
+  });
+});
