@@ -148,3 +148,46 @@ describe('a call that has lost its tick to another', () => {
     expect(unlucky.faults.calls.get('read')).toBe(1);
   });
 });
+
+describe('an instance that loses an earlier lease on the lock while it waits for a tick', () => {
+  /** The instance is cut off for longer than its TTL. Another one asks for its tick meanwhile, and runs the next one. */
+  async function waitThroughOutage(hold, meanwhile = async () => {}) {
+    const { world, unlucky, other, call, runs } = await setup();
+    hold(unlucky.pawl, () => sleep(unlucky.clock, 40_000)).catch(() => {});
+    await world.advance(10);
+    const result = call(unlucky, 2, { waitMs: 60_000 });
+    await world.advance(10);
+    unlucky.faults.unreachable = true;
+    unlucky.faults.onMessage = other.faults.onMessage = () => 0;
+    await world.settle(meanwhile(other.pawl, other.clock));
+    await world.advance(15_000);
+    for (const tick of [2, 3]) await world.settle(call(other, tick));
+    unlucky.faults.unreachable = false;
+    return [await world.settle(result), runs()];
+  }
+  const forceRelease = async (pawl) => {
+    const [{ token }] = (await pawl.inspect('job')).holders;
+    await pawl.breakLock('job', { token, reason: 'stuck' });
+  };
+
+  describe.each([
+    ['a run', (pawl, callback) => pawl.oncePer('job', 1, callback)],
+    ['a run with takeOver', (pawl, callback) => pawl.oncePer('job', 1, callback, { takeOver: true })],
+    ['a run with a lock-delay', (pawl, callback) => pawl.oncePer('job', 1, callback, { lockDelayMs: 1000 })],
+    ['withLock', (pawl, callback) => pawl.withLock('job', callback)],
+  ])('from %s', (_, hold) => {
+    it('J2: says done if another instance has run the tick', async () => {
+      expect(await waitThroughOutage(hold)).toEqual([{ ...DONE, laterTickMs: 3 }, 2]);
+    });
+
+    it('J2: throws if it has also missed the grant of the tick', async () => {
+      expect(await waitThroughOutage(hold, forceRelease)).toMatchObject([LOST, 1]);
+    });
+  });
+
+  it("J2: says done even if the earlier run hasn't noticed its loss yet", async () => {
+    const hold = (pawl, callback) => pawl.oncePer('job', 1, callback, { ttlMs: 600_000 });
+    const afterExpiry = (pawl, clock) => sleep(clock, 15_000).then(() => forceRelease(pawl));
+    expect(await waitThroughOutage(hold, afterExpiry)).toEqual([{ ...DONE, laterTickMs: 3 }, 2]);
+  });
+});

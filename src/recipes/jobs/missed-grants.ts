@@ -16,6 +16,7 @@ import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts'
 import { responseOf } from '../../leases/retries.ts';
 import { TRACEPARENT } from '../../protocol/tracer.ts';
 import { within } from '../../runtime/clock.ts';
+import { ReceivedGrants } from './received-grants.ts';
 
 /** How long the check may take if the call's time was already over, which happens when its process was paused. */
 const OVERDUE_CHECK_MS = 5000;
@@ -107,10 +108,12 @@ export class MissedGrants {
   /** After a later tick, the job's record says nothing about ours. But the store also lists the lock's recently lost leases. */
   async #hasLostLease(): Promise<boolean> {
     const incidents = await this.#locks.incidents(this.#lock.name);
+    const received = ReceivedGrants.of(this.#locks);
     return incidents.some(
       (each) =>
         each.kind === 'lost' &&
         each.atMs >= this.#calledAtMs &&
+        !received.has(this.#lock.name, each.token) &&
         isSameOwner(each.owner, this.#settings.owner),
     );
   }

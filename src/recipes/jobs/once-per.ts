@@ -10,6 +10,7 @@ import { askedLock, isFenced, type LockSettings, NO_LIMITS } from '../../leases/
 import { checkFlag } from '../../protocol/arguments.ts';
 import { askForTick } from './ask-for-tick.ts';
 import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from './job-schedule.ts';
+import { ReceivedGrants } from './received-grants.ts';
 
 /** Options for `oncePer`, which runs a scheduled job. */
 export interface JobSettings
@@ -94,6 +95,7 @@ export async function oncePer<T>(
   const demand = isFenced({ fenced }) ? 'fenced' : takeOver ? 'whole' : 'alone';
   const { waitMs = takeOver ? NO_LIMITS.waitMs : 0 } = lockSettings;
   const checked = locks.check({ ...lockSettings, waitMs });
+  const received = ReceivedGrants.of(locks);
   let held: HeldLock;
   try {
     held = await askForTick(
@@ -116,6 +118,7 @@ export async function oncePer<T>(
       );
     throw error;
   }
+  received.add(name, held.lease.token);
   if (everyMs !== undefined)
     warnings.checkGap(name, atMs, everyMs, async () => (await locks.inspect(name)).job);
   const report = (failure: { readonly error: unknown } | undefined): RunReport =>
