@@ -34,18 +34,26 @@ const MAX_CAUSES = 5;
  * @param cause the error's cause, which may have the reason that the message lacks
  */
 export function withoutQuery(message: string, cause?: unknown, depth = 0): string {
-  if (DRIZZLE_QUERY.test(message) && message.includes('\nparams: ')) {
-    const reason =
-      isError(cause) && depth < MAX_CAUSES
-        ? withoutQuery(messageOrCode(cause), cause.cause, depth + 1)
-        : 'a query failed';
-    return message.replace(DRIZZLE_QUERY, () => reason);
-  }
+  if (hasDrizzleQuery(message)) return withoutDrizzleQuery(message, cause, depth);
   const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
   // The query and its values can contain the separator too, so only the last one is safe.
   if (SQL_START.test(rest) && !SENTENCE_START.test(rest))
     return rest.replace(MIKRO_ORM_HINT, '').split(KNEX_SEPARATOR).at(-1) ?? '';
   return withoutPrismaArguments(rest);
+}
+
+/** Like {@link withoutQuery}, but only for Drizzle. The patterns of the other libraries can also match an application's own text. */
+export function withoutDrizzleQuery(message: string, cause: unknown, depth = 0): string {
+  if (!hasDrizzleQuery(message)) return message;
+  const reason =
+    isError(cause) && depth < MAX_CAUSES
+      ? withoutQuery(messageOrCode(cause), cause.cause, depth + 1)
+      : 'a query failed';
+  return message.replace(DRIZZLE_QUERY, () => reason);
+}
+
+function hasDrizzleQuery(message: string): boolean {
+  return DRIZZLE_QUERY.test(message) && message.includes('\nparams: ');
 }
 
 function withoutPrismaArguments(message: string): string {

@@ -51,6 +51,36 @@ describe('the status of a job shows', () => {
     },
   );
 
+  // `test/libraries/job-errors.test.ts` gets this format from Drizzle itself.
+  const query = new Error('Failed query: select $1\nparams: ann@example.com', { cause: new Error('gone') });
+  const recorded = async (error: unknown) => {
+    const { world, a, job } = setUp();
+    expect(await world.failure(a.pawl.oncePer('job', 1, fail(error)))).toBe(error);
+    return (await job()).lastRun.error;
+  };
+
+  it.each([
+    ['its error', query, 'Error: gone'],
+    [
+      'a wrapper',
+      new Error(`Signup failed: ${query.message}`, { cause: query }),
+      'Error: Signup failed: gone',
+    ],
+    ['only its message', query.message, 'a query failed'],
+  ])('no parameters of a failed Drizzle query, if the job throws %s', async (_, error, text) => {
+    expect(await recorded(error)).toBe(text);
+  });
+
+  it.each([
+    'insert into ledger failed for order 7 - giving up',
+    'Import failed\n - detail: row 7\nparams: a.csv',
+    'Failed query: no such user',
+    null,
+  ])("U1: the application's own message as it is: %j", async (message) => {
+    expect(await recorded(message)).toBe(String(message));
+    expect(await recorded(new Error(message))).toBe(`Error: ${message}`);
+  });
+
   it.each([0, 60_000])(
     'a run as lost if its instance’s session expired (lock-delay: %i ms)',
     async (lockDelayMs) => {
