@@ -358,7 +358,10 @@ export abstract class LockRequest {
     return this.settings.requestId === undefined;
   }
 
-  /** How the request ended, in the store's words, if its ID can't be used again. */
+  /**
+   * Whether the lease was released, exported (`transferred`) or force-released (`broken`). Another acquire with the same request
+   * ID then throws `RequestFinishedError` with this value. In every other state it is `undefined`.
+   */
   get finishedHow(): 'released' | 'transferred' | 'broken' | undefined {
     const { phase } = this;
     if (phase === 'released' || phase === 'releasing') return 'released';
