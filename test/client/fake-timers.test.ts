@@ -35,6 +35,20 @@ describe.each([
       await pawl.close();
       expect(vi.getTimerCount()).toBe(0);
     }));
+
+  it.each([
+    ['jumps by a minute', () => vi.advanceTimersByTime(60_000)],
+    ['jumps by an hour', () => vi.advanceTimersByTime(3_600_000)],
+  ])('U1: runs a scheduled job if the time %s', (name, jump) =>
+    inTest.run(true, async () => {
+      const pawl = await connect(where());
+      await pawl.withLock('warm', () => {});
+      const job = new Promise((resolve) => setTimeout(() => resolve(pawl.oncePer(name, 1, () => 1)), 100));
+      jump();
+      expect(await job.finally(() => pawl.close())).toEqual({ ran: true, value: 1 });
+      expect(vi.getTimerCount()).toBe(0);
+    }),
+  );
 });
 
 it('with fake timers, clients that race to join a long queue all get the lock, while no time passes', () =>

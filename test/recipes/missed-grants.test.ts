@@ -139,6 +139,21 @@ describe('a call that has lost its tick to another', () => {
     await world.advance(60_000);
   });
 
+  it('J2, U1: says done during a later run, even if simulated time passes in one large step', async () => {
+    const { world, unlucky, other, call } = await setup();
+    void other.pawl.oncePer('job', 1, () => sleep(other.clock, 15_000));
+    await world.advance(10);
+    const result = call(unlucky, 2, { waitMs: 30_000 });
+    await world.advance(10);
+    unlucky.faults.unreachable = true;
+    await world.advance(20_000);
+    for (const tick of [2, 3]) await world.settle(call(other, tick));
+    void other.pawl.oncePer('job', 4, () => sleep(other.clock, 10_000));
+    unlucky.faults.unreachable = false;
+    await world.advance(20_000);
+    expect(await result).toMatchObject(DONE);
+  });
+
   it("doesn't read the job's record again if it is in no doubt", async () => {
     const { world, unlucky, other, call } = await setup();
     await world.settle(call(other, 1));

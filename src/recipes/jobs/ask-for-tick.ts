@@ -9,13 +9,16 @@ import {
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import type { AbandonedRequest, CheckedSettings } from '../../leases/options.ts';
 import { isOutage, OVERTIME_MS } from '../../leases/retries.ts';
-import { pause, repeat, type Timer } from '../../runtime/clock.ts';
+import { type Clock, pause, soon, type Timer } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
 import { MissedGrants } from './missed-grants.ts';
 
 /** How often a call starts over, because its tick has opened again, or because it doesn't wait and its session had ended. */
 const MAX_ATTEMPTS = 5;
-/** When a call that doesn't wait gives up, in seconds. With the cancel that follows, it ends within the 20 that the manual states. */
+/**
+ * A call that doesn't wait gives up on a silent store after this many seconds. Canceling its request can take one more second,
+ * and the manual promises an error within 20 seconds.
+ */
 const NO_WAIT_SECONDS = 19;
 /** How long a call that waits keeps trying through one outage, in ms (J2). */
 const MAX_OUTAGE_MS = 60_000;
@@ -33,14 +36,10 @@ export async function askForTick(
   settings: CheckedSettings,
 ): Promise<HeldLock> {
   if (settings.wait) return askUntilSure(locks, lock, settings);
-  // If sessions open but acquires get no response, each attempt would otherwise take another TTL.
+  // If sessions open but acquires get no response, each attempt lasts until its session expires, and then the next one begins.
+  // Without a limit for the whole call, those attempts could add up to minutes.
   const { controller, unlink } = linkedTo(settings.signal);
-  let seconds = 0;
-  // Count the seconds one by one, so that a pause of the process doesn't use them up. It says nothing about the store.
-  const timer = repeat(locks.clock, 1000, () => {
-    seconds += 1;
-    if (seconds === NO_WAIT_SECONDS) controller.abort();
-  });
+  const timer = afterRunningFor(locks.clock, NO_WAIT_SECONDS, () => controller.abort());
   try {
     return await askUntilSure(locks, lock, { ...settings, signal: controller.signal });
   } catch (error) {
@@ -133,6 +132,28 @@ async function acquireThroughOutage(
     timer?.cancel();
     unlink();
   }
+}
+
+/**
+ * Calls `fire` once the process has been running for this many seconds. A pause of the process or a jump of a test's fake timers
+ * only counts as one second, because the call had no chance to read the store's response in that time.
+ */
+function afterRunningFor(clock: Clock, seconds: number, fire: () => void): Timer {
+  let timer: Timer | undefined;
+  let isCanceled = false;
+  const countDown = (left: number) => {
+    if (isCanceled) return;
+    if (left === 0) return fire();
+    // A jump also fires the timers that are set during it, but runs no microtask until it is over.
+    timer = clock.setTimer(1000, () => soon(() => countDown(left - 1)), { keepProcess: false });
+  };
+  countDown(seconds);
+  return {
+    cancel: () => {
+      isCanceled = true;
+      timer?.cancel();
+    },
+  };
 }
 
 /** A controller that also aborts with the caller's signal, until `unlink` is called. */
