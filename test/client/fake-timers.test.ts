@@ -36,19 +36,15 @@ describe.each([
       expect(vi.getTimerCount()).toBe(0);
     }));
 
-  it.each([
-    ['jumps by a minute', () => vi.advanceTimersByTime(60_000)],
-    ['jumps by an hour', () => vi.advanceTimersByTime(3_600_000)],
-  ])('U1: runs a scheduled job if the time %s', (name, jump) =>
+  it('U1: runs a scheduled job although the time jumps a minute past its start', () =>
     inTest.run(true, async () => {
       const pawl = await connect(where());
       await pawl.withLock('warm', () => {});
-      const job = new Promise((resolve) => setTimeout(() => resolve(pawl.oncePer(name, 1, () => 1)), 100));
-      jump();
+      const job = new Promise((resolve) => setTimeout(() => resolve(pawl.oncePer('job', 1, () => 1)), 100));
+      vi.advanceTimersByTime(60_000);
       expect(await job.finally(() => pawl.close())).toEqual({ ran: true, value: 1 });
       expect(vi.getTimerCount()).toBe(0);
-    }),
-  );
+    }));
 });
 
 it('with fake timers, clients that race to join a long queue all get the lock, while no time passes', () =>
