@@ -67,8 +67,7 @@ async function searchTarget(target: Target, report: Report, options: SearchOptio
       drawn += 1;
     }
     if (drawn === samples) break;
-    if (report.violations.size > 0 && (stopsAtFirst || visit.schedule.length === 0))
-      return end(FAILED, 'stopped at the first violation');
+    if (report.violations.size > 0 && stopsAtFirst) return end(FAILED, 'stopped at the first violation');
     if (report.seconds < Math.min(seconds, printedAt + PROGRESS_EVERY_SECONDS)) continue;
     const done = `about ${Math.floor(100 * (visit.progress ?? (drawn / samples || 0)))}% done`;
     if (report.seconds >= seconds) return end(INCOMPLETE, `OUT OF TIME, ${done}`);

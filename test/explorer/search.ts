@@ -7,6 +7,9 @@ import { type Result, run } from './run.ts';
 import type { Target } from './scenarios/index.ts';
 import { formatFault, type Schedule } from './schedule.ts';
 
+/** Sampling gives up after this many walks in a row that had no room for all faults. */
+const MAX_SHORT_WALKS = 100;
+
 export interface Visit {
   readonly schedule: Schedule;
   readonly result: Result;
@@ -38,19 +41,25 @@ export async function* enumerate(target: Target, maxFaults: number, share = { in
   }
 }
 
-/** Walks from the root to a random leaf, again and again. It never ends by itself. */
+/**
+ * Walks from the root to a random leaf, again and again. It only ends if the scenario has too few messages that can take a fault,
+ * so that the walks keep ending before they have `maxFaults` faults.
+ */
 export async function* sample(target: Target, maxFaults: number, chance: Chance): AsyncGenerator<Visit> {
   const root = await visit(target, [], maxFaults);
-  for (;;) {
-    yield root;
-    for (let last = root; last.result.successors.length > 0; yield last) {
+  yield root;
+  for (let shortWalks = 0; root.result.successors.length > 0 && shortWalks < MAX_SHORT_WALKS; ) {
+    let last = root;
+    while (last.result.successors.length > 0) {
       const { schedule, result } = last;
       // Further faults far outnumber the endings, so an even choice would hardly ever end a fault early.
       const endings = result.successors.filter(({ length }) => length === schedule.length);
       const faults = result.successors.filter(({ length }) => length > schedule.length);
       const group = chance.pick([endings, faults].filter(({ length }) => length > 0));
       last = await visit(target, chance.pick(group), maxFaults);
+      yield last;
     }
+    shortWalks = last.schedule.length < maxFaults ? shortWalks + 1 : 0;
   }
 }
 
