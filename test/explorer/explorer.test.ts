@@ -8,10 +8,12 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { mutated } from '../simulation/plant.ts';
 import { SEED } from '../support/seed.ts';
+import { Checks } from './checks.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 import { OF_THE_RACES } from './mutants.ts';
 import { parseRace } from './race.ts';
 import { formatFault, Names, parseFault } from './schedule.ts';
+import { Scheduler } from './scheduler.ts';
 
 const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
 const read = (relative: string) => readFileSync(pathOf(relative), 'utf8');
@@ -21,9 +23,11 @@ const RACES = readdirSync(pathOf('races')).map((name) => ({
   ...parseRace(read(`races/${name}`)),
 }));
 
-function explore(...options: string[]): Promise<{ code: number; output: string }> {
+const explore = (...options: string[]) => runNode(pathOf('main.ts'), ...options);
+
+function runNode(...args: string[]): Promise<{ code: number; output: string }> {
   return new Promise((resolve) =>
-    execFile(process.execPath, [pathOf('main.ts'), ...options], { maxBuffer: 2 ** 26 }, (error, out, err) =>
+    execFile(process.execPath, args, { maxBuffer: 2 ** 26 }, (error, out, err) =>
       resolve({ code: error === null ? 0 : error.code, output: out + err }),
     ),
   );
@@ -95,6 +99,22 @@ describe('the search', () => {
     expect((await count('1/2')) + (await count('2/2'))).toBe(await count('1/1'));
   });
 
+  it('only stops at a violation in the run without faults if --first is given', async () => {
+    const mutant = "a waiter doesn't ask again on a new connection";
+    const options = ['^server shutdown with two', '--mutant', mutant, '--share', '1/100'];
+    expect(await explore(...options, '--first')).toEqual({
+      code: 1,
+      output: expect.stringMatching(/^1 schedules/m),
+    });
+    const { code, output } = await explore(...options);
+    expect([code, Number(/^(\d+) schedules/m.exec(output)[1]) > 1], output).toEqual([1, true]);
+  });
+
+  it('stops sampling if a scenario has too few messages that can take a fault', async () => {
+    const result = await runNode(pathOf('sampling-child.ts'));
+    expect(result).toEqual({ code: 0, output: '' });
+  });
+
   it("doesn't pass if it runs out of time", async () => {
     const { code, output } = await explore('^job with no server', '--seconds', '0');
     expect([code, output]).toEqual([2, expect.stringContaining('OUT OF TIME')]);
@@ -118,6 +138,36 @@ describe('the search', () => {
       expect(read(`../../${page}`)).toContain(sentence);
     },
   );
+});
+
+describe('an exception', () => {
+  const POLLING = 'a waiter finds its grant by polling';
+  function setUp() {
+    const scheduler = new Scheduler([], 0);
+    const [a, b] = ['A', 'B'].map((name) => scheduler.newProcess(name, { isUser: true }));
+    const [server, store] = ['S1', 'the store'].map((name) => scheduler.newProcess(name));
+    const lose = (...place) => {
+      scheduler.history.begin(place)();
+      scheduler.history.noteLoss(place);
+    };
+    return { checks: new Checks(scheduler), lose, a, b, server, store };
+  }
+
+  it("doesn't excuse a user because another one has had a fault", () => {
+    const { checks, lose, a, b, server } = setUp();
+    lose(b, server);
+    for (const [exception, { cause }] of Object.entries(EXCEPTIONS))
+      expect(checks.excuses(exception, { process: a }), exception).toBe(cause === null);
+    expect(checks.excuses(POLLING, { process: b })).toBe(true);
+  });
+
+  it("accepts a server's fault, unless it is of another kind or was over before the call", () => {
+    const { checks, lose, a, server, store } = setUp();
+    lose(server, store);
+    expect(checks.excuses(POLLING, { process: a })).toBe(true);
+    expect(checks.excuses(POLLING, { process: a, startedAtMs: 1 })).toBe(false);
+    expect(checks.excuses('a fault that outlasts the TTL can lose a tick', { process: a })).toBe(false);
+  });
 });
 
 describe('a schedule', () => {

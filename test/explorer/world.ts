@@ -124,7 +124,7 @@ export class World {
   }
 
   #add(name: string, { startMs = 0, isReliable }: UserOptions, program, createUser): void {
-    const process = this.#newProcess(name, isReliable);
+    const process = this.#newProcess(name, { isUser: true, isReliable });
     // The first user prefers S1, the second S2, and so on, so that their calls meet at the store.
     const first = this.#preparations.length % this.#listeners.length;
     const listeners = [...this.#listeners.slice(first), ...this.#listeners.slice(0, first)];
@@ -134,8 +134,8 @@ export class World {
     });
   }
 
-  #newProcess(name: string, isReliable?: boolean): Process {
-    const process = this.scheduler.newProcess(name, { isReliable });
+  #newProcess(name: string, options = {}): Process {
+    const process = this.scheduler.newProcess(name, options);
     this.#processes.push(process);
     return process;
   }
@@ -177,7 +177,9 @@ export class World {
     const isEmpty = () => !scheduler.hasActiveFaults && !checks.hasRequests;
     // Only a running node removes the records of an expired session, and without a server, the last one has just closed.
     const mayHaveExpired =
-      this.mayAbandonSession || scheduler.hasLostMessages || this.#processes.some((each) => each.wasPaused);
+      this.mayAbandonSession ||
+      scheduler.history.hasLostMessages ||
+      this.#processes.some((each) => each.wasPaused);
     if (this.servers.length === 0 && mayHaveExpired) return;
     if (!(await scheduler.runUntil(isEmpty, 5 * TTL_MS, checks)))
       throw new Violation(

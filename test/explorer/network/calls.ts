@@ -38,7 +38,7 @@ export function callDatabase<T>(scheduler: Scheduler, from: Process, to: Process
     const breakConnection = () => {
       hasFailed = true;
       timer.cancel();
-      scheduler.hasLostMessages = true;
+      scheduler.history.noteLoss([from, to]);
       reject(connectionError());
     };
     const timer = from.clock.setTimer(to.timeoutMs, breakConnection);

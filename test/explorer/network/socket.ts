@@ -67,7 +67,7 @@ export class Socket extends EventEmitter {
     if (this.readyState !== OPEN) return;
     const scheduler = this.#scheduler;
     const { peer } = this;
-    if (code !== NORMAL_CLOSURE || reason !== '') scheduler.hasLostMessages = true;
+    if (code !== NORMAL_CLOSURE || reason !== '') scheduler.history.noteLoss([this.#process, peer.#process]);
     scheduler.note(`${this.#process.name} has hung up on ${peer.#process.name}`);
     this.post('hang-up', () => peer.#closed(code, reason), { faults: ['delays'] });
     // A paused process only learns of a broken connection when it resumes.

@@ -74,9 +74,12 @@ class Account {
     const isRecorded = (key: string) =>
       this.#attempts.begin(key, 'probe', { runMs: 1, takeOver: false }).state !== 'begun';
     if ([...this.#keys].filter(isRecorded).length <= this.#spent.size) return;
-    if (this.#hasHadVeryLateBegin)
-      this.#world.checks.allow('a very late record can spend a single-use input');
-    else
+    if (
+      !(
+        this.#hasHadVeryLateBegin &&
+        this.#world.checks.excuses('a very late record can spend a single-use input')
+      )
+    )
       this.#world.checks.fail('G5: a refresh token counts as spent, although it was never passed to compute');
   }
 

@@ -3,7 +3,7 @@ import { TTL_MS } from '../checks.ts';
 import type { HttpUser, Identity } from '../http-user.ts';
 import { WITH_SERVERS } from '../setups.ts';
 import type { World } from '../world.ts';
-import { PREVIOUS_TICK_MS, TICK_MS } from './jobs.ts';
+import { PREVIOUS_TICK_MS, TICK_MS } from './job.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
 /** A times out behind H, and retries. B then queues behind it. */
@@ -30,13 +30,12 @@ function tickIn(world: World): (user: HttpUser, identity: Identity, workMs: numb
   return async (user, identity, workMs) => {
     await user.withLock('x', identity, { workMs, waitMs: 1000, tick: { atMs: TICK_MS }, onGrant });
     world.atEnd(() => {
-      if (runs > 0 || checks.lastGrant?.call?.process !== user.process || user.lastError !== 'PAWL_TICK_DONE')
+      const call = checks.lastGrants.get(TICK_MS)?.call;
+      if (runs > 0 || call?.process !== user.process || user.lastError !== 'PAWL_TICK_DONE') return;
+      if (identity === 'none' && checks.excuses('an HTTP acquire without IDs is new each time', call)) return;
+      if (identity === 'uuid' && checks.excuses('an HTTP job without a session can lose its tick', call))
         return;
-      const mayHaveExpired = world.scheduler.longestFaultMs >= TTL_MS / 2;
-      if (identity === 'none') checks.allow('an HTTP acquire without IDs is new each time');
-      else if (identity === 'uuid' && mayHaveExpired)
-        checks.allow('an HTTP job without a session can lose its tick');
-      else checks.fail(`J2: ${user.name} uses up the tick without running it, and is told that it is done`);
+      checks.fail(`J2: ${user.name} uses up the tick without running it, and is told that it is done`);
     });
   };
 }

@@ -39,7 +39,7 @@ function payment(onCrash: 'repeat' | 'refuse', { declinesFirst = false } = {}): 
     const [database, provider] = [world.service('the database'), world.service('the provider')];
     const records = memoryOnceStore(database.clock);
     /** The calls whose operation has started, unless it was declined. */
-    const started: { readonly calledAtMs: number; hasThrown: boolean }[] = [];
+    const started: { readonly actor: Actor; readonly calledAtMs: number; hasThrown: boolean }[] = [];
     const results = new Set<unknown>();
     let willDecline = declinesFirst;
 
@@ -47,13 +47,14 @@ function payment(onCrash: 'repeat' | 'refuse', { declinesFirst = false } = {}): 
       const isOverdue = (sinceMs: number) => scheduler.nowMs - sinceMs >= RUN_MS;
       // A call that was paused after its start had been recorded is itself the one that counts as crashed.
       const othersCrashed = repeat && started.every((run) => run.hasThrown || isOverdue(run.calledAtMs));
-      if (onCrash === 'repeat' && (othersCrashed || isOverdue(calledAtMs))) {
-        checks.allow('a crashed operation is repeated');
+      const mayRepeat = onCrash === 'repeat' && (othersCrashed || isOverdue(calledAtMs));
+      const crashed = isOverdue(calledAtMs) ? actor : started[0].actor;
+      if (mayRepeat && checks.excuses('a crashed operation is repeated', crashed))
         actor.note('repeats the operation');
-      } else checks.fail(`once: ${actor.name} repeats the operation although it must not`);
+      else checks.fail(`once: ${actor.name} repeats the operation although it must not`);
     };
     const pay = async (actor: Actor) => {
-      const run = { calledAtMs: scheduler.nowMs, hasThrown: false };
+      const run = { actor, calledAtMs: scheduler.nowMs, hasThrown: false };
       const operation = async ({ repeat }) => {
         if (started.length > 0) checkRepeat(actor, run.calledAtMs, repeat);
         if (willDecline) {
