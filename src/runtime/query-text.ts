@@ -34,7 +34,13 @@ const MAX_CAUSES = 5;
  * @param cause the error's cause, which may have the reason that the message lacks
  */
 export function withoutQuery(message: string, cause?: unknown, depth = 0): string {
-  if (hasDrizzleQuery(message)) return withoutDrizzleQuery(message, cause, depth);
+  if (DRIZZLE_QUERY.test(message) && message.includes('\nparams: ')) {
+    const reason =
+      isError(cause) && depth < MAX_CAUSES
+        ? withoutQuery(messageOrCode(cause), cause.cause, depth + 1)
+        : 'a query failed';
+    return message.replace(DRIZZLE_QUERY, () => reason);
+  }
   const rest = message.replace(message.includes('SQLState: ') ? MARIADB_QUERY : MIKRO_ORM_DETAIL, '');
   // The query and its values can contain the separator too, so only the last one is safe.
   if (SQL_START.test(rest) && !SENTENCE_START.test(rest))
@@ -42,18 +48,17 @@ export function withoutQuery(message: string, cause?: unknown, depth = 0): strin
   return withoutPrismaArguments(rest);
 }
 
-/** Like {@link withoutQuery}, but only for Drizzle. The patterns of the other libraries can also match an application's own text. */
-export function withoutDrizzleQuery(message: string, cause: unknown, depth = 0): string {
-  if (!hasDrizzleQuery(message)) return message;
-  const reason =
-    isError(cause) && depth < MAX_CAUSES
-      ? withoutQuery(messageOrCode(cause), cause.cause, depth + 1)
-      : 'a query failed';
-  return message.replace(DRIZZLE_QUERY, () => reason);
-}
-
-function hasDrizzleQuery(message: string): boolean {
-  return DRIZZLE_QUERY.test(message) && message.includes('\nparams: ');
+/**
+ * Converts an error to a string, and keeps all of the application's own text. If it is an error from Drizzle, or quotes one of its
+ * causes that is, the reason replaces exactly that error's message.
+ */
+export function withoutDrizzleQuery(error: unknown): string {
+  for (let each = error, depth = 0; isError(each) && depth <= MAX_CAUSES; each = each.cause, depth += 1) {
+    const { message, cause } = each;
+    if ('query' in each && 'params' in each && DRIZZLE_QUERY.test(message))
+      return String(error).replaceAll(message, () => withoutQuery(message, cause));
+  }
+  return String(error);
 }
 
 function withoutPrismaArguments(message: string): string {

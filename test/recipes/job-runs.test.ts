@@ -53,6 +53,7 @@ describe('the status of a job shows', () => {
 
   // `test/libraries/job-errors.test.ts` gets this format from Drizzle itself.
   const query = new Error('Failed query: select $1\nparams: ann@example.com', { cause: new Error('gone') });
+  Object.assign(query, { query: 'select $1', params: ['ann@example.com'] });
   const recorded = async (error: unknown) => {
     const { world, a, job } = setUp();
     expect(await world.failure(a.pawl.oncePer('job', 1, fail(error)))).toBe(error);
@@ -63,10 +64,9 @@ describe('the status of a job shows', () => {
     ['its error', query, 'Error: gone'],
     [
       'a wrapper',
-      new Error(`Signup failed: ${query.message}`, { cause: query }),
-      'Error: Signup failed: gone',
+      new Error(`Signup failed: ${query.message} (row 7)`, { cause: query }),
+      'Error: Signup failed: gone (row 7)',
     ],
-    ['only its message', query.message, 'a query failed'],
   ])('no parameters of a failed Drizzle query, if the job throws %s', async (_, error, text) => {
     expect(await recorded(error)).toBe(text);
   });
@@ -74,7 +74,7 @@ describe('the status of a job shows', () => {
   it.each([
     'insert into ledger failed for order 7 - giving up',
     'Import failed\n - detail: row 7\nparams: a.csv',
-    'Failed query: no such user',
+    'Failed query: report\nparams: May\nThe search returned 503',
     null,
   ])("U1: the application's own message as it is: %j", async (message) => {
     expect(await recorded(message)).toBe(String(message));

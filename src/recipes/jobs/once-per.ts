@@ -8,7 +8,6 @@ import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import { askedLock, isFenced, type LockSettings, NO_LIMITS } from '../../leases/options.ts';
 import { checkFlag } from '../../protocol/arguments.ts';
-import { isError } from '../../runtime/builtins.ts';
 import { withoutDrizzleQuery } from '../../runtime/query-text.ts';
 import { askForTick } from './ask-for-tick.ts';
 import { checkInterval, type JobInterval, type TickWarnings, timeOfTick } from './job-schedule.ts';
@@ -134,7 +133,7 @@ export async function oncePer<T>(
 
 function textOf(error: unknown): string | undefined {
   try {
-    return cutError(withoutDrizzleQuery(String(error), isError(error) ? error.cause : undefined));
+    return cutError(withoutDrizzleQuery(error));
   } catch {
     // `String` throws for some values, and that must not replace the callback's own error.
     return undefined;
