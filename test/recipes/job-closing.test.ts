@@ -14,13 +14,23 @@ async function closeWith(commitFaults: object[]) {
   const waiting = pawl.oncePer('job', 2, () => {}, { waitMs: 60_000 }).catch((error) => error);
   await world.advance(10);
   const failures = [];
-  pawl.on('closeFailed', ({ names }) => failures.push(...names));
+  let failedAtMs: number | undefined;
+  pawl.on('closeFailed', ({ names }) => {
+    failures.push(...names);
+    failedAtMs = world.time.nowMs;
+  });
   const left = [...commitFaults];
   faults.onCall = (method) => (method === 'commit' ? left.shift() : undefined);
   const startMs = world.time.nowMs;
   await world.settle(pawl.close());
   expect(await waiting).toMatchObject({ code: 'PAWL_CLOSED' });
-  return { world, other: other.pawl, failures, seconds: Math.round((world.time.nowMs - startMs) / 1000) };
+  return {
+    world,
+    other: other.pawl,
+    failures,
+    attempts: commitFaults.length - left.length,
+    seconds: Math.round(((failedAtMs ?? world.time.nowMs) - startMs) / 1000),
+  };
 }
 
 describe('a client that closes while one of its jobs waits for a tick', () => {
@@ -34,14 +44,24 @@ describe('a client that closes while one of its jobs waits for a tick', () => {
     expect(failures).toEqual([]);
   });
 
-  it("L1: still frees its locks if every attempt to cancel the job's request fails", async () => {
-    const { world, other, failures } = await closeWith(Array(5).fill(RESET));
-    expect(await world.settle(other.inspect('job'))).toMatchObject({ holders: [], waiters: [] });
+  it('L1: has time to end its session after it has repeated the cancel on a slow connection', async () => {
+    const { failures } = await closeWith([RESET, { delayMs: 2800 }, { delayMs: 2800 }]);
     expect(failures).toEqual([]);
   });
 
-  it('U1: has one timeout for the repeated cancel and the end of its session', async () => {
-    const { failures, seconds } = await closeWith([RESET, { delayMs: 2800 }, { delayMs: 2800 }]);
+  it('U1: only waits for two connection attempts if the store is down', async () => {
+    const { failures, attempts } = await closeWith(Array(9).fill({ kind: 'refused' }));
+    expect([failures, attempts]).toEqual([['job'], 2]);
+  });
+
+  it('U1: keeps to the timeouts of its two steps, however slow the repeated cancel is', async () => {
+    const slowly = { delayMs: 4000 };
+    const { seconds } = await closeWith([{ kind: 'refused', ...slowly }, slowly, slowly]);
+    expect(seconds).toBeLessThanOrEqual(10);
+  });
+
+  it('U1: gives up after one timeout if the store goes silent after a reset', async () => {
+    const { failures, seconds } = await closeWith([RESET, { delayMs: 60_000 }]);
     expect([failures, seconds]).toEqual([['job'], 5]);
   });
 });

@@ -1,9 +1,9 @@
-import { EngineUnavailableError, isPawlError, type PawlError } from '../../errors/index.ts';
+import { EngineUnavailableError } from '../../errors/index.ts';
 import type { CallOf } from '../../protocol/calls.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
-import { type Clock, type Timer, within } from '../../runtime/clock.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import type { ClientContext } from '../context.ts';
-import { retry, whileUnknown } from '../retries.ts';
+import { isOutage, retry, whileUnknown } from '../retries.ts';
 
 /** How long each step of closing a session waits for the store, in ms. */
 export const CLOSE_TIMEOUT_MS = 5000;
@@ -25,45 +25,60 @@ export async function closeSession(
   unusedJobs: readonly CallOf<'cancel'>[],
 ): Promise<boolean> {
   const { clock, service, emitter } = context;
-  let retries: Timer | undefined;
   try {
     // `closeSession` removes all remaining requests, but can't reopen the tick of an unused grant. So cancel those first.
     const early = unusedJobs.concat(cancels.filter((call) => call.unused || cancels.length > BATCH_SIZE));
-    const failed = new Map<CallOf<'cancel'>, PawlError>();
-    const cancel = async (call: CallOf<'cancel'>) => {
-      failed.delete(call);
-      try {
-        await service.ask(call);
-      } catch (error) {
-        if (call.unused && isPawlError(error) && error.retryable) failed.set(call, error);
-      }
-    };
-    for (let from = 0; from < early.length; from += BATCH_SIZE)
-      await withCloseTimeout(clock, Promise.all(early.slice(from, from + BATCH_SIZE).map(cancel)));
-
-    const mayRetry = whileUnknown(clock);
-    let tries = 0;
-    const close = async () => {
-      tries += 1;
-      // The failed cancels of jobs share this step's attempts and its timeout, so that an outage doesn't delay closing twice.
-      if (failed.size > 0) await Promise.all([...failed.keys()].map(cancel));
-      // The last attempt closes the session regardless. Its expiry would use up the tick too, and block its other locks until then.
-      for (const error of failed.values()) if (mayRetry(error, tries)) throw error;
-      return service.ask({ method: 'closeSession', session: id });
-    };
-    const { promise, resolve, reject } = withResolvers<unknown>();
-    retries = retry(clock, close, mayRetry, { answered: resolve, failed: reject });
-    await withCloseTimeout(clock, promise);
+    const overrunMs = early.length === 0 ? 0 : await cancelAll(context, early);
+    const close = () => service.ask({ method: 'closeSession', session: id });
+    await retryWithin(clock, CLOSE_TIMEOUT_MS - overrunMs, close);
     return true;
   } catch (error) {
-    retries?.cancel();
     const names = [...new Set(cancels.flatMap((cancel) => cancel.names))];
     if (names.length > 0) emitter.emit('closeFailed', { names, ttlMs, error });
     return false;
   }
 }
 
-async function withCloseTimeout(clock: Clock, step: Promise<unknown>): Promise<void> {
-  if ((await within(clock, CLOSE_TIMEOUT_MS, step)) !== undefined) return;
-  throw new EngineUnavailableError(`The store did not respond within ${CLOSE_TIMEOUT_MS} ms.`, 'indefinite');
+/**
+ * Cancels requests in batches, and repeats those cancels of jobs that have failed with their connection.
+ *
+ * @returns by how many ms the repeats have exceeded the last batch's timeout. The next step gets that much less, so that they never
+ *   raise the time limit of `close()`.
+ * @throws if the repeats fail too. Trying to end the session would then only wait for the same outage a second time.
+ */
+async function cancelAll(
+  { clock, service }: ClientContext,
+  calls: readonly CallOf<'cancel'>[],
+): Promise<number> {
+  const failed = new Map<CallOf<'cancel'>, unknown>();
+  const cancel = async (call: CallOf<'cancel'>) => {
+    failed.delete(call);
+    try {
+      await service.ask(call);
+    } catch (error) {
+      if (call.unused && isOutage(error)) failed.set(call, error);
+    }
+  };
+  let dueMs = 0;
+  for (let from = 0; from < calls.length; from += BATCH_SIZE) {
+    dueMs = clock.monotonicMs() + CLOSE_TIMEOUT_MS;
+    await withTimeout(clock, CLOSE_TIMEOUT_MS, Promise.all(calls.slice(from, from + BATCH_SIZE).map(cancel)));
+  }
+  if (failed.size === 0) return 0;
+  await retryWithin(clock, CLOSE_TIMEOUT_MS, async () => {
+    await Promise.all([...failed.keys()].map(cancel));
+    if (failed.size > 0) throw [...failed.values()][0];
+  });
+  return Math.min(Math.max(0, Math.ceil(clock.monotonicMs() - dueMs)), CLOSE_TIMEOUT_MS);
+}
+
+async function retryWithin(clock: Clock, timeoutMs: number, attempt: () => Promise<unknown>): Promise<void> {
+  const { promise, resolve, reject } = withResolvers<unknown>();
+  const retries = retry(clock, attempt, whileUnknown(clock), { answered: resolve, failed: reject });
+  await withTimeout(clock, timeoutMs, promise).finally(() => retries.cancel());
+}
+
+async function withTimeout(clock: Clock, timeoutMs: number, step: Promise<unknown>): Promise<void> {
+  if ((await within(clock, timeoutMs, step)) !== undefined) return;
+  throw new EngineUnavailableError(`The store did not respond within ${timeoutMs} ms.`, 'indefinite');
 }
