@@ -1,6 +1,5 @@
 import { Actor } from './actor.ts';
 import { type Checks, TTL_MS } from './checks.ts';
-import type { FaultHistory } from './fault-history.ts';
 import type { HttpResponse, Listener } from './network/listener.ts';
 import type { Process, Scheduler } from './scheduler.ts';
 
@@ -19,12 +18,10 @@ export class HttpUser extends Actor {
   /** The code of the latest error that a server has sent it. */
   lastError: string | undefined;
   readonly #servers: readonly Listener[];
-  readonly #history: FaultHistory;
 
   constructor(scheduler: Scheduler, checks: Checks, process: Process, servers: readonly Listener[]) {
     super(scheduler, checks, process);
     this.#servers = servers;
-    this.#history = scheduler.history;
   }
 
   /**
@@ -38,8 +35,7 @@ export class HttpUser extends Actor {
       const server = this.#servers[i % this.#servers.length];
       const response = await server.post(this.process, `/v1/${path}`, body, this.timeoutMs);
       if (response.status === 0) this.hasUnansweredRequest = true;
-      // The server has stopped waiting for a slow store, so the store's response will never reach this user.
-      if (response.body.code === 'PAWL_OUTCOME_UNKNOWN') this.#history.noteLoss([this.process]);
+      if (response.body.code === 'PAWL_OUTCOME_UNKNOWN') this.checks.toldUnknown.add(this.process);
       this.lastError = response.body.code ?? this.lastError;
       if (response.status !== 200) this.note(`gets ${response.body.code ?? 'no response'}`);
       const isFinal = [200, SESSION_ENDED].includes(response.status) || response.body.retryable === false;
