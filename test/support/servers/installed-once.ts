@@ -32,6 +32,10 @@ function isInstalled(name: string): boolean {
   return existsSync(join(CACHE, name, '.installed'));
 }
 
+/** A shell command that installs the package `$1` into the folder `env`. */
+export const CONDA_INSTALL =
+  'micromamba create --yes --quiet --prefix "$PWD/env" --override-channels -c conda-forge "$1"';
+
 /** A package of conda-forge, for a server that Debian does not have. */
 export class CondaPackage {
   readonly #spec: string;
@@ -48,9 +52,7 @@ export class CondaPackage {
    */
   have(): boolean {
     if (isInstalled(this.#folder) || works('micromamba', ['--version'])) {
-      const install =
-        'micromamba create --yes --quiet --prefix "$PWD/env" --override-channels -c conda-forge "$1"';
-      installedOnce(this.#folder, install, this.#spec);
+      installedOnce(this.#folder, CONDA_INSTALL, this.#spec);
       return true;
     }
     return missing(
@@ -61,7 +63,12 @@ export class CondaPackage {
 
   /** The path of one of the package's programs. Installs the package on first use. */
   program(name: string): string {
+    return join(this.bin(), name);
+  }
+
+  /** The folder with the package's programs. Installs the package on first use. */
+  bin(): string {
     if (!this.have()) throw new Error(`${this.#spec} is not installed, and micromamba is not on PATH.`);
-    return join(CACHE, this.#folder, 'env', 'bin', name);
+    return join(CACHE, this.#folder, 'env', 'bin');
   }
 }

@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { LocalServer } from '../../../packages/lab/src/torture/servers/local-server.ts';
 import { findProgram } from '../../../packages/lab/src/torture/servers/programs.ts';
 import { madeOnce } from './made-once.ts';
+import { isLeftOut } from './pinned-build.ts';
 import { freePort, havePackage, works } from './server-tools.ts';
 
 /** Debian installs the server in `/usr/sbin`, which is only on the `PATH` of root. */
@@ -11,6 +12,7 @@ const mariadbd = () => findProgram('mariadbd', ['/usr/sbin']) ?? 'mariadbd';
 
 /** Whether this machine has MariaDB. If it is missing, this function tries to install Debian's package first. */
 export function haveMariadb(): boolean {
+  if (isLeftOut('MariaDB')) return false;
   return havePackage('mariadb-server-core mariadb-client-core', () =>
     works(mariadbd(), ['--no-defaults', '--version']),
   );

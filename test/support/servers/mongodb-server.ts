@@ -3,9 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { LocalServer } from '../../../packages/lab/src/torture/servers/local-server.ts';
 import { CondaPackage } from './installed-once.ts';
+import { isLeftOut, versionOf } from './pinned-build.ts';
 import { freePort } from './server-tools.ts';
 
-const MONGODB = new CondaPackage('mongodb', '8.3');
+const MONGODB = new CondaPackage('mongodb', versionOf('MongoDB'));
 const LOCAL = [
   '--bind_ip=127.0.0.1',
   '--nounixsocket',
@@ -15,7 +16,7 @@ const LOCAL = [
 
 /** Whether this machine has MongoDB. If it is missing, this function tries to install it from conda-forge first. */
 export function haveMongodb(): boolean {
-  return MONGODB.have();
+  return !isLeftOut('MongoDB') && MONGODB.have();
 }
 
 /** One `mongod`. Alone, it has no transactions: see {@link MongodbReplicaSet}. */

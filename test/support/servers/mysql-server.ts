@@ -3,25 +3,30 @@ import { join } from 'node:path';
 import { LocalServer } from '../../../packages/lab/src/torture/servers/local-server.ts';
 import { CondaPackage, installedOnce } from './installed-once.ts';
 import { copyFolder } from './made-once.ts';
+import { isLeftOut, versionOf } from './pinned-build.ts';
 import { freePort } from './server-tools.ts';
 
-const VERSION = '9.6';
+const VERSION = versionOf('MySQL');
 const MYSQL = new CondaPackage('mysql-server', VERSION);
 
 // `--user` is ignored unless root starts the server. All servers of a machine share the limit of the kernel's asynchronous I/O.
 const SMALL = [
   '--no-defaults',
   '--user=root',
-  '--innodb-redo-log-capacity=8M',
+  // MySQL before 8.0.30 only knows the first of these options.
+  VERSION.startsWith('8.0.') ? '--innodb-log-file-size=4M' : '--innodb-redo-log-capacity=8M',
   '--innodb-use-native-aio=OFF',
   '--innodb-doublewrite=OFF',
   '--innodb-flush-log-at-trx-commit=0',
   '--sync-binlog=0',
 ];
 
+// MySQL 8.0.19 takes up to seconds to plan the query of `vanishedGuards`, which the tests of guards send hundreds of times.
+const QUICK_PLANS = VERSION === '8.0.19' ? ['--optimizer-search-depth=4'] : [];
+
 /** Whether this machine has MySQL itself. If it is missing, this function tries to install it from conda-forge first. */
 export function haveMysql(): boolean {
-  if (!MYSQL.have()) return false;
+  if (isLeftOut('MySQL') || !MYSQL.have()) return false;
   emptyData();
   return true;
 }
@@ -59,6 +64,7 @@ export class MysqlServer extends LocalServer {
       '--bind-address=127.0.0.1',
       `--socket=${join(this.folder, 'mysqld.sock')}`,
       '--mysqlx=OFF',
+      ...QUICK_PLANS,
       ...this.#more,
     ];
     await this.run(mysqld, args, /ready for connections/);

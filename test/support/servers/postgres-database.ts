@@ -22,7 +22,8 @@ export class PostgresDatabase {
 
   /** @param encoding such as `LATIN1`. Default: the server's, which is UTF8. */
   async create(encoding?: string): Promise<void> {
-    const options = encoding === undefined ? '' : `ENCODING '${encoding}' LOCALE 'C' TEMPLATE template0`;
+    const options =
+      encoding === undefined ? '' : `ENCODING '${encoding}' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0`;
     const admin = new Client({ host: '127.0.0.1', port: this.port, user: 'postgres', database: 'postgres' });
     await admin.connect();
     await admin.query(`CREATE DATABASE ${this.name} ${options}`).finally(() => admin.end());

@@ -7,11 +7,12 @@ import {
   PostgresServer as PlainPostgres,
 } from '../../../packages/lab/src/torture/servers/postgres.ts';
 import { madeOnce } from './made-once.ts';
+import { isLeftOut, PINNED } from './pinned-build.ts';
 import { freePort, havePackage } from './server-tools.ts';
 
 /** Whether this machine has Postgres. If it is missing, this function tries to install Debian's package first. */
 export function havePostgres(): boolean {
-  return havePackage('postgresql', () => lackForPostgres() === undefined);
+  return !isLeftOut('Postgres') && havePackage('postgresql', () => lackForPostgres() === undefined);
 }
 
 /** A Postgres server for tests. It can also use TLS, or be a standby. */
@@ -26,7 +27,9 @@ export class PostgresServer extends PlainPostgres {
 
   protected override async createData(): Promise<void> {
     if (!havePostgres()) throw new Error('Postgres is not installed.');
-    await madeOnce(`postgres${this.bin}${this.spawnOptions.uid ?? ''}`, this.data, () => super.createData());
+    // A pinned build can be in a new temporary folder on each run.
+    const build = PINNED?.version ?? this.bin;
+    await madeOnce(`postgres${build}${this.spawnOptions.uid ?? ''}`, this.data, () => super.createData());
     for (const line of this.#settings) appendFileSync(join(this.data, 'postgresql.conf'), `${line}\n`);
   }
 
