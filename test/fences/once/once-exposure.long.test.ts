@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { once, postgresOnceStore } from '../../../src/fences/once/index.ts';
 import { copyWarnings } from '../../../src/runtime/warnings.ts';
 import { Bench } from '../../cli/cli.ts';
+import { serverHas } from '../../support/servers/pinned-build.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
 
 const bench = new Bench();
@@ -89,6 +90,7 @@ describe.skipIf(!havePostgres())("the check that the records of once aren't expo
     );
     expect(await advice(pool, { table: 'paid' })).toEqual([]);
     expect(await advice()).toHaveLength(1);
+    if (!serverHas('security_invoker')) return;
     await pool.query('ALTER VIEW pawl_once SET (security_invoker = on)');
     expect(await advice()).toEqual([]);
   });

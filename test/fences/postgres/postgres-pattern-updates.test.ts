@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
 import { release } from '../../releases/release.ts';
+import { serverHas } from '../../support/servers/pinned-build.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
 import { REFUSED, withInvoices } from '../real-tables.ts';
@@ -31,7 +32,7 @@ describe.skipIf(!havePostgres())('an update under a Postgres guard with a patter
     ['float8', '0', '-0'],
     ['interval', '1 day', '24:00:00'],
     ['json', '[1]', '[ 1]'],
-    ['text COLLATE any_case', 'a', 'A'],
+    ...(serverHas('ICU') ? [['text COLLATE any_case', 'a', 'A']] : []),
   ])('S7: needs both tokens to change a column of type %s from %s to %s', async (type, from, to) => {
     const { sql, guard, as } = await withInvoices(emptyPostgres);
     if (type.includes('any_case'))

@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import * as inPostgres from '../../../src/fences/postgres/index.ts';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
 import { release } from '../../releases/release.ts';
+import { serverHas } from '../../support/servers/pinned-build.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
 import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
@@ -17,8 +18,10 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     await guard({ resource: ['invoice:{id}', 'nightly'] });
     const merge = (id) => `MERGE INTO invoice USING (SELECT ${id} AS id) s ON invoice.id = s.id
       WHEN MATCHED THEN UPDATE SET total = 4 WHEN NOT MATCHED THEN INSERT (id) VALUES (s.id)`;
-    await as('invoice:1', merge(1));
-    for (const text of [merge(2), merge(3), 'DELETE FROM customer', 'TRUNCATE customer CASCADE'])
+    const upsert = (id) => `INSERT INTO invoice (id) VALUES (${id}) ON CONFLICT (id) DO UPDATE SET total = 4`;
+    const write = serverHas('MERGE') ? merge : upsert;
+    await as('invoice:1', write(1));
+    for (const text of [write(2), write(3), 'DELETE FROM customer', 'TRUNCATE customer CASCADE'])
       await expect(as('invoice:1', text), text).rejects.toThrow(REFUSED);
     expect(await totals()).toEqual([4, 0]);
     await as('nightly', 'TRUNCATE invoice');

@@ -5,6 +5,7 @@ import { memoryEngine } from '../../../src/engines/memory/index.ts';
 import { redisFence } from '../../../src/fences/redis/index.ts';
 import { connect } from '../../../src/index.ts';
 import { labelled, labelOf } from '../../support/labels.ts';
+import { serverHas } from '../../support/servers/pinned-build.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { warningsOf } from '../../support/warnings.ts';
 import { withRedis } from './with-redis.ts';
@@ -128,8 +129,15 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
   )('U1: tx runs a script that only reads: %s', async (_, open, read) => {
     await redis.set('total', 5);
     await redis.script('FLUSH');
-    await lease.transaction(await open(), async (tx) => [['SET', 'copy', String(await read(tx))]]);
-    expect(await redis.get('copy')).toBe('5');
+    const copied = lease.transaction(await open(), async (tx) => [['SET', 'copy', String(await read(tx))]]);
+    if (serverHas('EVAL_RO')) {
+      await copied;
+      expect(await redis.get('copy')).toBe('5');
+    } else {
+      // Redis 6 can't keep a script from writing, so no script may run. In a `multi` of ioredis, the error is that of Redis.
+      await expect(copied).rejects.toThrow(/Before Redis 7|EXECABORT/);
+      expect(await redis.get('copy')).toBeNull();
+    }
   });
 
   it.each(
@@ -143,7 +151,9 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
         [ioredis, (tx) => tx.eval("return redis.call('SET', 'total', 1)", 0)],
         [ioredis, (tx) => tx.call('EVAL', WRITES, 1, 'total').catch(() => {})],
         [ioredis, (tx) => tx.pipeline().eval(WRITES, 1, 'total').exec()],
-        [ioredis, (tx) => void tx.multi([['eval', WRITES, 1, 'total']]).exec()],
+        ...(serverHas('EVAL_RO')
+          ? [[ioredis, (tx) => void tx.multi([['eval', WRITES, 1, 'total']]).exec()]]
+          : []),
         [withScripts.ioredis, (tx) => tx.writes('total')],
         [withScripts.nodeRedis, (tx) => tx.writes('total')],
         [
@@ -173,6 +183,17 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
     };
     await expect(lease.transaction(await open(), work)).rejects.toThrow(/tx can only read/);
     expect(await redis.exists('total', 'other')).toBe(0);
+  });
+
+  // Redis 6 discards the whole `multi`. Pawl doesn't recognize that error, so the transaction only fails if the callback awaits it.
+  it("S7: a script in a multi that isn't awaited can't write", async () => {
+    const client = ioredis();
+    const work = (tx) => {
+      void tx.multi([['eval', WRITES, 1, 'total']]).exec();
+      return [];
+    };
+    await lease.transaction(client, work).catch((error) => expect(error).toEqual(usage));
+    expect(await client.exists('total')).toBe(0);
   });
 
   it('tx allows every form of read, including commands that only the server knows to be read-only', async () => {
