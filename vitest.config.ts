@@ -12,6 +12,7 @@ const MINIFIED = ['test/libraries/*.minified.test.ts'];
 const CELLS = ['test/libraries/{postgres,mysql,sqlite,mongodb,redis}.test.ts'];
 const EXAMPLES = ['test/examples/*.test.ts'];
 const GUIDES = ['test/guides/*.test.ts'];
+const PINNED = ['test/server-versions/pinned.test.ts'];
 const INSTALLED = ['**/node_modules/**'];
 
 const WITH_LIBRARIES = {
@@ -51,7 +52,7 @@ export default defineConfig({
         test: {
           name: 'short',
           include: TESTS,
-          exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...EXAMPLES, ...INSTALLED],
+          exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...EXAMPLES, ...PINNED, ...INSTALLED],
           env: { NODE_EXTRA_CA_CERTS: '' },
           setupFiles: ['test/support/fail-on-warning.ts'],
         },
@@ -78,6 +79,8 @@ export default defineConfig({
       // The cells of this table mostly wait, but each starts several processes, so more than eight at once overload two cores.
       { test: { name: 'guides', include: GUIDES, maxConcurrency: 8 } },
       { test: { name: 'long', include: LONG, exclude: [...GUIDES, ...INSTALLED], ...WITH_INSTALLS } },
+      // `npm run test:servers` runs this next to files of the other projects. Without a pinned build, it has nothing to check.
+      { test: { name: 'pinned', include: process.env.PINNED_SERVER_BUILD ? PINNED : [] } },
     ],
     globalSetup: 'test/support/global-setup.ts',
     setupFiles: 'test/support/seed.ts',

@@ -1,0 +1,63 @@
+/** A test file, and a regular expression for the titles of the tests or `describe` blocks to run in it. */
+export type Suite = readonly [file: string, title: string];
+
+const ENGINE = 'engine keeps the contract';
+
+/** The ORMs send the same statements for the fence as the plain drivers, so their cells are left out. */
+const REDIS: Suite[] = [
+  ['engines/redis/redis.test.ts', ENGINE],
+  ['libraries/redis.test.ts', 'the fence holds in (ioredis|node-redis) on Redis(?! Cluster| Sentinel)'],
+  ['fences/redis/redis.test.ts', 'the fence in Redis'],
+  ['fences/redis/redis-transaction.test.ts', 'the transaction of a lease in Redis'],
+];
+
+const SUITES: Readonly<Record<string, readonly Suite[]>> = {
+  Postgres: [
+    ['engines/postgres/postgres.long.test.ts', ENGINE],
+    ['libraries/postgres.test.ts', 'the fence holds in pg on Postgres'],
+    ['fences/once/once.test.ts', 'once, with its records in Postgres'],
+    ['fences/once/once-cleanup.test.ts', 'once on Postgres'],
+    ['fences/once/once-encodings.test.ts', 'once on Postgres'],
+    ['fences/once/once-exposure.long.test.ts', 'exposed by a data API'],
+    ['fences/once/once-servers.long.test.ts', 'once on Postgres'],
+    ['fences/once/once-tables.test.ts', 'once in Postgres'],
+    ['fences/postgres/postgres-audit.test.ts', 'the guard in Postgres'],
+    ['fences/postgres/postgres-bulk-writes.test.ts', 'a Postgres guard'],
+    ['fences/postgres/postgres-guard.test.ts', 'the guard in Postgres'],
+    ['fences/postgres/postgres-pattern-updates.test.ts', 'a Postgres guard'],
+    ['fences/postgres/postgres-real-tables.test.ts', 'guards on real tables in Postgres'],
+  ],
+  MySQL: [
+    ['engines/mysql/mysql.long.test.ts', ENGINE],
+    ['libraries/mysql.test.ts', 'the fence holds in mysql2 on MySQL'],
+    ['fences/once/once-servers.long.test.ts', 'once on MySQL'],
+    ['fences/once/once-outages.long.test.ts', 'once on MySQL'],
+    // The tests that these patterns exclude are only for MariaDB, or need its tools.
+    ['fences/mysql/mysql-guard.long.test.ts', 'guards in (a )?MySQL(?!.*(reach the binlog|survives a dump))'],
+    ['fences/mysql/mysql-modes.long.test.ts', 'guards and the sql_mode of MySQL'],
+    [
+      'fences/mysql/mysql-real-tables.long.test.ts',
+      'guards on real tables in MySQL(?!.*accepts a UUID column)',
+    ],
+  ],
+  MongoDB: [
+    ['engines/mongodb/mongodb.long.test.ts', ENGINE],
+    ['libraries/mongodb.test.ts', 'the fence holds in mongodb on MongoDB'],
+    ['fences/once/once.test.ts', 'once, with its records in MongoDB'],
+    ['fences/once/once-servers.long.test.ts', 'once on MongoDB'],
+    // The excluded test doesn't apply to any version of MongoDB.
+    ['fences/once/once-tables.test.ts', 'once in MongoDB(?!.*make a new client warn)'],
+  ],
+  Redis: REDIS,
+  Valkey: REDIS,
+  etcd: [['engines/etcd/etcd.long.test.ts', ENGINE]],
+};
+
+/** The suites to run on each build of a server, with paths from the root of the project. */
+export function suitesOf(server: string): Suite[] {
+  const suites: Suite[] = [
+    ['server-versions/pinned.test.ts', 'reports the pinned version'],
+    ...SUITES[server],
+  ];
+  return suites.map(([file, title]) => [`test/${file}`, title]);
+}
