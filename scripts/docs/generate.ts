@@ -8,6 +8,7 @@ import { Api } from './api-items.ts';
 import { ApiPage, apiIndex, fileOf } from './api-pages.ts';
 import { fill } from './markdown.ts';
 import * as protocol from './protocol.ts';
+import { serverVersions } from './servers.ts';
 import * as tables from './tables.ts';
 
 export const API_FOLDER = 'docs/reference/api';
@@ -24,7 +25,7 @@ export async function generate(): Promise<{ pages: Map<string, string>; undocume
     return api.undocumented();
   });
   const blocks = {
-    'reference/compatibility': { node: tables.nodeVersions() },
+    'reference/compatibility': { node: tables.nodeVersions(), servers: serverVersions() },
     'internals/testing': { libraries: tables.libraryVersions() },
     'reference/configuration': { keys: tables.configKeys(), variables: tables.flagVariables() },
     'reference/limits': {
