@@ -21,7 +21,7 @@ const ROWS: readonly Row[] = [
   { server: 'MariaDB', oldest: '10.6' },
   { server: 'MongoDB', oldest: '5.0' },
   { server: 'Redis', oldest: '6.2' },
-  { server: 'Valkey', oldest: '9.0' },
+  { server: 'Valkey', oldest: '7.2' },
   {
     server: 'etcd',
     oldest: '3.4',
