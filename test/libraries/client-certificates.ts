@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { connect } from 'pawl';
 import { memoryEngine } from 'pawl/engines/memory';
 import { CELLS } from './cells.ts';
+import { WITH_ERROR_LISTENER } from './clients/drivers.ts';
 import { HOST, newName } from './databases/database.ts';
 import { relayTo } from './databases/relay.ts';
 import { eventually } from './eventually.ts';
@@ -30,10 +30,11 @@ async function sqlSettings(library: string, { dialect, url, port }, ssl) {
     TypeORM: { ssl },
     Sequelize: { dialectOptions: { ssl } },
     MikroORM: { driverOptions: { ssl } },
-    'MikroORM, Kysely dialect': { ssl },
+    'MikroORM, Kysely dialect': { ssl, ...WITH_ERROR_LISTENER },
     'MikroORM, oldest': { driverOptions: { connection: { ssl } } },
   };
-  return { options: options[library], driver: { ssl } };
+  const needsListener = dialect === 'postgres' && /^(Kysely|Knex, connectionPool)/.test(library);
+  return { options: options[library], driver: { ssl, ...(needsListener && WITH_ERROR_LISTENER) } };
 }
 
 const sql = (dialect: string, slowStatement: string) => ({
@@ -100,8 +101,6 @@ export async function checkCertificate({ library, database, port }): Promise<voi
     // Knex has no settings with a `connectionPool`, so Pawl would look for its locks on a server that isn't the test's.
     await usePawl(client, hang, library !== 'Knex, connectionPool');
     relay.cut();
-    // Some libraries crash if they use a connection before they have noticed its end.
-    await sleep(200);
     await eventually(() => query(client));
     assert.deepEqual(Object.getOwnPropertyDescriptors(settings), before);
   } finally {

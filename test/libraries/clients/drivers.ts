@@ -9,6 +9,9 @@ const pgMethods = (db) => ({
   close: () => db.end(),
 });
 
+/** The option of a `pg` pool for the libraries that don't listen for a borrowed connection's errors. See `known-issues.md`. */
+export const WITH_ERROR_LISTENER = { onConnect: (client) => void client.on('error', ignore) };
+
 export async function pgPool({ url, driver }, from = 'pg') {
   const { default: pg } = await import(from);
   const pool = new pg.Pool({ connectionString: url, ...driver }).on('error', ignore);

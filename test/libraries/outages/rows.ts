@@ -1,5 +1,5 @@
 import { CELLS } from '../cells.ts';
-import { mysql2Cluster } from '../clients/drivers.ts';
+import { mysql2Cluster, WITH_ERROR_LISTENER } from '../clients/drivers.ts';
 
 /*
  * A library reports a missing connection differently, depending on which of its limits is reached first. So each library has a row
@@ -9,10 +9,12 @@ import { mysql2Cluster } from '../clients/drivers.ts';
 const MS = 400;
 
 const PG_POOL = { max: 1, connectionTimeoutMillis: MS };
+const LISTENING_PG_POOL = { ...PG_POOL, ...WITH_ERROR_LISTENER };
 const MYSQL_POOL = { connectionLimit: 1, connectTimeout: MS };
 const IMPATIENT_MYSQL_POOL = { ...MYSQL_POOL, waitForConnections: false };
 
 const ON_PG = { connectionTimeoutMillis: { driver: PG_POOL } };
+const ON_LISTENING_PG = { connectionTimeoutMillis: { driver: LISTENING_PG_POOL } };
 const POSTGRES_JS_POOL = { max: 1, connect_timeout: MS / 1000 };
 const ON_POSTGRES_JS = {
   connect_timeout: { driver: POSTGRES_JS_POOL },
@@ -49,14 +51,14 @@ const LIMITS = {
     Drizzle: ON_PG,
     'Drizzle on postgres.js': ON_POSTGRES_JS,
     'Drizzle on Bun': ON_BUN,
-    Kysely: ON_PG,
-    'Kysely, oldest': ON_PG,
+    Kysely: ON_LISTENING_PG,
+    'Kysely, oldest': ON_LISTENING_PG,
     Knex: knex('connectionString', 'connectionTimeoutMillis'),
-    'Knex, connectionPool': ON_PG,
+    'Knex, connectionPool': ON_LISTENING_PG,
     TypeORM: { connectTimeoutMS: { options: { poolSize: 1, connectTimeoutMS: MS } } },
     Sequelize: sequelize('connectionTimeoutMillis'),
     MikroORM: { connectionTimeoutMillis: { options: { pool: { max: 1 }, driverOptions: PG_POOL } } },
-    'MikroORM, Kysely dialect': { connectionTimeoutMillis: { options: PG_POOL } },
+    'MikroORM, Kysely dialect': { connectionTimeoutMillis: { options: LISTENING_PG_POOL } },
     'MikroORM, oldest': inTarn('acquireTimeoutMillis'),
     pg: ON_PG,
     'pg, oldest': ON_PG,
