@@ -17,7 +17,9 @@ describe.skipIf(!haveMongodb())('with a MongoDB replica set', () => {
   engineConformance({
     engine: 'mongodb',
     describe,
-    it: (name, body) => it.concurrent(name, body, 600_000),
+    // These checks run one at a time, so that they can't stall each other. After 500 ms, an engine evicts its stalled rival,
+    // which can leave a commit with an unknown outcome, and the checks expect every commit to return a result.
+    it: (name, body) => it(name, body, 600_000),
     ttlMs: 1500,
     survivesProcesses: true,
     start: async () => {
