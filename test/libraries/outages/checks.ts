@@ -60,6 +60,8 @@ export async function expectNoRetry(scene, damage): Promise<void> {
     return scene.store.finish(...args);
   };
   const pay = async () => void (await damage(scene));
+  // MariaDB's driver stops connecting after a second by default, and loading the other libraries can take longer.
+  await eventually(() => scene.store.unfinished());
   await assert.rejects(once({ ...scene.store, finish }, 'payment', pay, REPEAT), {
     code: 'PAWL_ONCE_UNRECORDED',
   });
