@@ -33,7 +33,11 @@ export async function setUp(row, ports) {
     relay.close();
   };
   const store = database.store(client.db, name);
-  return { name, admin, ports, relay, client, close, store, [Symbol.asyncDispose]: stop };
+  async function connectAgain() {
+    const other = await eventually(() => row.connect(address));
+    return { store: database.store(other.db, name), [Symbol.asyncDispose]: () => other.close() };
+  }
+  return { name, admin, ports, relay, client, close, store, connectAgain, [Symbol.asyncDispose]: stop };
 }
 
 export async function expectRecorded(scene, beginOutage): Promise<void> {
@@ -51,6 +55,18 @@ export async function expectRecorded(scene, beginOutage): Promise<void> {
   const ended = Promise.race([failedTwice.promise, sleep(MAX_OUTAGE_MS)]).then(endOutage);
   await finishWithRetries(slowClock, { finish }, 'payment', '"paid"', undefined).finally(() => ended);
   assert.equal(await eventually(() => once(store, 'payment', () => 'paid again', REPEAT)), 'paid');
+}
+
+/** The first attempt to record the result finds the old client closed, and later ones use the new client. */
+export async function expectRecordedByReplacement({ store, close, connectAgain }): Promise<void> {
+  await eventually(() => store.begin('payment', 'run', { runMs: 1, takeOver: true }));
+  await using replacement = await connectAgain();
+  await close();
+  let attempts = 0;
+  const finish = (...args) => (++attempts === 1 ? store : replacement.store).finish(...args);
+  await finishWithRetries(slowClock, { finish }, 'payment', '"paid"', undefined);
+  assert.ok(attempts > 1);
+  assert.equal(await once(replacement.store, 'payment', () => 'paid again', REPEAT), 'paid');
 }
 
 export async function expectNoRetry(scene, damage): Promise<void> {
