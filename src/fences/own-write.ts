@@ -2,7 +2,7 @@ import { databaseError } from '../adapters/errors.ts';
 import { ConnectionBusy, type SqlHandle, type SqlStatements, UNGUARDED } from '../adapters/sql.ts';
 import { commitFailure } from './commit.ts';
 import { enclosingTransactions } from './enclosing-transactions.ts';
-import { NO_SUCH_SAVEPOINT } from './mysql/client.ts';
+import { NO_SUCH_SAVEPOINT, retryOnDeadlock } from './mysql/client.ts';
 import { firstText, unreadable } from './sql.ts';
 
 /**
@@ -45,6 +45,27 @@ export async function runAndCommit<T>(
   if (done === undefined)
     throw failure?.error ?? unreadable(resource, 'the client did not begin a transaction');
   return done.value;
+}
+
+/**
+ * Like {@link runAndCommit}, but starts over after a deadlock, unless it ran inside the user's transaction. The deadlock has then
+ * rolled back that whole transaction. If a retry hid that, the user's remaining statements would commit without the earlier ones.
+ */
+export function runAndCommitWithRetries<T>(
+  resource: string,
+  handle: SqlHandle,
+  run: (sql: SqlStatements, isOwn: boolean) => Promise<T>,
+): Promise<T> {
+  let wasOwn = false;
+  const attempt = () => {
+    // Galera can report the deadlock of the user's transaction to our probe, before `run` is called.
+    wasOwn = false;
+    return runAndCommit(resource, handle, (sql, isOwn) => {
+      wasOwn = isOwn;
+      return run(sql, isOwn);
+    });
+  };
+  return retryOnDeadlock(attempt, () => wasOwn);
 }
 
 async function hasAutocommit(resource: string, db: SqlStatements): Promise<boolean> {

@@ -1,7 +1,7 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver } from '../../adapters/list.ts';
 import { checkFormat } from '../../fences/format.ts';
-import { mysqlHandle, retryOnDeadlock } from '../../fences/mysql/client.ts';
+import { mysqlHandle } from '../../fences/mysql/client.ts';
 import {
   ALL_ROWS,
   commentOf,
@@ -12,7 +12,7 @@ import {
   NOW,
 } from '../../fences/once/mysql-store.ts';
 import { tableOf } from '../../fences/once/sql.ts';
-import { runAndCommit } from '../../fences/own-write.ts';
+import { runAndCommit, runAndCommitWithRetries } from '../../fences/own-write.ts';
 import { hex } from '../../fences/sql.ts';
 import { type OnceTable, overdueRun } from './records.ts';
 
@@ -22,7 +22,7 @@ export async function onceTablesInMysql(pool: MysqlDriver, name: string): Promis
   const client = mysqlHandle(table, pool);
   const rows = (text: string) => runAndCommit(table, client, (inside) => inside.rows(text));
   const changes = async (text: string) =>
-    (await retryOnDeadlock(() => runAndCommit(table, client, (inside) => inside.change(text)))) > 0;
+    (await runAndCommitWithRetries(table, client, (inside) => inside.change(text))) > 0;
   try {
     // The catalog hides the tables that a user may not read, so only a query can tell those from a missing table.
     await rows(`SELECT 1 FROM ${table} LIMIT 0`);

@@ -102,7 +102,7 @@ export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
       checkToken(table, below);
       const handle = mysqlHandle(table, pool);
       await tokens.checkFormat(handle);
-      return forget(handle, table, below);
+      return forget(handle, tokens, below);
     },
     raise: async (client, resource, bearer) => tokens.raise(mysqlHandle(table, client), { resource, bearer }),
     fenced: async (tx: Client, first: string | Bearer, second: string | Bearer) =>
@@ -112,7 +112,8 @@ export function mysqlFence(options: MysqlFenceOptions = {}): MysqlFence {
   };
 }
 
-async function forget(handle: SqlHandle, table: string, below: Token): Promise<number> {
+async function forget(handle: SqlHandle, tokens: MysqlTokens, below: Token): Promise<number> {
+  const { table } = tokens;
   await withShortLockTimeout(handle, table, async (sql) => {
     await sql.change(
       `INSERT INTO ${table} (resource, token) VALUES (${LOWEST}, ${below}) ON DUPLICATE KEY UPDATE token = GREATEST(token, ${below})`,
@@ -128,12 +129,16 @@ async function forget(handle: SqlHandle, table: string, below: Token): Promise<n
     if (last === undefined) return forgotten;
     after = last;
     const remove = `DELETE FROM ${table} WHERE resource IN (${names.join(', ')}) AND token < ${below}`;
-    forgotten += await withShortLockTimeout(handle, table, async (sql) => {
+    let wasOwn = false;
+    forgotten += await withShortLockTimeout(handle, table, async (sql, isOwn) => {
+      wasOwn = isOwn;
       // A failover may have lost the new lowest token. Deleting rows without it would make the fence accept stale
       // tokens again.
       await confirmLowest(sql, table, below);
       return changedRows(table, await sql.change(remove));
     }).catch((error) => {
+      // The user would otherwise commit the rest of a transaction that the server has rolled back.
+      if (!wasOwn && tokens.isFatal(error)) throw error;
       // A transaction is using one of these rows, so they stay until the next call.
       if ([LOCKED, DEADLOCK].includes(databaseError(error).errno)) return 0;
       throw error;
@@ -153,11 +158,11 @@ async function confirmLowest(sql: SqlStatements, table: string, below: Token): P
 function withShortLockTimeout<T>(
   handle: SqlHandle,
   table: string,
-  run: (sql: SqlStatements) => Promise<T>,
+  run: (sql: SqlStatements, isOwn: boolean) => Promise<T>,
 ): Promise<T> {
-  return runAndCommit(table, handle, async (sql) => {
+  return runAndCommit(table, handle, async (sql, isOwn) => {
     await sql.change('SET @pawl_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1');
-    return run(sql).finally(() =>
+    return run(sql, isOwn).finally(() =>
       sql.change('SET innodb_lock_wait_timeout = CAST(@pawl_lock_wait AS UNSIGNED)'),
     );
   });

@@ -7,7 +7,7 @@ import { forgetFenceCalls, recordFenceCall } from '../fence-calls.ts';
 import { checkFormat } from '../format.ts';
 import { warnOfGuards } from '../guard-problems.ts';
 import { checkIdleOptions, idleLimitMs } from '../idle-limit.ts';
-import { isInTransaction, runAndCommit } from '../own-write.ts';
+import { isInTransaction, runAndCommit, runAndCommitWithRetries } from '../own-write.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import {
   checkFenceTable,
@@ -20,7 +20,7 @@ import {
   unconfirmed,
 } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
-import { DEADLOCK, LOCKED, retryOnDeadlock } from './client.ts';
+import { DEADLOCK, isDeadlock, LOCKED } from './client.ts';
 import type { MysqlFenceOptions } from './fence.ts';
 import { type ClientFeatures, isSameConnection, stepsAround } from './steps.ts';
 import { createTable, explainMissingPrivileges, LOWEST, lowestRow, MAX_NAME } from './table.ts';
@@ -140,7 +140,7 @@ export class MysqlTokens {
   /** Prepares for another attempt after a missing table or a deadlock. Rethrows any other error. */
   async #prepareRetry(handle: SqlHandle, error: unknown): Promise<void> {
     if (isNotMigrated(error)) await this.migrate(handle);
-    else if (databaseError(error).errno !== DEADLOCK) throw error;
+    else if (!isDeadlock(error)) throw error;
   }
 
   /**
@@ -241,6 +241,11 @@ export class MysqlTokens {
     return true;
   }
 
+  /** Whether the server has rolled back the whole transaction in which this error occurred. */
+  isFatal(error: unknown): boolean {
+    return (this.#fatalErrnos ?? ROLLED_BACK).includes(databaseError(error).errno);
+  }
+
   /**
    * Creates the table and its first row. It looks first, because `IF NOT EXISTS` needs the `CREATE` privilege even if
    * the table exists.
@@ -249,11 +254,9 @@ export class MysqlTokens {
     const { table } = this;
     if (!(await this.checkFormat(handle)) && (await createTable(table, (text) => handle.change(text))))
       return;
-    await retryOnDeadlock(() => runAndCommit(table, handle, (sql) => sql.change(lowestRow(table)))).catch(
-      (error) => {
-        throw explainMissingPrivileges(table, error);
-      },
-    );
+    await runAndCommitWithRetries(table, handle, (sql) => sql.change(lowestRow(table))).catch((error) => {
+      throw explainMissingPrivileges(table, error);
+    });
   }
 
   #steps(handle: SqlHandle, checks: Checks): Steps {
@@ -281,7 +284,7 @@ export class MysqlTokens {
       },
       wouldWait,
       isOpen: (inside, { check }) => wouldWait(inside, check.resource),
-      isFatal: (error) => (this.#fatalErrnos ?? ROLLED_BACK).includes(databaseError(error).errno),
+      isFatal: (error) => this.isFatal(error),
     };
   }
 }

@@ -4,7 +4,7 @@ import type { SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce } from '../../collections/caches.ts';
 import { checkFormat, formatComment } from '../format.ts';
 import { mysqlHandle, retryOnDeadlock } from '../mysql/client.ts';
-import { runAndCommit } from '../own-write.ts';
+import { runAndCommitWithRetries } from '../own-write.ts';
 import { hex } from '../sql.ts';
 import { MarkerWatch } from './marker.ts';
 import {
@@ -77,12 +77,10 @@ export function mysqlOnceStore(
   const markers = new MarkerWatch(table);
   /** Reads run in a transaction too. Without `autocommit`, they would leave a snapshot open on a connection of the pool. */
   const committed = <T>(step: (db: SqlStatements) => Promise<T>) =>
-    retryOnDeadlock(() =>
-      runAndCommit(table, client, (inside, isOwn) => {
-        if (!isOwn) warnOfTransaction(table);
-        return step(inside);
-      }),
-    );
+    runAndCommitWithRetries(table, client, (inside, isOwn) => {
+      if (!isOwn) warnOfTransaction(table);
+      return step(inside);
+    });
   let revision = 0;
   /** Checks first, because `IF NOT EXISTS` needs the `CREATE` privilege even if the table exists. */
   const makeTable = async () => {

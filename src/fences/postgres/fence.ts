@@ -47,7 +47,8 @@ export interface PostgresFence {
   fenced(tx: PostgresClient, bearer: Bearer, resource: string): Promise<void>;
   /**
    * Starts a transaction and checks the token in one round trip. Use this instead of `BEGIN`, and then commit or roll
-   * back yourself. If it throws, it has already rolled back.
+   * back yourself. If it throws, it has already rolled back. In a transaction that is already open, use {@link fenced}, because
+   * `begin` may roll that transaction back and start another.
    *
    * @param client a single connection, not a pool
    * @throws the same errors as {@link fenced}.
