@@ -23,6 +23,13 @@ const divertTo =
   ({ relay, ports }) =>
     relay.divert(forwardTo(ports[server]));
 
+/** Responds to a login as Neon's proxy does, which replaces the server's code with that of an internal error. */
+function refuseWithoutCode(socket) {
+  const fields = 'SFATAL\0CXX000\0Mthe database system is starting up\0\0';
+  const head = Buffer.from([0x45, 0, 0, 0, 4 + fields.length]);
+  socket.once('data', () => socket.end(Buffer.concat([head, Buffer.from(fields)])));
+}
+
 const BUSY_POOL = "the application's pool is busy";
 export const ENDED_POOL = 'the pool was ended';
 
@@ -71,6 +78,7 @@ const POSTGRES = {
     'the server has no free connection': divertTo('full'),
     'PgBouncer accepts no more clients': divertTo('fullPooler'),
     'PgBouncer has no free connection': divertTo('busyPooler'),
+    'a proxy reports a restart as an internal error': ({ relay }) => relay.divert(refuseWithoutCode),
     async 'the user has no free connection'({ admin, name, relay }) {
       await admin(`ALTER ROLE ${name} CONNECTION LIMIT 0`);
       relay.cut();
@@ -82,6 +90,7 @@ const POSTGRES = {
     'a privilege is missing': ({ admin, name }) => admin(`REVOKE ALL ON ${name}.${name} FROM ${name}`),
     'the database is full': raiseInPostgres('disk_full'),
     'the database is read-only': raiseInPostgres('read_only_sql_transaction'),
+    'the server has an internal error': raiseInPostgres('internal_error'),
   },
 };
 
