@@ -253,6 +253,9 @@ export class OnceUnfinishedError extends FenceError {
   }
 }
 
+const RECORD_LATER =
+  'Log error.value, and record it when the store works again. See docs/reference/once.md#record-a-result-through-a-failover.';
+
 /**
  * The operation happened, but `once` couldn't record its result, and `cause` says why. If the store failed, later calls treat
  * the run as unfinished. If the result can't be converted to JSON, later calls throw this error too.
@@ -265,9 +268,10 @@ export class OnceUnrecordedError extends FenceError {
   readonly value: unknown;
 
   constructor(key: string, value: unknown, cause: unknown) {
-    super(key, `The operation "${key}" succeeded, but its result was not recorded: ${messageOf(cause)}`, {
-      cause,
-    });
+    // Pawl's own reasons are strings, which have their own advice. Any other cause is an error from the store.
+    const reason =
+      typeof cause === 'string' ? cause : `${messageOf(cause).replace(/\.$/, '')}. ${RECORD_LATER}`;
+    super(key, `The operation "${key}" succeeded, but its result was not recorded: ${reason}`, { cause });
     this.value = value;
   }
 }

@@ -113,7 +113,7 @@ const errors: [
     'PAWL_ONCE_UNRECORDED',
     'indefinite',
     false,
-    ['succeeded', 'why'],
+    ['succeeded', 'why. Log error.value', 'docs/reference/once.md#record-a-result-through-a-failover'],
   ],
   [new ContentionError('x', 3), 'PAWL_CONTENTION', 'definite', true, ['3 attempts', 'Try again later']],
   [
