@@ -27,7 +27,7 @@ describe('once', () => {
     expect(await once(store, 'k', ({ repeat }) => repeat, REPEAT)).toBe(true);
   });
 
-  it("throws PAWL_ONCE_UNRECORDED if the store doesn't confirm the result", async () => {
+  it("O5: throws PAWL_ONCE_UNRECORDED if the store doesn't confirm the result", async () => {
     const store = { ...memoryOnceStore(), finish: () => undefined };
     await expect(once(store, 'k', () => 1, REPEAT)).rejects.toThrow(code('PAWL_ONCE_UNRECORDED'));
   });

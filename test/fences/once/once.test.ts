@@ -94,7 +94,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
   });
 
   it.each([REPEAT, REFUSE])(
-    'runs the operation once per key, and returns its result to later calls: %j',
+    'O3: runs the operation once per key, and returns its result to later calls: %j',
     async (options) => {
       for (let call = 0; call < 3; call += 1) {
         expect(await once(store, 'invoice 42', effect, options)).toEqual({ number: 1 });
@@ -105,7 +105,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
   );
 
   it.each([REPEAT, REFUSE])(
-    'runs one of several concurrent calls, and rejects the others as retryable: %j',
+    'O1: runs one of several concurrent calls, and rejects the others as retryable: %j',
     async (options) => {
       const { promise: goOn, resolve } = Promise.withResolvers<void>();
       const slow = async () => {
@@ -137,7 +137,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     expect(await once<unknown>(store, 'date', () => new Date(0), REPEAT)).toBe('1970-01-01T00:00:00.000Z');
   });
 
-  it("throws PAWL_ONCE_UNRECORDED and doesn't run again if the result can't be serialized", async () => {
+  it("O3: throws PAWL_ONCE_UNRECORDED and doesn't run again if the result can't be serialized", async () => {
     const odd = () => {
       effects += 1;
       return 5n;
@@ -167,7 +167,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     await expect(async () => store.deleteOlderThan('1 day')).rejects.toThrow(coded('PAWL_FENCE_USAGE'));
   });
 
-  it('"repeat" runs the operation again after a crash, and passes repeat: true', async () => {
+  it('O2: "repeat" runs the operation again after a crash, and passes repeat: true', async () => {
     const seen: boolean[] = [];
     const run = () =>
       once(
@@ -186,7 +186,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     expect(seen).toEqual([true]);
   });
 
-  it('"refuse" rejects calls after a crash until an operator calls forget or finish', async () => {
+  it('O2: "refuse" rejects calls after a crash until an operator calls forget or finish', async () => {
     for (const key of ['a', 'b']) await store.begin(key, 'crashed', { runMs: 1, takeOver: false });
     await sleep(20);
     for (const key of ['a', 'b', 'a']) {
@@ -203,7 +203,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     expect(effects).toBe(1);
   });
 
-  it('runs a failed operation again with "repeat", but with "refuse" only if didNothing returns true', async () => {
+  it('O2: runs a failed operation again with "repeat", but with "refuse" only if didNothing returns true', async () => {
     const fails = (message: string) => () => Promise.reject(new Error(message));
     await expect(once(store, 'a', fails('timeout'), REPEAT)).rejects.toThrow('timeout');
     expect(await once(store, 'a', ({ repeat }) => repeat, REPEAT)).toBe(true);
@@ -218,7 +218,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     expect(effects).toBe(0);
   });
 
-  it('returns the first recorded result to all callers if a slow run was mistaken for a crash', async () => {
+  it('O3: returns the first recorded result to all callers if a slow run was mistaken for a crash', async () => {
     const { promise: goOn, resolve } = Promise.withResolvers<void>();
     const { promise: underWay, resolve: begun } = Promise.withResolvers<void>();
     const slow = once(
@@ -248,7 +248,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     expect(await once(store, 'long', effect, keep(1))).toEqual({ number: 2 });
   });
 
-  it('includes the result in its error if recording fails', async () => {
+  it('O5: includes the result in its error if recording fails', async () => {
     const broken: OnceStore = {
       begin: (...args) => store.begin(...args),
       forget: (...args) => store.forget(...args),
@@ -263,7 +263,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
     });
   });
 
-  it('under random crashes, "refuse" never runs twice, and "repeat" only runs again after a failure', async () => {
+  it('O2: under random crashes, "refuse" never runs twice, and "repeat" only runs again after a failure', async () => {
     const step = fc.constantFrom('done', 'crash before', 'crash after', 'throw');
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 6 }), fc.boolean(), async (steps, repeats) => {
@@ -302,7 +302,7 @@ describe.each(stores)('once, with its records %s', (_where, available, make) => 
 
 describe('once', () => {
   it.each(['repeat', 'refuse'])(
-    'follows onCrash "%s" in concurrent processes after one was killed before recording its result',
+    'O2: follows onCrash "%s" in concurrent processes after one was killed before recording its result',
     async (onCrash) => {
       const path = join(folder, `${onCrash}.db`);
       const log = join(folder, `${onCrash}.log`);

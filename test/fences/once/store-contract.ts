@@ -37,7 +37,7 @@ export function keepsTheStoreContract(make): void {
     expect(await store.begin('k', 'two', hour)).toEqual({ state: 'begun', repeat: false });
   });
 
-  it('keeps the first result despite a later finish, giveUp or forget', async () => {
+  it('O3: keeps the first result despite a later finish, giveUp or forget', async () => {
     const store = make();
     await store.begin('k', 'one', hour);
     expect(await store.finish('k', '1', undefined)).toBe('1');
@@ -47,7 +47,7 @@ export function keepsTheStoreContract(make): void {
     expect(await store.begin('k', 'two', { ...hour, takeOver: true })).toEqual({ state: 'done', value: '1' });
   });
 
-  it("stores a result even if its run's record is gone", async () => {
+  it("O5: stores a result even if its run's record is gone", async () => {
     const store = make();
     await store.begin('k', 'one', hour);
     await store.forget('k', 'one');
