@@ -17,6 +17,24 @@ const membersMethod: Method<null, number> = {
 
 const TRIAL_TTL_MS = 30_000;
 
+/** A bug of etcd that can give a lock two holders. */
+interface Bug {
+  readonly cause: string;
+  /** For each affected minor version, the first patch release with the fix. */
+  readonly fixedIn: Readonly<Record<string, number>>;
+}
+
+/** A former leader revokes leases that the new one has renewed: https://github.com/etcd-io/etcd/issues/15247 */
+const CLUSTER_BUG: Bug = {
+  cause: "the disk of the cluster's leader stalls",
+  fixedIn: { '3.4': 31, '3.5': 13 },
+};
+/** The member confirms a write before it is on disk: https://github.com/etcd-io/etcd/issues/14370 */
+const SINGLE_MEMBER_BUG: Bug = {
+  cause: 'the only member crashes just after a grant',
+  fixedIn: { '3.4': 21, '3.5': 5 },
+};
+
 /** Checks whether the state of the etcd cluster is safe for locks, and tests this client's permissions. */
 export async function etcdFindings(
   connection: Pick<EtcdConnection, 'call'>,
@@ -69,8 +87,8 @@ function membersWarning(members: number): string | null {
 export function versionWarning(version: string, members: number | undefined): string | null {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
   if (major < 3 || (major === 3 && minor < 4)) return 'older than 3.4, the oldest version that Pawl supports';
-  // In these versions, a former leader revokes leases that the new one has renewed: https://github.com/etcd-io/etcd/issues/15247
-  const revokesLeases = major === 3 && ((minor === 4 && patch < 31) || (minor === 5 && patch < 13));
-  if (!revokesLeases || members === 1) return null;
-  return `if the disk of the cluster's leader stalls, a lock can have two holders. Upgrade to ${minor === 4 ? '3.4.31' : '3.5.13'} or a later patch release`;
+  const { cause, fixedIn } = members === 1 ? SINGLE_MEMBER_BUG : CLUSTER_BUG;
+  const fixedPatch = fixedIn[`${major}.${minor}`];
+  if (fixedPatch === undefined || patch >= fixedPatch) return null;
+  return `if ${cause}, a lock can have two holders. Upgrade to ${major}.${minor}.${fixedPatch} or a later patch release`;
 }
