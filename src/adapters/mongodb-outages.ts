@@ -12,7 +12,7 @@ const NOT_PRIMARY = [10107, 13435, 13436];
 /** The codes with which `mongos` says that it can't reach the primary of a shard. */
 const SHARD_UNREACHABLE = [6, 7, 89, 133, 9001];
 
-/** The `NOT_PRIMARY` errors of clients that will look for the new primary. */
+/** The `NOT_PRIMARY` errors that are worth a retry, because their client has no `directConnection` and will find the new primary. */
 const primaryChanges = new WeakSet<Error>();
 
 function hasCode(error: unknown, codes: readonly unknown[]): error is Error {

@@ -134,7 +134,8 @@ function spareLike(core: CallbackClient | undefined): WithConnection | undefined
     return undefined;
   return async (use) => {
     const other: CallbackClient = Reflect.construct((core as CallbackClient).constructor, [{ config }]);
-    // A new pool enters itself into its settings, which belong to the application's pool.
+    // A new pool sets `connectionConfig.pool` to itself. The application's pool shares that object, so we set it back. Its
+    // settings would otherwise refer to a pool that we are about to close.
     if (config.connectionConfig?.pool === other) config.connectionConfig.pool = core;
     other.on('error', ignore);
     const client = other.promise();

@@ -9,7 +9,7 @@
  */
 export function tlsViewForPg(settings: object): object {
   const hidden = new Set<PropertyKey>();
-  // The target is empty, because a proxy of frozen settings would have to describe their properties truthfully.
+  // The target is `{}` instead of `settings`. If those are frozen, a proxy of them would throw a TypeError when it hides `key`.
   return new Proxy(
     {},
     {

@@ -42,8 +42,8 @@ export async function closeSession(
 /**
  * Cancels requests in batches, and repeats those cancels of jobs that have failed with their connection.
  *
- * @returns by how many ms the repeats have exceeded the last batch's timeout. The next step gets that much less, so that they never
- *   raise the time limit of `close()`.
+ * @returns the overrun in ms: how long the repeats went on after the last batch's timeout, or 0. The caller subtracts it from the
+ *   timeout of `closeSession`, so that repeats don't make `close()` take longer.
  * @throws if the repeats fail too. Trying to end the session would then only wait for the same outage a second time.
  */
 async function cancelAll(
