@@ -26,7 +26,7 @@ const ROWS: readonly Row[] = [
     server: 'etcd',
     oldest: '3.4',
     avoid:
-      'Clusters before 3.4.31, or 3.5 before 3.5.13, where a stalled disk can give a lock [two holders](../databases/etcd.md#limits)',
+      'Clusters of 3.4 before 3.4.31 or 3.5 before 3.5.13, and single members before 3.4.21 or 3.5.5, which can give a lock [two holders](../databases/etcd.md#limits)',
   },
   { server: 'ZooKeeper', oldest: '3.6' },
   {
