@@ -70,6 +70,7 @@ describe.each(SERVERS)("inside the application's transaction on $name", ({ Serve
       await expect(once(mysqlOnceStore(wrap(app)), 'k', pay, REFUSE)).rejects.toMatchObject({
         code: 'PAWL_ONCE_UNRECORDED',
         value: 'paid',
+        message: expect.stringContaining('rolled back the transaction'),
         cause: DEADLOCK,
       });
     });
@@ -81,8 +82,10 @@ describe.each(SERVERS)("inside the application's transaction on $name", ({ Serve
       const forget = vi.spyOn(store, 'forget');
       await deadlock("INSERT INTO pawl_once SET id = 'k', run = 'rival', done = 0, value = ''");
       await expect(once(store, 'k', expect.unreachable, REFUSE)).rejects.toMatchObject({
-        code: 'PAWL_ENGINE_UNAVAILABLE',
-        cause: DEADLOCK,
+        ...DEADLOCK,
+        code: 'PAWL_FENCE_USAGE',
+        retryable: false,
+        message: expect.stringContaining('rolled back the transaction'),
       });
       expect(forget).not.toHaveBeenCalled();
       expect(await once(store, 'k', () => 'paid', REFUSE)).toBe('paid');

@@ -2,8 +2,9 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce } from '../../collections/caches.ts';
+import { FenceUsageError } from '../errors.ts';
 import { checkFormat, formatComment } from '../format.ts';
-import { mysqlHandle, retryOnDeadlock } from '../mysql/client.ts';
+import { DEADLOCK, isDeadlock, mysqlHandle, retryOnDeadlock } from '../mysql/client.ts';
 import { runAndCommitWithRetries } from '../own-write.ts';
 import { hex } from '../sql.ts';
 import { MarkerWatch } from './marker.ts';
@@ -76,11 +77,14 @@ export function mysqlOnceStore(
   checkOutsideTransaction(table, client);
   const markers = new MarkerWatch(table);
   /** Reads run in a transaction too. Without `autocommit`, they would leave a snapshot open on a connection of the pool. */
-  const committed = <T>(step: (db: SqlStatements) => Promise<T>) =>
-    runAndCommitWithRetries(table, client, (inside, isOwn) => {
+  const committed = <T>(step: (db: SqlStatements) => Promise<T>) => {
+    let wasOwn = false;
+    return runAndCommitWithRetries(table, client, (inside, isOwn) => {
+      wasOwn = isOwn;
       if (!isOwn) warnOfTransaction(table);
       return step(inside);
-    });
+    }).catch((error) => Promise.reject(!wasOwn && isDeadlock(error) ? rolledBack(table, error) : error));
+  };
   let revision = 0;
   /** Checks first, because `IF NOT EXISTS` needs the `CREATE` privilege even if the table exists. */
   const makeTable = async () => {
@@ -232,6 +236,18 @@ export function mysqlOnceStore(
       return deleteInBatches(`${endedMs} <= ${(await nowMs()) - ageMs}`);
     },
   };
+}
+
+/** This error must not look like an outage, because an application that just called `once` again would hide the rollback itself. */
+function rolledBack(table: string, cause: unknown): FenceUsageError {
+  const error = new FenceUsageError(
+    table,
+    "A deadlock has rolled back the transaction that your program had open on the connection of once, so don't continue it. " +
+      'If you repeat it, the operations that once had recorded in it can run again. Give the store a pool, or a connection of its own.',
+    { cause },
+  );
+  // Keep the driver's error number, because applications use it to decide whether to retry a transaction.
+  return Object.assign(error, { errno: DEADLOCK });
 }
 
 /** An SQL condition for the record of a run that has no result yet. */
