@@ -37,7 +37,8 @@ describe('with pawl-lab installed', () => {
 it('without pawl-lab, the commands and pawl/lab say how to install it', () => {
   for (const part of ['bin', 'src', 'legacy', 'package.json'])
     cpSync(ROOT + part, bench.path(part), { recursive: true });
-  const stderr = expect.stringContaining('packages/lab from a checkout');
+  // The advice changes with the first release on npm, as docs/internals/releasing.md describes.
+  const stderr = expect.stringMatching(/packages\/lab from a checkout|npm install pawl-lab/);
   expect(node(bench.folder, 'bin/pawl.js', 'torture')).toMatchObject({ status: 69, stderr });
   expect(node(bench.folder, '-e', "import('pawl/lab')")).toMatchObject({ status: 1, stderr });
 });

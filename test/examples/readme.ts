@@ -4,6 +4,12 @@ import { RedisServer } from '../support/servers/redis-server.ts';
 import { freePort } from '../support/servers/server-tools.ts';
 import { type Application, listens, type Replica } from './application.ts';
 
+/**
+ * Installs Pawl from a tarball or from npm. A plain `npm install pawl` wouldn't work in a copy of an example, because npm would
+ * keep the `file:../..` of its package.json.
+ */
+const INSTALL_PAWL = /^npm install (\/path\/to\/pawl-\*\.tgz|pawl@\S+)$/;
+
 interface Promised {
   /** What an instance prints once the next commands may run. An instance with a port must also be listening. */
   readonly readyAt?: string;
@@ -24,10 +30,9 @@ export async function followReadme(
   );
   const lines = start.split('\n');
 
-  // The application has run these in its copy.
-  const hasBuild = 'build' in JSON.parse(app.read('package.json')).scripts;
-  const done = ['npm install /path/to/pawl-*.tgz', ...(hasBuild ? ['npm run build'] : [])];
-  expect(lines.splice(0, done.length)).toEqual(done);
+  // The application has already installed the packed package and built its copy, so these lines are only checked.
+  expect(lines.shift()).toMatch(INSTALL_PAWL);
+  if ('build' in JSON.parse(app.read('package.json')).scripts) expect(lines.shift()).toBe('npm run build');
 
   let variables = '';
   const replicas: Replica[] = [];

@@ -37,10 +37,12 @@ export class Newcomer {
     });
   }
 
-  /** Runs the README's `npm install`, with `source` as the place of Pawl. */
+  /** Runs the README's `npm install`, but takes Pawl from `source`, even if the README installs it from npm. */
   async install(source: string): Promise<void> {
-    const [, flags, drivers] = /^npm install ((?:--\S+ )*)\S*pawl\S*(.*)$/m.exec(readme);
-    await this.run(`npm install --prefer-offline ${flags}${source}${drivers}`);
+    const [, flags, documented, drivers] = /^npm install ((?:--\S+ )*)(\S*pawl\S*)(.*)$/m.exec(readme);
+    // npm 12 rejects a git URL without this flag, which the README only has if it installs from git too.
+    const allowGit = source.startsWith('git+') && !documented.startsWith('git+') ? '--allow-git=root ' : '';
+    await this.run(`npm install --prefer-offline ${allowGit}${flags}${source}${drivers}`);
   }
 
   /** Installs `better-sqlite3`. It takes minutes to compile, so the first call keeps the addon in the file `kept`. */
