@@ -46,3 +46,12 @@ updates:
     ignore:
       - dependency-name: "*"
         update-types: [version-update:semver-major]
+
+  # Unlike a library, an action only runs in one version, so its major versions are proposed too.
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ["*"]
