@@ -16,6 +16,13 @@ const state = {};
 
 const DRY_RUN_TIMEOUT_MS = 60_000;
 const MUTANT_TIMEOUT_MS = 1500;
+const TIMED_OUT = 'The test timed out.';
+
+/** Whether the current test or hook has used up its time. */
+let isOverdue = () => false;
+
+/** Imports a file from Stryker's copy of `src`, which is the one that the tests use. */
+const importSource = (path) => import(pathToFileURL(`src/${path}`).href);
 
 async function loadTests(files) {
   globalThis.__stryker__ = state;
@@ -23,10 +30,21 @@ async function loadTests(files) {
   fc.configureGlobal({ seed: SEED, endOnFailure: true });
   const api = import.meta.resolve('./test-api.js');
   registerHooks({ resolve: (name, context, next) => next(name === 'vitest' ? api : name, context) });
+  const { resetWarnings } = await importSource('runtime/warnings.ts');
+  const { SimulatedClock } = await importSource('testing/simulated-clock.ts');
+  // A mutant can cause an endless loop of promises or simulated timers, in which no real timer gets its turn to end the test.
+  for (const name of ['fireNext', 'monotonicMs']) {
+    const method = SimulatedClock.prototype[name];
+    SimulatedClock.prototype[name] = function () {
+      if (isOverdue()) throw new Error(TIMED_OUT);
+      return method.call(this);
+    };
+  }
   const tests = [];
   for (const file of files) {
     await import(pathToFileURL(file).href);
-    const hooks = fileHooks.splice(0);
+    // Pawl emits each warning only once in a process, unless it is reset.
+    const hooks = [resetWarnings, ...fileHooks.splice(0)];
     tests.push(
       ...declared.splice(0).map((test, index) => ({ ...test, file, hooks, id: `${file}#${index}` })),
     );
@@ -34,13 +52,22 @@ async function loadTests(files) {
   return tests;
 }
 
+/** How long this process has worked or been idle, in ms. It leaves out the time that a busy machine gave to other processes. */
+function ownTimeMs() {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000 + performance.nodeTiming.idleTime;
+}
+
 /** Runs a test or a hook. A mutant may make it wait forever, and Stryker's own timeout would restart the whole process. */
 function runStep(step, timeoutMs) {
+  const [startMs, ownStartMs] = [performance.now(), ownTimeMs()];
+  // The first condition is much cheaper, and is checked for each simulated timer.
+  isOverdue = () => performance.now() - startMs > timeoutMs && ownTimeMs() - ownStartMs > timeoutMs;
   let timer;
   return new Promise((resolve, reject) => {
-    timer = setTimeout(reject, timeoutMs, 'The test timed out.');
+    timer = setInterval(() => isOverdue() && reject(TIMED_OUT), 100);
     Promise.try(step).then(resolve, reject);
-  }).finally(() => clearTimeout(timer));
+  }).finally(() => clearInterval(timer));
 }
 
 async function runTest({ id, title, file, run, hooks }, timeoutMs) {
@@ -92,8 +119,10 @@ class InProcessRunner {
     const tests = this.#tests.filter(({ id }) => testFilter.includes(id));
     for (const [index, test] of tests.entries()) {
       const { failureMessage } = await runTest(test, MUTANT_TIMEOUT_MS);
-      if (failureMessage !== undefined)
-        return { status: 'killed', killedBy: [test.id], failureMessage, nrOfTests: index + 1 };
+      if (failureMessage === undefined) continue;
+      // The next mutant is usually in the same function, so this test is the most likely to kill it too.
+      this.#tests = [test, ...this.#tests.filter((other) => other !== test)];
+      return { status: 'killed', killedBy: [test.id], failureMessage, nrOfTests: index + 1 };
     }
     return { status: 'survived', nrOfTests: tests.length };
   }

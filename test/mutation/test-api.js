@@ -1,9 +1,9 @@
 /** The part of Vitest's API that the selected tests use. `runner.js` gives them this file when they import `vitest`. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 
-export { expect };
+export { expect, vi };
 
 /** The tests that have been declared, and that the runner hasn't collected yet. */
 export const declared = [];
