@@ -8,12 +8,12 @@ const codeOf = (call) => call.catch((error) => error.code);
 function setup() {
   const world = new World();
   const entries = [];
-  const [{ pawl, clock }, other] = [
+  const [{ pawl, clock, faults }, other] = [
     world.process({ log: (entry) => entries.push(entry) }),
     world.process().pawl,
   ];
   const until = (signal) => pause(clock, 1e9, signal);
-  return { world, pawl, other, entries, until, wait: (ms: number) => sleep(clock, ms) };
+  return { world, pawl, faults, other, entries, until, wait: (ms: number) => sleep(clock, ms) };
 }
 
 describe('close({ drainMs })', () => {
@@ -65,6 +65,36 @@ describe('close({ drainMs })', () => {
       ...late.map(() => 'PAWL_CLOSED'),
     ]);
     expect((await world.settle(Promise.all([work, lease.release(), closing]), 200))[0]).toBe('got it');
+  });
+
+  it.each([
+    ['J2: runs a job', 'commit', 'free', { ran: true, value: true }],
+    ['C8: runs a job that needs a new session', 'openSession', 'free', { ran: true, value: true }],
+    ['C8: rejects a job that gets queued', 'commit', 'busy', { code: 'PAWL_CLOSED' }],
+  ])('%s if its acquire is in flight when the drain begins', async (_, method, name, result) => {
+    const { world, pawl, other, faults } = setup();
+    await other.acquire('busy');
+    faults.failNext(method, { replyDelayMs: 200 });
+    const call = pawl.oncePer(name, 1, ({ finishRequested }) => finishRequested.aborted, { waitMs: 60_000 });
+    const outcome = call.catch((error) => error);
+    await world.advance(100);
+    await world.settle(pawl.close({ drainMs: 5000 }), 500);
+    expect(await outcome).toMatchObject(result);
+  });
+
+  it('C8, J2: ends the retries of a job in an outage, unless a running callback waits for it', async () => {
+    const { world, pawl, faults, wait } = setup();
+    const job = (name) => codeOf(pawl.oncePer(name, 1, () => {}, { takeOver: true, ttlMs: 2000 }));
+    const nested = pawl.withLock('x', () => wait(100).then(() => job('nested')));
+    await world.advance(50);
+    faults.unreachable = true;
+    const alone = job('alone');
+    await world.advance(100);
+    const closing = pawl.close({ drainMs: 5000 });
+    expect(await world.settle(alone, 1000)).toBe('PAWL_ENGINE_UNAVAILABLE');
+    await world.advance(1000);
+    faults.unreachable = false;
+    expect((await world.settle(Promise.all([nested, closing])))[0]).toMatchObject({ ran: true });
   });
 
   it.each(['watch', 'observe'])(

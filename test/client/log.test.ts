@@ -52,6 +52,31 @@ describe('the log of a client', () => {
     ]);
   });
 
+  const outage = ({ faults }) => Object.assign(faults, { unreachable: true });
+  const shortPause = (all) => pauseFor(all, 2400).then(() => all.world.advance(0));
+  const slowRenewal = ({ world, faults }) => {
+    faults.failNext('keepAlive', { delayMs: 11_000 });
+    return world.advance(3400);
+  };
+  it.each([
+    ['processPaused', 'the machine sleeps', [({ clock }) => clock.sleep(12_000)]],
+    ['processPaused', 'a renewal fails during a pause', [slowRenewal, (all) => pauseFor(all, 12_000)]],
+    ['processPaused', 'short pauses add up', [outage, shortPause, shortPause, shortPause]],
+    ['storeSilent', 'an outage has one short pause', [outage, shortPause]],
+    [
+      'storeSilent',
+      'an outage follows harmless pauses',
+      [shortPause, shortPause, shortPause, shortPause, outage],
+    ],
+    ['storeSilent', 'an outage has a small jump of the clock', [outage, ({ clock }) => clock.jumpWall(500)]],
+  ])('C7: names %s as the cause if %s', async (cause, _, steps) => {
+    const all = setup();
+    await all.pawl.acquire('x');
+    for (const step of steps) await step(all);
+    await all.world.advance(11_000);
+    expect(all.entries.filter(({ event }) => event === 'leaseLost')).toMatchObject([{ cause }]);
+  });
+
   function onOwnEngine() {
     const [world, entries] = [new World(), []];
     const clock = world.time.clock();

@@ -1,6 +1,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
+import { Principal } from '../../src/server/principal.ts';
 import { World } from '../client/world.ts';
 
 const aborted = (signal: AbortSignal) =>
@@ -134,6 +135,21 @@ describe('preemptAfterMs', () => {
     await world.advance(1000);
     b.faults.unreachable = false;
     expect((await world.settle(next, 1000)).held).toBe(true);
+  });
+
+  it('C5, S6: fails and leaves the queue if it may not ask the holder to finish', async () => {
+    const { world, a } = twoProcesses();
+    const principal = new Principal({ name: 'app', permissions: [{ prefix: '', rights: ['acquire'] }] });
+    const holder = await a.pawl.acquire('x');
+    const error = await world.failure(
+      world.process({ principal }).pawl.acquire('x', { preemptAfterMs: 100 }),
+      1000,
+    );
+    expect([error.code, holder.state, (await a.pawl.inspect('x')).waiting]).toEqual([
+      'PAWL_FORBIDDEN',
+      'held',
+      0,
+    ]);
   });
 
   it('asks only the holders that block it to finish', async () => {

@@ -89,6 +89,21 @@ describe('a lock that the client gives up', () => {
     },
   );
 
+  it('S2: is not taken from a retry with the same request ID by the late response to an aborted acquire', async () => {
+    const { time, faults, pawl, other } = setup();
+    await pawl.acquire('y', { ttlMs: TTL });
+    const [abort, settings] = [new AbortController(), { ttlMs: TTL, requestId: 'r' }];
+    // The session of the lock-delay is slow to open, so the cancel and the retry both overtake the first acquire.
+    faults.failNext('openSession', { replyDelayMs: 100 });
+    const first = pawl.acquire('x', { ...settings, lockDelayMs: 1000, signal: abort.signal });
+    await time.advance(5);
+    abort.abort();
+    await expect(first).rejects.toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
+    const { token } = await pawl.acquire('x', settings);
+    await time.advance(200);
+    expect((await other.inspect('x')).holders).toMatchObject([{ token }]);
+  });
+
   it('L1: is freed with its session if the release fails permanently', async () => {
     const { time, failing, pawl, other } = setup();
     const lease = await pawl.acquire('x', { ttlMs: TTL });
@@ -97,6 +112,18 @@ describe('a lock that the client gives up', () => {
     expect(lease.held).toBe(false);
     await time.advance(2 * TTL);
     expect((await other.inspect('x')).holders).toEqual([]);
+  });
+
+  it.each([
+    ['release', () => {}],
+    ['cancel', () => new Promise(() => {})],
+  ])("J1: doesn't reopen the tick of a job that has run if its %s fails", async (method, job) => {
+    const { time, failing, pawl, other } = setup();
+    await pawl.acquire('y', { ttlMs: TTL });
+    failing.add(method);
+    pawl.oncePer('job', 1, job, { ttlMs: TTL, maxHoldMs: 100 }).catch(() => {});
+    await time.advance(TTL);
+    expect(await other.oncePer('job', 1, () => {})).toEqual({ ran: false, because: 'done' });
   });
 
   it('L1: is released if an export fails permanently, while the session’s other leases stay held', async () => {
@@ -120,6 +147,15 @@ describe('a lock that the client gives up', () => {
     await releasing;
     expect(await again).toMatchObject({ code: 'PAWL_REQUEST_FINISHED' });
   });
+});
+
+it('C5: resume passes on an error that a retry would not fix', async () => {
+  const { time, failing, pawl, other } = setup();
+  const exported = await (await other.acquire('x', { ttlMs: TTL })).export();
+  failing.add('transfer');
+  const resuming = pawl.resume(exported).catch((error) => error);
+  await time.advance(2 * TTL);
+  expect(await resuming).toBeInstanceOf(ServerFaultError);
 });
 
 it('ended sessions are garbage-collected, even if each acquire has a different TTL', async () => {

@@ -21,6 +21,33 @@ describe('a handover with export and resume', () => {
     expect(world.store.size).toBe(0);
   });
 
+  it('S7: keeps the resource of a permit, so that the fence rejects the token of its exporter', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    const leases = [await a.pawl.acquire('lock'), await a.pawl.semaphore('x', 2).acquire()];
+    for (const lease of [...leases]) leases.push(await b.pawl.resume(await lease.export()));
+    expect(leases.map(({ resource }) => resource)).toEqual([
+      'lock',
+      'permit 0 of x',
+      'lock',
+      'permit 0 of x',
+    ]);
+  });
+
+  it.each(['refused', 'lost'])(
+    'C5: repeats an export whose transfer is %s, and stops using the lease meanwhile',
+    async (kind) => {
+      const world = new World();
+      const [a, b] = [world.process(), world.process()];
+      const lease = await a.pawl.acquire('x');
+      a.faults.failNext('commit', { kind });
+      const exporting = lease.export();
+      await world.advance(5);
+      expect(lease.state).toBe('releasing');
+      expect((await b.pawl.resume(await world.settle(exporting))).held).toBe(true);
+    },
+  );
+
   it('fails with PAWL_NOT_HELD if the TTL has passed before resume', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
@@ -100,6 +127,7 @@ describe('a handover with export and resume', () => {
     for (const fault of [{ delayMs: 4000 }, { replyDelayMs: 4000 }]) {
       const world = new World();
       const [a, b] = [world.process(), world.process()];
+      await world.advance(5000);
       // This second lease needs the session of client b. So the client does not close the session.
       const other = await b.pawl.acquire('y', { ttlMs: 3000 });
       const text = await (await a.pawl.acquire('x', { ttlMs: 3000 })).export();

@@ -31,6 +31,7 @@ describe('a session that the engine ended early', () => {
     endFirstSession(world);
     const [one, other] = await world.settle(
       Promise.all([pawl.acquire('y', { ttlMs: 3000 }), pawl.acquire('z', { ttlMs: 3000 })]),
+      100,
     );
     expect([old.state, one.held, other.held]).toEqual(['lost', true, true]);
     await world.advance(10_000);
@@ -66,6 +67,24 @@ describe('a renewal', () => {
     await world.advance(60);
     expect(lease.state).toBe('lost');
   });
+
+  it.each(['keepAlive', 'list'])(
+    'C1, C3: harms no lease if the response to its %s arrives after a later grant',
+    async (method) => {
+      const world = new World();
+      const { pawl, faults } = world.process();
+      const earlier = await pawl.acquire('x', { ttlMs: 3000 });
+      const held = await world.process().pawl.acquire('y');
+      const waiting = pawl.acquire('y', { ttlMs: 3000 });
+      await world.advance(10);
+      faults.failNext(method, { replyDelayMs: 2000 });
+      await world.advance(1500);
+      await held.release();
+      const later = await world.settle(waiting);
+      await world.advance(3000);
+      expect([earlier.signal.aborted, later.signal.aborted]).toEqual([false, false]);
+    },
+  );
 
   it('has no effect if its response arrives after the client was closed', async () => {
     const world = new World();

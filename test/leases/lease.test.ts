@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { Principal } from '../../src/server/principal.ts';
 import { World } from '../client/world.ts';
 
 const TTL = 1200;
@@ -146,15 +147,25 @@ describe('a lease', () => {
   });
 
   it('C1: is lost when the machine sleeps, or the wall clock jumps, past its deadline', async () => {
-    for (const happens of ['sleep', 'jump'] as const) {
+    for (const happens of ['sleep', 'jump', 'sleep with the wall clock set back'] as const) {
       const world = new World();
       const { pawl, clock } = world.process();
       const lease = await pawl.acquire('a', { ttlMs: TTL });
-      if (happens === 'sleep') await clock.sleep(2 * TTL);
-      else clock.jumpWall(2 * TTL);
+      if (happens === 'jump') clock.jumpWall(2 * TTL);
+      else await clock.sleep(2 * TTL);
+      if (happens.endsWith('set back')) clock.jumpWall(-2 * TTL);
       expect(() => lease.assertHeld()).toThrow(code('PAWL_LEASE_LOST'));
       expect(lease.signal.reason).toMatchObject({ code: 'PAWL_LEASE_LOST' });
     }
+  });
+
+  it("C1: ends before its TTL is over, in case the store's clock runs 0.1% faster", async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    const lease = await pawl.acquire('a', { ttlMs: 10_000 });
+    faults.unreachable = true;
+    await world.advance(9991);
+    expect(lease.state).toBe('lost');
   });
 
   it('C1: a wall clock set back changes nothing', async () => {
@@ -240,14 +251,25 @@ describe('a lease', () => {
     },
   );
 
-  it('C5: reports a loss if it was force-released before a release whose response was lost', async () => {
+  const principal = new Principal({ name: 'app', permissions: [{ prefix: '', rights: ['acquire'] }] });
+  it.each([
+    ['reports a loss if it was force-released', 'own', {}, 'lost'],
+    ['reports a loss if it was force-released and may not read the lock', 'own', { principal }, 'lost'],
+    ['succeeds if only an earlier holder was force-released', 'earlier', {}, 'released'],
+  ])('C5: after a release whose response was lost, %s', async (_, broken, options, state) => {
     const world = new World();
-    const [{ pawl, faults }, other] = [world.process(), world.process()];
+    const [{ pawl, faults }, other] = [world.process(options), world.process()];
+    const forceRelease = async () => {
+      const [{ token }] = (await other.pawl.inspect('a')).holders;
+      await world.settle(other.pawl.breakLock('a', { token, reason: 'to see' }));
+    };
+    if (broken === 'earlier') await world.process().pawl.acquire('a').then(forceRelease);
     const lease = await pawl.acquire('a', { ttlMs: 60_000 });
     faults.onMessage = () => 0;
-    await world.settle(other.pawl.breakLock('a', { token: lease.token, reason: 'to see' }));
+    if (broken === 'own') await forceRelease();
     faults.failNext('commit', { kind: 'lost' });
-    expect(await world.failure(lease.release())).toMatchObject({ code: 'PAWL_LEASE_LOST' });
+    const error = await world.settle(lease.release().catch(({ code }) => code));
+    expect([lease.state, error]).toEqual([state, state === 'lost' ? 'PAWL_LEASE_LOST' : undefined]);
   });
 
   it('C5: retries its release in the background during an outage', async () => {
@@ -351,13 +373,19 @@ describe('a lease', () => {
     expect(next.token).toBeGreaterThan(lease.token);
   });
 
-  it('detects a forced release at the next renewal if the notification is lost', async () => {
-    const world = new World();
-    const [a, b] = [world.process(), world.process()];
-    const lease = await a.pawl.acquire('x', { ttlMs: TTL });
-    a.faults.onMessage = () => 0;
-    await b.pawl.breakLock('x', { token: lease.token, reason: 'test' });
-    await world.advance(TTL / 3 + 1);
-    expect(lease.state).toBe('lost');
-  });
+  it.each([
+    ['its lock', ['x']],
+    ['one lock of its list', ['x', 'y']],
+  ])(
+    'C1: detects a forced release of %s at the next renewal if the notification is lost',
+    async (_, names) => {
+      const world = new World();
+      const [a, b] = [world.process(), world.process()];
+      const lease = await a.pawl.acquireAll(names, { ttlMs: TTL });
+      a.faults.onMessage = () => 0;
+      await b.pawl.breakLock('x', { token: lease.tokens.get('x'), reason: 'test' });
+      await world.advance(TTL / 3 + 1);
+      expect(lease.state).toBe('lost');
+    },
+  );
 });

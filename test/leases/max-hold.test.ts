@@ -94,6 +94,23 @@ describe('maxHoldMs', () => {
     },
   );
 
+  it.each([
+    ['openSession', 'refused'],
+    ['commit', 'refused'],
+    ['commit', 'lost'],
+  ])(
+    'L1: keeps the lock-delay, and then frees the lock, if the next %s after the limit is %s',
+    async (method, kind) => {
+      const world = new World();
+      const [a, b] = [world.process(), world.process()];
+      // The other lease keeps the session alive, so that the lock can't become free by expiring.
+      await a.pawl.acquire('other');
+      await a.pawl.acquire('x', { maxHoldMs: 700, lockDelayMs: 2000 });
+      a.faults.failNext(method, { kind });
+      expect(await freeAfter(world, b)).toBe(2700);
+    },
+  );
+
   it('starts a lock-delay that inspect shows and that preemption cannot shorten', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
@@ -117,6 +134,17 @@ describe('maxHoldMs', () => {
     expect(ms).toBeLessThanOrEqual(4700 + b.pawl.guarantees.sweepMs);
   });
 
+  it.each([0, 500])(
+    'C8: leaves nothing for a drain to wait for, with a lockDelayMs of %i',
+    async (lockDelayMs) => {
+      const world = new World();
+      const { pawl } = world.process();
+      await pawl.acquire('x', { maxHoldMs: 100, lockDelayMs });
+      await world.advance(1000);
+      await expect(world.settle(pawl.close({ drainMs: 5000 }), 100)).resolves.toBeUndefined();
+    },
+  );
+
   it('C4: blocks the writes of a paused process before its timer has fired, even with fenced: true', async () => {
     const world = new World();
     const { pawl, clock } = world.process();
@@ -136,11 +164,31 @@ describe('maxHoldMs', () => {
     expect(await wrote).toBe('PAWL_LEASE_LOST');
   });
 
-  it('rejects a hung call even if the lease was already lost in an outage', async () => {
+  it('C4: shows the loss right after the event loop was blocked, before its timer has fired', async () => {
     const world = new World();
-    const { pawl, faults } = world.process();
-    const ended = pawl.withLock('x', { ttlMs: 600, maxHoldMs: 2000 }, () => {
-      faults.unreachable = true;
+    const { pawl, clock } = world.process();
+    const lease = await pawl.acquire('x', { maxHoldMs: 100 });
+    clock.stall();
+    await world.advance(200);
+    expect(() => lease.assertHeld()).toThrow(expect.objectContaining(MAX_HOLD_ERROR));
+  });
+
+  it('C8: leaves no timer behind once the lease is released', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    await (await pawl.acquire('x', { maxHoldMs })).release();
+    await world.settle(pawl.close());
+    expect(clock.pendingTimers).toBe(0);
+  });
+
+  it.each([
+    ['lost in an outage', ({ faults }) => Object.assign(faults, { unreachable: true })],
+    ['ended by close()', ({ pawl }) => pawl.close()],
+  ])('rejects a hung call even if the lease was already %s', async (_, endLease) => {
+    const world = new World();
+    const own = world.process();
+    const ended = own.pawl.withLock('x', { ttlMs: 600, maxHoldMs: 2000 }, () => {
+      endLease(own);
       return hang();
     });
     expect(await world.failure(ended, 3000)).toMatchObject(MAX_HOLD_ERROR);

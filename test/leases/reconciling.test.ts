@@ -236,11 +236,20 @@ describe('a renewal', () => {
     const world = new World();
     const [one, other] = [world.process(), world.process()];
     const held = await one.pawl.acquire('x', { ttlMs: 60_000 });
-    other.faults.failNext('openSession', { replyDelayMs: TTL * 0.6 });
+    other.faults.onCall = (method) => (method === 'openSession' ? { replyDelayMs: TTL * 0.6 } : undefined);
     const waiting = other.pawl.acquire('x', { ttlMs: TTL });
     await world.advance(3 * TTL);
     await held.release();
     expect((await world.settle(waiting)).held).toBe(true);
+  });
+
+  it('C3: starts no lease if its response is so late that less than half of the TTL is left', async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    faults.onCall = (method) =>
+      method !== 'openSession' && world.time.nowMs < TTL * 0.6 ? { replyDelayMs: TTL * 0.55 } : undefined;
+    const lease = await world.settle(pawl.acquire('x', { ttlMs: TTL }));
+    expect(lease.remainingMs).toBeGreaterThan(TTL / 2);
   });
 
   it('C1: a lease that joins an older session begins with nearly its whole TTL', async () => {

@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { RetryIds } from '../../src/leases/sessions/retry-ids.ts';
+import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 
 describe('an acquire that is retried with the same request ID', () => {
@@ -22,6 +23,53 @@ describe('an acquire that is retried with the same request ID', () => {
     await world.advance(5000);
     expect(await pawl.inspect('x')).toMatchObject({ holders: [], waiting: 0 });
     expect((await world.settle(pawl.acquire('x', again))).held).toBe(true);
+  });
+
+  it('C1: gets a new grant if its lease has expired while the machine slept', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    const again = { ttlMs: 1000, requestId: 'r' };
+    const { token } = await pawl.acquire('x', again);
+    await clock.sleep(2000);
+    const lease = await world.settle(pawl.acquire('x', again));
+    expect([lease.held, lease.token > token]).toEqual([true, true]);
+  });
+
+  it("C5: has an unknown outcome while the store hasn't confirmed the release of its lease", async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    const again = { ttlMs: 60_000, requestId: 'r' };
+    const lease = await pawl.acquire('x', again);
+    faults.failNext('commit', { delayMs: 2000 });
+    const releasing = lease.release();
+    expect(await world.failure(pawl.acquire('x', { ...again, waitMs: 100 }))).toMatchObject({
+      code: 'PAWL_OUTCOME_UNKNOWN',
+    });
+    await world.settle(releasing);
+  });
+
+  it('S6: leaves the place that the first attempt still has, if it may not wait', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    await a.pawl.acquire('x');
+    const again = { ttlMs: 60_000, requestId: 'r' };
+    const first = b.pawl.acquire('x', { ...again, waitMs: 500 });
+    b.clock.setTimer(490, () => b.faults.failNext('commit', { kind: 'refused' }));
+    await world.failure(first);
+    expect((await a.pawl.inspect('x')).waiting).toBe(1);
+    expect(await world.settle(b.pawl.tryAcquire('x', again), 100)).toBeNull();
+    expect((await a.pawl.inspect('x')).waiting).toBe(0);
+  });
+
+  it("H1: doesn't run a second callback under the lease of the first", async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    const call = () =>
+      pawl.withLock('x', { requestId: 'r' }, (lease) => sleep(clock, 100).then(() => lease.state));
+    const first = call();
+    await world.advance(10);
+    expect(await world.failure(call())).toMatchObject({ parameter: 'requestId' });
+    expect(await world.settle(first)).toBe('held');
   });
 
   it('S2: does not get the lock from a late message about the first acquire, which had timed out', async () => {

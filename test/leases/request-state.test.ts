@@ -81,20 +81,23 @@ const NEXT = {
 const rowOf = ({ phase, wasQueued }) => (phase === 'granted' && wasQueued ? 'granted after a wait' : phase);
 
 /** Every pair of an event and a state that some series of events leads to. States are frozen, so a change throws. */
-const cells = [];
-const states = new Map([['new', NEW]]);
-for (const state of states.values()) {
-  for (const [name, event] of Object.entries(EVENTS)) {
-    const [next, ...effects] = transition(Object.freeze(state), Object.freeze(event));
-    cells.push({ state, name, next, effects: effects.map(({ kind }) => kind) });
-    const key = [next.phase, next.call, next.wasQueued].join();
-    if (next !== NEW && !states.has(key)) states.set(key, next);
+function allCells() {
+  const cells = [];
+  const states = new Map([['new', NEW]]);
+  for (const state of states.values()) {
+    for (const [name, event] of Object.entries(EVENTS)) {
+      const [next, ...effects] = transition(Object.freeze(state), Object.freeze(event));
+      cells.push({ state, name, next, effects: effects.map(({ kind }) => kind) });
+      const key = [next.phase, next.call, next.wasQueued].join();
+      if (next !== NEW && !states.has(key)) states.set(key, next);
+    }
   }
+  return cells;
 }
 
 /** Expects the predicate `holds` to be true for every cell that `selects` matches. */
 function expectAll(selects, holds) {
-  const selected = cells.filter(selects);
+  const selected = allCells().filter(selects);
   expect(selected.length).toBeGreaterThan(0);
   expect(selected.filter((cell) => !holds(cell))).toEqual([]);
 }
@@ -106,7 +109,7 @@ const count = (effects, ...kinds) => effects.filter((kind) => kinds.includes(kin
 
 describe('the request state machine, for each state and event,', () => {
   it('leads to the phase that the table names', () => {
-    expect(new Set(cells.map(({ state }) => rowOf(state)))).toEqual(new Set(Object.keys(NEXT)));
+    expect(new Set(allCells().map(({ state }) => rowOf(state)))).toEqual(new Set(Object.keys(NEXT)));
     expectAll(Boolean, ({ state, name, next }) => next.phase === (NEXT[rowOf(state)][name] ?? state.phase));
   });
 
@@ -124,6 +127,13 @@ describe('the request state machine, for each state and event,', () => {
       ({ state, next }) => isIn(state, 'releasing', 'exporting') && hasEnded(next),
       ({ next, effects }) =>
         count(effects, ...(next.phase === 'lost' ? ['reject'] : ['resolve', 'settleAfterClose'])) === 1,
+    );
+  });
+
+  it('C8: stops the timer and the retries of a release when it ends', () => {
+    expectAll(
+      ({ state, name, next }) => isIn(state, 'releasing') && (hasEnded(next) || name === 'leaveFailed'),
+      ({ effects }) => effects.includes('stopWaiting'),
     );
   });
 

@@ -37,6 +37,16 @@ describe('L5: an acquire ends within a second of its wait limit', () => {
       },
     );
 
+  it('if it has spent most of that time opening its session', async () => {
+    const world = new World();
+    const [holder, { pawl, faults }] = [world.process(), world.process()];
+    await world.settle(holder.pawl.acquire('x'));
+    faults.failNext('openSession', { delayMs: 1500 });
+    const { code, tookMs } = await timed(world, pawl.acquire('x', { waitMs: 2000 }));
+    expect(code).toBe('PAWL_ACQUIRE_TIMEOUT');
+    expect(tookMs).toBeLessThan(3000);
+  });
+
   it('if the cancel is slow and the lookup of the holders then hangs', async () => {
     const world = new World();
     const [holder, { pawl, faults }] = [world.process(), world.process()];

@@ -180,6 +180,28 @@ describe('a job that gives up while its messages are delayed', () => {
     expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
   });
 
+  it("C1: doesn't close its idle session under a lease that begins while it repeats the cancel", async () => {
+    const parts = await setup();
+    const { network, pawl, advance, stallDuring } = parts;
+    await runPreviousTick(parts);
+    await network.settle(pawl.withLock('opens the session', { ttlMs: 30_000 }, () => {}));
+    await stallDuring(() => {
+      void pawl.oncePer('job', 2, () => {}, { ttlMs: 30_000 });
+      return advance(10);
+    });
+    await advance(5000);
+    // The client's next message is the cancel that it sends before it closes the session.
+    network.wire.holdReplies = true;
+    await advance(3500);
+    const acquiring = pawl.acquire('y', { ttlMs: 30_000 });
+    await advance(10);
+    network.wire.holdReplies = false;
+    network.wire.deliverLate();
+    const lease = await network.settle(acquiring);
+    await advance(1000);
+    expect(lease.state).toBe('held');
+  });
+
   it('J2: reopens the tick if its cancel is lost and its client is then closed', async () => {
     const parts = await setup();
     const { network, other, pawl, advance, stallDuring } = parts;
