@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
@@ -37,6 +38,24 @@ describe('oncePer in an outage of the store', () => {
     expect(Math.floor(world.time.nowMs / 1000)).toBe(seconds);
   });
 
+  it.each([
+    ['while its session lives', 600_000, 0, 60_000],
+    ['once its session has expired in the queue, however long it had waited', 1000, 70_000, 131_000],
+  ])('J2: retries for a minute %s', async (_, ttlMs, downAtMs, endsAtMs) => {
+    const world = new World();
+    const { pawl, faults, clock } = world.process();
+    await world.process().pawl.acquire('job', { ttlMs: 600_000 });
+    await pawl.acquire('opens the session', { ttlMs });
+    clock.setTimer(downAtMs, () => Object.assign(faults, { unreachable: true }));
+    await world.advance(0);
+    let error: unknown;
+    pawl.oncePer('job', 1, () => {}, { takeOver: true, ttlMs }).catch((thrown) => (error = thrown));
+    await world.advance(endsAtMs - 1000);
+    expect(error).toBeUndefined();
+    await world.advance(2000);
+    expect(error).toMatchObject(OUTAGE);
+  });
+
   it.each([2000, 6000, 10_000, 60_000])(
     'J2: without a wait, fails within 20 s if sessions open but acquires get no response, with a TTL of %i ms',
     async (ttlMs) => {
@@ -63,6 +82,16 @@ describe('oncePer in an outage of the store', () => {
     };
     const error = await world.failure(pawl.oncePer('job', 1, () => {}, { ttlMs: 2000 }));
     expect(error).toMatchObject({ ...OUTAGE, outcome: 'indefinite' });
+  });
+
+  it('C5: calls an outage definite if no attempt has reached the store', async () => {
+    const world = new World();
+    const { pawl, faults } = world.process();
+    faults.unreachable = true;
+    expect(await world.failure(pawl.oncePer('job', 1, () => {}))).toMatchObject({
+      ...OUTAGE,
+      outcome: 'definite',
+    });
   });
 
   it('J2: stops retrying when its signal aborts', async () => {
@@ -136,4 +165,23 @@ describe('oncePer in an outage of the store', () => {
       await world.advance(runMs);
     },
   );
+});
+
+describe.each([{}, { waitMs: 5000 }])('oncePer with %j and a signal', (settings) => {
+  it("S6: doesn't use up the tick if the signal has already aborted", async () => {
+    const world = new World();
+    const { pawl } = world.process();
+    const call = (signal) => pawl.oncePer('job', 1, () => {}, { ...settings, signal });
+    expect(await world.failure(call(AbortSignal.abort()))).toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
+    expect(await world.settle(call(undefined))).toMatchObject({ ran: true });
+  });
+
+  it('C8: leaves no listener on the signal, and no timer after close()', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    const { signal } = new AbortController();
+    await world.settle(pawl.oncePer('job', 1, () => {}, { ...settings, signal }));
+    await world.settle(pawl.close());
+    expect([getEventListeners(signal, 'abort'), clock.pendingTimers]).toEqual([[], 0]);
+  });
 });

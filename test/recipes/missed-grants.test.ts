@@ -68,6 +68,13 @@ describe('an instance that is paused for longer than its TTL while it asks for a
     expect(await callAndPause(1, {})).toEqual(DONE);
   });
 
+  it("J2: throws if it may have missed its grant, and may not read the job's record", async () => {
+    const { callAndPause } = await setup();
+    const inspect = vi.spyOn(ClientLocks.prototype, 'inspect').mockRejectedValue(new Error('forbidden'));
+    onTestFinished(() => inspect.mockRestore());
+    expect(await callAndPause(1, {})).toMatchObject(LOST);
+  });
+
   it('J2: reports a grant that it missed in the queue', async () => {
     const { world, unlucky, other, call } = await setup();
     void other.pawl.oncePer('job', 1, () => sleep(other.clock, 500));
@@ -96,6 +103,18 @@ describe('an instance whose session lasts longer in the store than in the client
     expect(await world.settle(result, 2000)).toMatchObject({ ran: true });
     expect(await world.settle(call(other, 1))).toEqual(DONE);
     expect(runs()).toBe(1);
+  });
+
+  it("J2: reopens the tick for another instance if it can't open a new session", async () => {
+    const { world, unlucky, other, call } = await setup();
+    unlucky.faults.onCall = (method) => (method === 'openSession' ? { kind: 'refused' } : undefined);
+    unlucky.faults.failNext('commit', { replyDelayMs: 2000 });
+    const result = call(unlucky, 1);
+    await world.advance(10);
+    unlucky.clock.jumpWall(60_000);
+    expect(await world.settle(result)).toMatchObject({ outcome: 'indefinite' });
+    await world.advance(2000);
+    expect(await world.settle(call(other, 1))).toMatchObject({ ran: true });
   });
 });
 
@@ -138,6 +157,21 @@ describe('a call that has lost its tick to another', () => {
     expect(await world.settle(result, 2000)).toEqual(DONE);
     await world.advance(60_000);
   });
+
+  it.each([1, 2])(
+    'J2: says done after an outage if the other call has lost its lease, and the last tick is %i',
+    async (lastTick) => {
+      const { world, unlucky, other, call } = await setup();
+      unlucky.faults.onCall = () => ({ kind: 'late', delayMs: 100_000 });
+      const result = call(unlucky, 1, { waitMs: 50_000 });
+      other.pawl.oncePer('job', 1, () => new Promise(() => {})).catch(() => {});
+      await world.advance(10);
+      await other.clock.sleep(15_000);
+      await world.settle(call(other, lastTick));
+      unlucky.faults.onCall = undefined;
+      expect(await world.settle(result, 2000)).toMatchObject(DONE);
+    },
+  );
 
   it('J2, U1: says done during a later run, even if simulated time passes in one large step', async () => {
     const { world, unlucky, other, call } = await setup();

@@ -1,4 +1,6 @@
+import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
+import { HeldError } from '../../src/errors/index.ts';
 import { StaleTokenError } from '../../src/fences/errors.ts';
 import { memoryOnceStore } from '../../src/fences/once/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
@@ -25,7 +27,9 @@ function cache() {
     },
   };
   const get = ({ pawl }, more = {}) => pawl.singleFlight('k', { ...settings, ...more });
-  return { world, clock, state, settings, get, a: world.process(), b: world.process() };
+  /** The value or the error code of a call, and when it came. */
+  const timed = async (call) => [await codeOf(call), world.time.nowMs];
+  return { world, clock, state, settings, get, timed, a: world.process(), b: world.process() };
 }
 
 describe('singleFlight', () => {
@@ -130,6 +134,114 @@ describe('singleFlight', () => {
       'load 1',
       'load 1',
     ]);
+  });
+
+  it.each([
+    ['another process holds the lock', true, ['PAWL_ACQUIRE_TIMEOUT', 300]],
+    ['the first caller computes', false, ['computed', 5000]],
+  ])('L5, G3: waitMs ends each wait on time, but no compute, while %s', async (_, isHeld, first) => {
+    const { world, clock, get, timed, a, b } = cache();
+    if (isHeld) await b.pawl.acquire('k');
+    const compute = () => sleep(clock, 5000).then(() => 'computed');
+    const calls = [300, 0, 100, 1500, 2700].map((waitMs) => timed(get(a, { waitMs, compute })));
+    expect(await world.settle(Promise.all(calls))).toEqual([
+      first,
+      ['PAWL_HELD', 0],
+      ...[100, 1500, 2700].map((ms) => ['PAWL_ACQUIRE_TIMEOUT', ms]),
+    ]);
+  });
+
+  it('with waitMs: 0, computes if the lock is free, and fails only its own caller if it is held', async () => {
+    const { world, state, get, a, b } = cache();
+    expect(await world.settle(get(a, { waitMs: 0 }))).toBe('load 1');
+    state.value = null;
+    await world.settle(b.pawl.acquire('k', { maxHoldMs: 500 }));
+    const calls = [codeOf(get(a, { waitMs: 0 })), get(a)];
+    expect(await world.settle(Promise.all(calls))).toEqual(['PAWL_HELD', 'load 2']);
+  });
+
+  it("G2: doesn't compute a value that the previous holder has just stored", async () => {
+    const { world, state, get, a, b } = cache();
+    expect(await world.settle(Promise.all([get(a), get(b)]))).toEqual(['load 1', 'load 1']);
+    await world.advance(500);
+    expect(state.loads).toBe(1);
+  });
+
+  it("G3: runs another caller's compute if the first has left before the grant", async () => {
+    const { world, get, a, b } = cache();
+    await b.pawl.acquire('k', { maxHoldMs: 500 });
+    const stop = new AbortController();
+    const calls = [codeOf(get(a, { signal: stop.signal, compute: () => 'of the first' })), get(a)];
+    await world.advance(50);
+    stop.abort();
+    expect(await world.settle(Promise.all(calls))).toEqual(['PAWL_ACQUIRE_ABORTED', 'load 1']);
+  });
+
+  it('S6: releases a lock that is granted just as its last caller leaves', async () => {
+    const { world, state, get, a, b } = cache();
+    const stop = new AbortController();
+    a.pawl.on('acquired', () => stop.abort());
+    expect(await world.settle(codeOf(get(a, { signal: stop.signal })))).toBe('PAWL_ACQUIRE_ABORTED');
+    await world.advance(50);
+    expect([(await b.pawl.inspect('k')).holders, state.loads]).toEqual([[], 0]);
+  });
+
+  it('queues again if its session expires during a pause of the process', async () => {
+    const { world, get, a, b } = cache();
+    await b.pawl.acquire('k', { maxHoldMs: 3000 });
+    const call = get(a, { ttlMs: 1000 });
+    await world.advance(50);
+    await a.clock.sleep(2000);
+    expect(await world.settle(call)).toBe('load 1');
+  });
+
+  const stale = new StaleTokenError('k', 1n, 2n);
+  it.each([
+    ['once after an error of Pawl that is not about its lease', new HeldError('other'), {}, 1],
+    ['once without the lock', new Error('failed'), { failOpen: true }, 1],
+    ['twice after a stale token', stale, {}, 2],
+    ['once after a stale token if waitMs is over', stale, { waitMs: 50 }, 1],
+  ])('G3: calls a failing compute %s, and passes its error on', async (_, error, more, calls) => {
+    const { world, clock, get, a } = cache();
+    a.faults.unreachable = more.failOpen === true;
+    const compute = vi.fn(() => sleep(clock, 100).then(() => Promise.reject(error)));
+    expect(await world.failure(get(a, { ...more, compute }))).toBe(error);
+    expect(compute).toHaveBeenCalledTimes(calls);
+  });
+
+  it("G2: doesn't pass an error of compute to a caller whose first read is still running", async () => {
+    const { world, clock, get, a } = cache();
+    const first = codeOf(
+      get(a, { compute: () => sleep(clock, 100).then(() => Promise.reject(new Error('down'))) }),
+    );
+    await world.advance(50);
+    const later = get(a, { read: () => sleep(clock, 100).then(() => 'stored') });
+    expect(await world.settle(Promise.all([first, later]))).toEqual(['down', 'stored']);
+  });
+
+  it("G3: passes an error of read on, unless another caller's compute can still deliver the value", async () => {
+    const { world, get, a } = cache();
+    const failing = { read: () => Promise.reject(new Error('down')) };
+    expect(await world.settle(codeOf(get(a, failing)))).toBe('down');
+    const first = get(a);
+    await world.advance(50);
+    const later = [get(a, failing), codeOf(get(a, { ...failing, waitMs: 10 }))];
+    expect(await world.settle(Promise.all([first, ...later]))).toEqual([
+      'load 1',
+      'load 1',
+      'PAWL_ACQUIRE_TIMEOUT',
+    ]);
+  });
+
+  it.each([
+    ['shares', 0, 5000],
+    ['arrives during', 100, 1000],
+  ])("G2: a caller that %s another's hung read calls its own", async (_, afterMs, atMs) => {
+    const { world, state, get, timed, a } = cache();
+    state.value = 'stored';
+    void codeOf(get(a, { read: hang }));
+    if (afterMs > 0) await world.advance(afterMs);
+    expect(await world.settle(timed(get(a)))).toEqual(['stored', atMs]);
   });
 
   it('passes an error of compute to the callers that shared it, and then lets another instance compute', async () => {
@@ -257,6 +369,41 @@ describe('singleFlight', () => {
     expect(state.reads).toBe(2);
   });
 
+  it.each([
+    ['finds nothing', () => null],
+    ['fails', () => Promise.reject(new Error('down'))],
+  ])("G1: doesn't fail a caller because a read that began before its call %s", async (_, result) => {
+    const { world, clock, state, get, a, b } = cache();
+    await b.pawl.acquire('k');
+    const read = vi.fn(() => state.value).mockImplementationOnce(() => sleep(clock, 100).then(result));
+    void codeOf(get(a, { read }));
+    await world.advance(50);
+    state.value = 'stored';
+    expect(await world.settle(get(a, { waitMs: 0 }))).toBe('stored');
+  });
+
+  it.each([
+    ['read', 'throws', 'held', 'its error', 'failed'],
+    ['read', 'returns', 'force-released', 'another try', 'held'],
+    ['read', 'throws', 'expired', 'another try', 'held'],
+    ['compute', 'returns', 'force-released', 'its value', 'lost'],
+    ['compute', 'throws', 'force-released', 'another try', 'held'],
+    ['compute', 'throws', 'expired', 'another try', 'held'],
+  ])('G3: if %s %s under a lease that is %s, its caller gets %s', async (step, ends, how, _, result) => {
+    const { world, clock, get, a, b } = cache();
+    // The first read comes before the lock. The value is the state of the lease that it was computed under.
+    const steps = { read: vi.fn().mockReturnValueOnce(null), compute: vi.fn((lease) => lease.state) };
+    steps[step].mockImplementationOnce(async (lease) => {
+      const [{ token }] = (await b.pawl.inspect('k')).holders;
+      if (how === 'force-released') await b.pawl.breakLock('k', { token, reason: 'a test' });
+      if (how === 'expired') a.clock.jumpWall(60_000);
+      await sleep(clock, 100);
+      if (ends === 'throws') throw new Error('failed');
+      return lease?.state;
+    });
+    expect(await world.settle(codeOf(get(a, steps)))).toBe(result);
+  });
+
   it('G2, G3: gives waiting callers a stored value while compute hangs, and its own caller its result', async () => {
     const { world, clock, state, get, a, b } = cache();
     const own = get(a, { compute: () => sleep(clock, 30_000).then(() => 'computed') });
@@ -266,6 +413,23 @@ describe('singleFlight', () => {
     state.value = 'stored';
     expect(await world.settle(Promise.all(others), 2000)).toEqual(['stored', 'stored']);
     expect(await world.settle(own)).toBe('computed');
+  });
+
+  it('G2: gives a stored value to a new caller while a compute hangs that all callers have left', async () => {
+    const { world, state, get, a } = cache();
+    const stop = new AbortController();
+    void codeOf(get(a, { compute: hang, signal: stop.signal }));
+    await world.advance(10);
+    stop.abort();
+    state.value = 'stored';
+    expect(await world.settle(get(a), 2000)).toBe('stored');
+  });
+
+  it("C8: leaves no listener on a caller's signal, and no timer for its waitMs", async () => {
+    const { world, get, a } = cache();
+    const { signal } = new AbortController();
+    await world.settle(get(a, { signal, waitMs: 60_000 }).then(() => a.pawl.close()));
+    expect([getEventListeners(signal, 'abort'), a.clock.pendingTimers]).toEqual([[], 0]);
   });
 
   it('computes anew for the other callers once the lock of a hung compute is broken', async () => {
@@ -278,13 +442,55 @@ describe('singleFlight', () => {
     expect(await world.settle(other, 1000)).toBe('load 1');
   });
 
-  it('G4: with failOpen, notices an outage that begins in the queue', async () => {
+  it.each([
+    ['is silent', 'never'],
+    ['refuses calls', 'refused'],
+  ])('G4: runs the compute of a queued caller with failOpen once the store %s', async (_, kind) => {
     const { world, get, a, b } = cache();
     await world.settle(b.pawl.acquire('k'));
-    const call = get(a, { failOpen: true, ttlMs: 60_000 });
+    void get(a, { ttlMs: 60_000, compute: () => 'computed without failOpen' });
+    const call = get(a, { failOpen: true });
     await world.advance(5000);
-    a.faults.onCall = () => ({ kind: 'never' });
+    a.faults.onCall = () => ({ kind });
     expect(await world.settle(call, 2500)).toBe('load 1');
+  });
+
+  it('C8: a drain rejects the callers that wait for the lock, except inside a running callback', async () => {
+    const { world, clock, get, timed, a, b } = cache();
+    await b.pawl.acquire('k', { maxHoldMs: 500 });
+    const calls = [get(a), a.pawl.withLock('outer', () => get(a))].map(timed);
+    await world.advance(50);
+    calls.push(timed(get(a, { read: () => sleep(clock, 100) })));
+    await world.advance(50);
+    await world.settle(a.pawl.close({ drainMs: 5000 }));
+    expect(await Promise.all(calls)).toEqual([
+      ['PAWL_CLOSED', 100],
+      ['load 1', 600],
+      ['PAWL_CLOSED', 150],
+    ]);
+  });
+
+  it('C8: a drain lets all callers wait for a compute that has begun', async () => {
+    const { world, get, a } = cache();
+    const calls = [get(a), get(a)];
+    await world.advance(50);
+    await world.settle(a.pawl.close({ drainMs: 5000 }));
+    expect(await Promise.all(calls)).toEqual(['load 1', 'load 1']);
+  });
+
+  it.each([
+    ['compute has returned', {}],
+    ['compute hangs', { compute: hang }],
+    ['compute hangs, and a read ends after close()', { compute: hang }, 500],
+  ])('C8: leaves no timer after close() if %s', async (_, more, readMs = 0) => {
+    const { world, clock, get, a } = cache();
+    void get(a, { ...more, failOpen: true });
+    await world.advance(50);
+    void get(a, { read: () => sleep(clock, readMs) });
+    await world.advance(100);
+    await world.settle(a.pawl.close());
+    await world.advance(readMs);
+    expect(a.clock.pendingTimers).toBe(0);
   });
 
   it.each([
@@ -316,6 +522,21 @@ describe('singleFlight', () => {
     expect(await world.settle(codeOf(get(a, { read: () => get(a) })))).toBe('PAWL_REENTRANT_ACQUIRE');
     const compute = () => settings.compute().then(async () => `heard ${await get(a)}`);
     expect(await world.settle(get(a, { compute }))).toBe('heard load 1');
+  });
+
+  it('H1: rejects a call from a callback that holds its lock, unless the value is stored', async () => {
+    const { world, get, a } = cache();
+    const nested = (value) => world.settle(codeOf(a.pawl.withLock('k', () => get(a, { read: () => value }))));
+    expect([await nested(undefined), await nested('stored')]).toEqual(['PAWL_REENTRANT_ACQUIRE', 'stored']);
+  });
+
+  it('C8: still reads for a caller that arrives just before close() while compute hangs', async () => {
+    const { world, get, a } = cache();
+    void get(a, { compute: hang, read: () => sleep(a.clock, 100) });
+    await world.advance(1250);
+    const late = get(a, { read: () => 'stored' });
+    await world.settle(a.pawl.close());
+    expect(await world.settle(late, 2000)).toBe('stored');
   });
 
   it('rejects a compute that would wait for itself, and invalid options', async () => {
@@ -405,6 +626,18 @@ describe('singleFlight with a single-use input', () => {
     expect(spent).toEqual(['secret 0']);
   });
 
+  it("G5: doesn't spend the next input if a late holder stores it during the read under the lock", async () => {
+    const { world, row, spent, get, a, others } = account();
+    await world.settle(get(a));
+    const late = { ...row };
+    Object.assign(row, { refresh: 'secret 0', access: undefined });
+    const read = vi
+      .fn(() => row.access)
+      .mockReturnValueOnce(undefined)
+      .mockImplementationOnce(() => void Object.assign(row, late));
+    expect([await world.settle(get(others[0], { read })), spent]).toEqual(['access 1', ['secret 0']]);
+  });
+
   it('after a failure, spends the input again only if didNothing says so', async () => {
     const { world, spent, get, a, others } = account();
     const answered = () => Promise.reject(new Error('timeout'));
@@ -413,6 +646,27 @@ describe('singleFlight with a single-use input', () => {
     expect(await world.settle(codeOf(get(others[0])))).toBe('PAWL_ONCE_UNFINISHED');
     expect(spent).toHaveLength(2);
   });
+
+  it.each(['expired', 'force-released'])(
+    'G3: gives its caller the error of a compute whose lease was %s',
+    async (how) => {
+      const {
+        world,
+        spent,
+        get,
+        a,
+        others: [{ pawl }],
+      } = account();
+      const answered = async () => {
+        const [{ token }] = (await pawl.inspect('account')).holders;
+        if (how === 'expired') a.clock.jumpWall(60_000);
+        else await pawl.breakLock('account', { token, reason: 'a test' });
+        await sleep(a.clock, 500);
+        throw new Error('timeout');
+      };
+      expect([await world.settle(codeOf(get(a, { answered }))), spent]).toEqual(['timeout', ['secret 0']]);
+    },
+  );
 
   it('returns the value if the end of the attempt cannot be recorded', async () => {
     const { world, store, get, a } = account();
