@@ -89,6 +89,20 @@ describe('S5: retries of a sessionless HTTP acquire with the same request ID', (
     expect((await patient).status).toBe(200);
   });
 
+  it('L2: keep their place in the queue when one of them times out at the same server', async () => {
+    const { clock, one, body } = await setup();
+    const holder = await one.acquire({ ttlMs: 60_000 });
+    const hasty = one.acquire({ ...body, waitMs: 100 });
+    await until(async () => (await one.waits()) === 1);
+    const renewals = one.faults.calls.get('keepAlive');
+    const patient = one.acquire({ ...body, waitMs: 30_000 });
+    await until(() => one.faults.calls.get('keepAlive') !== renewals);
+    await clock.advance(100);
+    expect([(await hasty).body.code, (await one.state()).waiting]).toEqual(['PAWL_OUTCOME_UNKNOWN', 1]);
+    await one.release(holder.body);
+    expect((await patient).status).toBe(200);
+  });
+
   it('keep a grant that one has reported when the wait of another runs out', async () => {
     const { clock, one, two, body } = await setup();
     const holder = await one.acquire({ ttlMs: 60_000 });
