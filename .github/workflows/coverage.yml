@@ -12,10 +12,15 @@ jobs:
     with:
       command: npm ci && npm run coverage
       timeout-minutes: 45
-  mutation:
+  mutation-core:
     uses: ./.github/workflows/tests.yml
     with:
-      command: npm ci && npm run mutation
+      command: npm ci && npm run mutation:core
+      timeout-minutes: 45
+  mutation-leases:
+    uses: ./.github/workflows/tests.yml
+    with:
+      command: npm ci && npm run mutation:leases
       timeout-minutes: 45
   versions:
     uses: ./.github/workflows/tests.yml
