@@ -63,7 +63,7 @@ export function documentedPrograms(page: string): string[] {
 
 const PAGES = {
   engines: ['databases/etcd', 'databases/zookeeper', 'databases/redis'],
-  fences: ['reference/fences-by-hand'],
+  fences: ['reference/fences-by-hand', 'internals/extending'],
 };
 
 /**
