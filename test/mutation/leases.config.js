@@ -44,7 +44,8 @@ export default {
     ],
   },
   testRunnerNodeArgs: ['--no-warnings'],
-  ignorePatterns: ['/*', '!/package.json', '!/src', '!/dashboard', '!/test'],
+  // The tests of the libraries leave a link to a folder behind, which Stryker can't copy.
+  ignorePatterns: ['/*', '!/package.json', '!/src', '!/dashboard', '!/test', '/test/libraries/generated'],
   incrementalFile: 'coverage/mutation/leases.json',
   htmlReporter: { fileName: 'coverage/mutation/leases.html' },
   thresholds: { high: 90, low: 85, break: 84 },
