@@ -44,8 +44,8 @@ export default {
     ],
   },
   testRunnerNodeArgs: ['--no-warnings'],
-  // The tests of the libraries leave a link to a folder behind, which Stryker can't copy.
-  ignorePatterns: ['/*', '!/package.json', '!/src', '!/dashboard', '!/test', '/test/libraries/generated'],
+  // The tests of the libraries leave `generated` behind, a link to a folder, which Stryker can't copy.
+  ignorePatterns: ['/*', '!/package.json', '!/src', '!/dashboard', '!/test', 'generated'],
   incrementalFile: 'coverage/mutation/leases.json',
   htmlReporter: { fileName: 'coverage/mutation/leases.html' },
   thresholds: { high: 90, low: 85, break: 84 },
