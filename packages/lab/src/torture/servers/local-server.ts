@@ -51,7 +51,9 @@ export abstract class LocalServer {
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.kill();
-    if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true });
+    if (this.#folder === undefined) return;
+    // A child process can outlive the server and create a file during the removal, as Redis's does when it rewrites the log.
+    await rm(this.#folder, { recursive: true, force: true, maxRetries: 10 });
   }
 
   protected get folder(): string {
