@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
-import { ask, running, until } from './setup.ts';
+import { joinAndHangUp } from './hang-up.ts';
+import { ask, running } from './setup.ts';
 
 /** A held lock, with one HTTP caller that has joined its queue and then hung up. No simulated time has passed. */
 async function afterHangUp(bodyFor) {
@@ -12,24 +13,7 @@ async function afterHangUp(bodyFor) {
   const waiting = async () => (await ask(url, 'GET', '/v1/locks/x')).body.waiting;
   await ask(url, 'POST', '/v1/locks/x/acquire', { ttlMs: 60_000 });
   const { session } = (await ask(url, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
-  const hangUp = new AbortController();
-  const body = JSON.stringify({ waitMs: 30_000, ...bodyFor(session) });
-  const init = {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body,
-    signal: hangUp.signal,
-  };
-  fetch(`${url}/v1/locks/x/acquire`, init).catch(() => {});
-  await until(async () => (await waiting()) === 1);
-  // The server replaces the caller's timer when it notices the closed connection.
-  const [noticed, { setTimer }] = [Promise.withResolvers(), clock];
-  clock.setTimer = (delayMs, fire) => {
-    noticed.resolve();
-    return setTimer.call(clock, delayMs, fire);
-  };
-  hangUp.abort();
-  await noticed.promise;
+  await joinAndHangUp(url, clock, { waitMs: 30_000, ...bodyFor(session) });
   return { clock, waiting };
 }
 

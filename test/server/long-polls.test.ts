@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
+import { joinAndHangUp } from './hang-up.ts';
 import { ask, running, until } from './setup.ts';
 
 /** A server in simulated time, whose lock "x" is held, and the IDs for an acquire with a session. */
@@ -17,18 +18,7 @@ async function setup(holderFields = {}) {
   const holder = await acquire({ ttlMs: 60_000, ...holderFields });
   const release = (more = {}) => post('locks/x/release', { ...holder, ...more });
   const openSession = async () => (await post('sessions', { ttlMs: 60_000 })).session;
-  /** Joins the queue, and then breaks the connection. */
-  const hangUp = async (body) => {
-    const stop = new AbortController();
-    const headers = { 'content-type': 'application/json' };
-    const init = { method: 'POST', headers, body: JSON.stringify(body), signal: stop.signal };
-    const sent = fetch(`${url}/v1/locks/x/acquire`, init).catch(() => {});
-    await queued();
-    stop.abort();
-    await sent;
-    // After these requests, the server has noticed that the client is gone.
-    for (let i = 0; i < 3; i += 1) await ask(url, 'GET', '/livez');
-  };
+  const hangUp = (body) => joinAndHangUp(url, clock, body);
   const ids = { session: await openSession(), request: 'r' };
   return { url, clock, faults, ids, post, acquire, state, queued, release, openSession, hangUp };
 }
