@@ -120,7 +120,7 @@ class ForbiddenError(PawlError):
 
 
 class NotHeldError(PawlError):
-    """The lease had already ended when it was released. Callers get a LeaseLostError instead."""
+    """A `with` block was entered on a released lease. If a server rejects a release with this code, callers get a LeaseLostError."""
 
     code = "PAWL_NOT_HELD"
 
