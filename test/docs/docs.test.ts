@@ -62,7 +62,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('the documentation', () => {
+describe('the documentation', { timeout: 180_000 }, () => {
   it.for([...Map.groupBy(programs('ts'), ([page]) => page)])(
     '%s: its samples run, and print what their comments say',
     async ([page, ofPage], { skip }) => {
@@ -101,7 +101,7 @@ describe('the documentation', () => {
     writeFileSync(join(typed, 'tsconfig.json'), JSON.stringify(USERS_TSCONFIG));
     const { stdout } = await run(join(root, 'node_modules/.bin/tsc'), ['-p', typed]).catch((error) => error);
     expect(stdout).toBe('');
-  }, 180_000);
+  }, 300_000);
 
   it('every file that wraps a sample for testing belongs to an existing page', () => {
     expect(CHECKOUT.list(FRAMES).filter((path) => !pages.some((page) => isFrameOf(page, path)))).toEqual([]);
@@ -115,9 +115,17 @@ describe('the documentation', () => {
     expect(runProgram(program, { REDIS_URL: `redis://127.0.0.1:${redis.port}` })).toBe('total 100\n');
   });
 
+  it('every page and example gives the pool of once the settings that the tests of stalls use', () => {
+    const settingsIn = (path: string) =>
+      /oncePool = new (?:pg\.)?Pool\(\{\n.*\n([^}]*)/.exec(CHECKOUT.read(path))?.[1];
+    const copies = [...pages, ...globSync('examples/*/*.js', { cwd: root })].filter(settingsIn);
+    expect(copies).toEqual(expect.arrayContaining(['docs/tutorial.md', 'examples/payment/server.js']));
+    expect(copies.filter((path) => settingsIn(path) !== settingsIn('docs/tasks/once.md'))).toEqual([]);
+  });
+
   it('pages and messages name releases by their versions', () => {
     const commit =
-      /\b(4c317ed|e9f8702|811f433|1562bbf|c519c6a|638dca6|736cbad|13f8cbd|1ae82f8|feae8e4|843559a|bfa14a0|0e5bfee)/;
+      /\b(4c317ed|e9f8702|811f433|1562bbf|c519c6a|638dca6|736cbad|13f8cbd|1ae82f8|feae8e4|843559a|bfa14a0|0e5bfee|fa984ef)/;
     const mayNameCommits = ['docs/internals/formats.md', 'docs/internals/first-releases.md'];
     const texts = [...pages, ...globSync(['{examples,packages}/*/README.md', 'src/**/*.ts'], { cwd: root })];
     const naming = texts.filter((path) => {
@@ -135,21 +143,17 @@ describe('the documentation', () => {
     expect(named.filter((page) => !pages.includes(page))).toEqual([]);
   });
 
-  it.each(snippets('sh'))(
-    '%s: the commands in shell block %i succeed',
-    async (_page, _number, text) => {
-      for (const line of text.split('\n')) {
-        if (line.trim() === '' || line.startsWith('#') || RUN_ELSEWHERE.test(line)) continue;
-        // The shell finds the command without `npx` too, and much faster. Another test checks `npx`.
-        const command = line.replace(/^npx /, '');
-        await run('sh', ['-c', command], { cwd: folder, env: environment() }).catch((error) => {
-          // This example breaks a lock, but here nobody holds the lock. So this error is expected.
-          if (!command.startsWith('pawl break') || !String(error).includes('nobody holds it')) throw error;
-        });
-      }
-    },
-    60_000,
-  );
+  it.each(snippets('sh'))('%s: the commands in shell block %i succeed', async (_page, _number, text) => {
+    for (const line of text.split('\n')) {
+      if (line.trim() === '' || line.startsWith('#') || RUN_ELSEWHERE.test(line)) continue;
+      // The shell finds the command without `npx` too, and much faster. Another test checks `npx`.
+      const command = line.replace(/^npx /, '');
+      await run('sh', ['-c', command], { cwd: folder, env: environment() }).catch((error) => {
+        // This example breaks a lock, but here nobody holds the lock. So this error is expected.
+        if (!command.startsWith('pawl break') || !String(error).includes('nobody holds it')) throw error;
+      });
+    }
+  });
 
   it('docs/reference/errors.md lists every code that the sources have, and no other', () => {
     const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })

@@ -13,7 +13,7 @@ import { HOST, newName } from './databases/database.ts';
 import { LEAN } from './databases/mysql.ts';
 import { forwardTo, relayTo } from './databases/relay.ts';
 import { eventually } from './eventually.ts';
-import { importSample, separatePool } from './samples.ts';
+import { importSample, separatePool, shortenTimeouts } from './samples.ts';
 
 /* Runs the manual's `patientOnce` as it is printed. An outage only ends after the sample has logged the result. */
 
@@ -141,7 +141,7 @@ describe.concurrent("the manual's patientOnce", () => {
       it.skipIf(!have())(`O5: records a result with the manual's pool for ${name}`, async () => {
         await using cleanup = new AsyncDisposableStack();
         const { relay, url } = await open(cleanup);
-        const { store, oncePool } = await separatePool(url);
+        const { store, oncePool } = await separatePool(url, shortenTimeouts);
         cleanup.defer(() => oncePool.end());
         let endSilence: () => unknown;
         await expectRecordedAfter(

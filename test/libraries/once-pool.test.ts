@@ -15,7 +15,7 @@ import { HOST, newName } from './databases/database.ts';
 import { LEAN } from './databases/mysql.ts';
 import { forwardTo, relayTo } from './databases/relay.ts';
 import { eventually } from './eventually.ts';
-import { separatePool } from './samples.ts';
+import { SHORT_TIMEOUT_MS, separatePool, shortenTimeouts } from './samples.ts';
 
 /* Runs the separate pool of docs/tasks/once.md as it is printed, and the step that moves an existing store to it. */
 
@@ -23,8 +23,8 @@ const REFUSE = { onCrash: 'refuse' } as const;
 const POOL_SIZE = 10;
 const UPGRADE_STEP = CHECKOUT.read('docs/upgrading.md').split('### Move `once` to a separate pool')[1];
 
-async function manualSetup(url: string) {
-  const setup = await separatePool(url);
+async function manualSetup(url: string, edit?) {
+  const setup = await separatePool(url, edit);
   onTestFinished(() => setup.oncePool.end());
   return setup;
 }
@@ -122,6 +122,22 @@ describe.skipIf(!havePostgres())("the manual's pool for once on Postgres", () =>
       expect(await payThrough(withoutStep, 'second')).toBe(isHidden ? 'second' : 'first');
     },
   );
+
+  it.each(['"Billing"', '"my-shop"'])(
+    'O3: finds the records in the schema %s after the upgrade step',
+    async (schema) => {
+      const url = await newDatabase();
+      const old = await pgPool({ url: withOption(url, `search_path=${schema},public`) });
+      onTestFinished(old.close);
+      await old.db.query(`CREATE SCHEMA ${schema}`);
+      await payThrough(postgresOnceStore(old.db), 'first');
+
+      const [row] = await rowsOfPg(old.db, /```sql\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
+      const option = /`(options: .*?)`/.exec(UPGRADE_STEP)[1].replace('"Billing"', Object.values(row)[0]);
+      const { store } = await manualSetup(url, (program) => program.replace('new Pool({', `$& ${option},`));
+      expect(await payThrough(store, 'second')).toBe('first');
+    },
+  );
 });
 
 describe.skipIf(!haveMysql())("the manual's pool for once on MySQL", () => {
@@ -147,13 +163,24 @@ describe.skipIf(!haveMysql())("the manual's pool for once on MySQL", () => {
     expect(await payThrough(moved, 'second')).toBe('first');
   });
 
+  it('O3: finds the records in a database whose name needs quotes after the upgrade step', async () => {
+    const old = await createConnection(server.address);
+    onTestFinished(() => old.end());
+    await old.query('CREATE DATABASE `my-shop`');
+    await old.query('USE `my-shop`');
+    await payThrough(mysqlOnceStore(old), 'first');
+
+    const { store } = await manualSetup(new URL('/my-shop', server.address).href);
+    expect(await payThrough(store, 'second')).toBe('first');
+  });
+
   it('O4: keeps a connection whose response arrived while the event loop was blocked', async () => {
-    const { oncePool } = await manualSetup(server.address);
+    const { oncePool } = await manualSetup(server.address, shortenTimeouts);
     const connection = await eventually(() => oncePool.getConnection());
     // From this phase of the event loop, the timers run before the socket is read.
     await setImmediate();
     const response = connection.query('SELECT 1 AS one');
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3500);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SHORT_TIMEOUT_MS + 500);
     expect((await response)[0]).toEqual([{ one: 1 }]);
     await setImmediate();
     await connection.ping();
