@@ -1,6 +1,7 @@
 /**
  * A fencing token, which is an integer that increases each time a lock is acquired. The resource that the lock protects rejects a
  * write if it has already seen a higher token. Tokens range from 1 to {@link MAX_TOKEN}, and appear as decimal strings in JSON.
+ * They get longer over time, so store and compare them as 64-bit integers, never as text.
  *
  * In a semaphore, each slot (permit) has its own series of tokens.
  */
