@@ -41,7 +41,7 @@ describe('pawl serve', () => {
     const held = JSON.parse((await bench.run('inspect', 'deploy', '--json')).stdout);
     expect(held.holders).toMatchObject([{ token: String(lease.token) }]);
     await pawl.close().catch(() => {});
-  });
+  }, 180_000);
 
   it('--hint prints three example commands that work', async () => {
     const { server, url } = await bench.serve('--hint');

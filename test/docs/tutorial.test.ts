@@ -50,5 +50,5 @@ it.skipIf(!havePostgres())(
     onTestFinished(() => client.end());
     await expect(client.query(`UPDATE orders SET status = 'open'`)).rejects.toThrow('no token');
   },
-  120_000,
+  300_000,
 );

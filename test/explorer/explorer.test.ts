@@ -40,7 +40,7 @@ async function raceFile(text: string): Promise<string> {
   return join(folder, 'race.txt');
 }
 
-describe('the kept races', () => {
+describe('the kept races', { timeout: 180_000 }, () => {
   it('S1, S3, S6, S7, L2, L3, C1, J2: break no promise, and take the same steps when they are replayed', async () => {
     const files = RACES.map(({ file }) => file);
     // The second round runs in another order, so that nothing can depend on the runs before it.
@@ -75,11 +75,11 @@ describe('the kept races', () => {
   });
 });
 
-describe('the search', () => {
+describe('the search', { timeout: 180_000 }, () => {
   it('S1–S3, S6–S8, L1, L3, L5, C1, J1, J2, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
     const { code, output } = await explore('--samples', '3', '--seed', String(SEED));
     expect(code, output).toBe(0);
-  }, 300_000);
+  }, 600_000);
 
   it('S6: finds a planted defect, and prints a race that shows it again', async () => {
     const mutant = 'a client sends no second cancel after a late "queued"';

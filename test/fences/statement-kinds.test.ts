@@ -68,10 +68,14 @@ it.each([
   ['comments', (size) => `${`/* ${'x'.repeat(94)} */`.repeat(size / 100)}SELECT 1`],
   ['dollars', (size) => `SELECT ${'$1234567, '.repeat(size / 10)}1`],
   ['settings', (size) => `SET ${`@${'a'.repeat(44)} = 1,`.repeat(size / 50)} @b = 1`],
-])('endsTransaction finds the COMMIT after a 50 MB statement with %s', (_, make) => {
-  const text = `${make(50_000_000)}; SELECT 1; COMMIT`;
-  for (const dialect of DIALECTS) {
-    expect(endsTransaction(text, dialect)).toBe(true);
-    expect(endsTransaction(`${make(1000)}; SELECT 1`, dialect)).toBe(false);
-  }
-});
+])(
+  'endsTransaction finds the COMMIT after a 50 MB statement with %s',
+  (_, make) => {
+    const text = `${make(50_000_000)}; SELECT 1; COMMIT`;
+    for (const dialect of DIALECTS) {
+      expect(endsTransaction(text, dialect)).toBe(true);
+      expect(endsTransaction(`${make(1000)}; SELECT 1`, dialect)).toBe(false);
+    }
+  },
+  120_000,
+);

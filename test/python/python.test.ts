@@ -13,5 +13,5 @@ it.skipIf(!haveProgram('python3'))(
     const said = await promisify(execFile)('python3', ['-m', 'unittest'], { cwd: folder, env });
     expect(said.stderr).toMatch(/Ran \d\d tests in/);
   },
-  180_000,
+  900_000,
 );

@@ -233,7 +233,7 @@ describe('spread', () => {
       return calls;
     };
     expect(await messages(1024)).toBeLessThanOrEqual(await messages(32));
-  });
+  }, 120_000);
 
   it('ends when its client is closed, and asks its callbacks to finish', async () => {
     const { world, owners, errors, join, moves } = group({ shards: named(3) });

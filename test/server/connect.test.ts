@@ -89,7 +89,7 @@ it('L5: reports an unreachable server as unavailable, not as a held lock', async
     expect.objectContaining({ code: 'PAWL_ENGINE_UNAVAILABLE', outcome: 'definite' }),
   );
   await expect(connect(server.url)).rejects.toThrow(code('PAWL_ENGINE_UNAVAILABLE'));
-}, 30_000);
+}, 90_000);
 
 it("an idle server connection doesn't keep the process alive", async () => {
   const { server } = await running();

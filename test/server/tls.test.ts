@@ -26,7 +26,7 @@ it('a client connects over TLS with the CA as PEM text or a file, and fails with
   }
   const urls = [server.url, server.url.replace('https', 'http')];
   await Promise.all(urls.map((url) => expect(connect(url)).rejects.toThrow(code('PAWL_ENGINE_UNAVAILABLE'))));
-}, 30_000);
+});
 
 it('a server closes even if a connected client never begins the TLS handshake', async () => {
   const { server } = await running({ tls });
@@ -58,7 +58,6 @@ it.each(['client', 'localhost', '127.0.0.1'])(
       expect(await askCertified(url, 'GET', '/v1/locks/a')).toMatchObject({ status: 403 });
     }
   },
-  30_000,
 );
 
 it("rejects a client certificate that auth doesn't list, and names the certificate in the error", async () => {
@@ -71,7 +70,7 @@ it("rejects a client certificate that auth doesn't list, and names the certifica
   expect(body).toMatchObject(refused);
   const without = connect(server.url, { tls: { ca: pem('ca') } });
   await expect(without).rejects.toThrow(code('PAWL_ENGINE_UNAVAILABLE'));
-}, 30_000);
+});
 
 it("a server with tls.clientCa doesn't start without auth", async () => {
   const refused = running({ tls: { ...tls, clientCa: pem('ca') } });

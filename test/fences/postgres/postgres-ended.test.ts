@@ -48,7 +48,6 @@ describe.skipIf(!havePostgres())('fenced transactions in Postgres that end early
       const { rows } = await pool.query('DELETE FROM written RETURNING by');
       expect(rows).toEqual([{ by: 'the next' }]);
     },
-    30_000,
   );
 
   it("sets the idle timeout to the lease's remaining time, for that transaction only", async () => {
