@@ -218,8 +218,8 @@ export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' })[] = 
 /** @returns what the simulation printed when it found the defect, or `undefined` if it did not. */
 function findMutation({ defect, only = 'locks' }: (typeof MUTATIONS)[number]): Promise<string | undefined> {
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
-  // The seeds are always the same, so that the result does not depend on luck.
-  const options = ['--seconds', '60', '--from', '1', '--only', only, '--mutant', defect];
+  // The seeds are always the same, so that the result depends neither on luck nor on the machine's speed.
+  const options = ['--runs', '1000', '--from', '1', '--only', only, '--mutant', defect];
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [main, ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],
