@@ -16,8 +16,10 @@ for (const [database, cells] of Map.groupBy(TABLE, (cell) => cell.database)) {
     }, 600_000);
     afterAll(() => cleanup.disposeAsync());
 
+    // A login to MongoDB hashes the password. On a busy machine, concurrent ones keep each other past the rows' short timeouts.
+    const concurrent = database !== 'MongoDB';
     for (const { title, run } of cells.filter(({ isInBun }) => !isInBun))
-      it.concurrent(title, () => run(ports));
+      it(title, { concurrent }, () => run(ports));
 
     let bun: ReturnType<typeof inBun> | undefined;
     for (const { title } of cells.filter(({ isInBun }) => isInBun))
