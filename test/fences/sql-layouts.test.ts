@@ -20,6 +20,8 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   beforeAll(async () => {
     await database.create();
     pool = new Pool({ connectionString: database.url });
+    // Every release uses this pool and adds one error listener, which Node would report as a leak.
+    pool.setMaxListeners(pool.getMaxListeners() + RELEASES.length);
     await pool.query(`CREATE ROLE ${role} LOGIN`);
   });
   afterAll(() => pool.end());
