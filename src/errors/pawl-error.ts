@@ -20,7 +20,8 @@ export abstract class PawlError extends Error {
   readonly outcome: ErrorOutcome = 'definite';
   /**
    * Whether it makes sense to acquire the lock again and repeat what failed. Transactions that you have already committed stay
-   * committed, so don't repeat your work after an error from `lease.release()`.
+   * committed, so don't repeat your work after an error from `lease.release()`. Don't use this to repeat `oncePer`, which can
+   * hide a lost tick, or `requestFinish`, which can then reach the next holder.
    */
   readonly retryable: boolean = false;
   readonly [brand] = true;

@@ -28,7 +28,10 @@ export interface PatientOnceOptions extends OnceOptions {
    * Default: 60,000.
    */
   readonly runMs?: number | undefined;
-  /** How long to keep trying to record the result after `once` would have given up, in ms, but never past `keepMs`. Default: 120,000. */
+  /**
+   * How long to keep trying to record the result after `once` would have given up, in ms, but never past `keepMs`. Attempts that
+   * hang count too, so two that each last a minute use up the default. Default: 120,000.
+   */
   readonly waitMs?: number | undefined;
   /**
    * Ends the wait of `waitMs` within a second, for example in a shutdown. It doesn't stop the operation, the retries that `once`
@@ -49,7 +52,8 @@ export interface PatientOnceOptions extends OnceOptions {
  * default, instead of one.
  *
  * Give the store a separate pool with timeouts, as in docs/tasks/once.md. If the store is on a single connection or joins your
- * transaction, this function warns and doesn't wait, because a retry could hide the rollback of your transaction.
+ * transaction, this function warns and doesn't wait, because a retry could hide the rollback of your transaction. If a MySQL pool
+ * stays connected to an old primary that is now read-only, every attempt fails.
  *
  * @throws the errors of `once`; OnceUnrecordedError also if the key got a different result in the meantime, in which case the
  *   operation may have happened twice

@@ -17,9 +17,11 @@ export const DEFAULT_TABLE = 'pawl_once';
 export const REVISION = 1;
 /** How many times a step tries if the record keeps changing under it. After that, we stop trusting the client's results. */
 export const MAX_ATTEMPTS = 20;
+/** A new pool can have another `search_path` or database, where the store would start again with an empty table. */
+const KEEP_THE_TABLE =
+  'If you already have records, it must reach the same table, or old operations run again (docs/upgrading.md#move-once-to-a-separate-pool).';
 /** Names a separate pool, because on the application's pool, transactions that each need a second connection can hang forever. */
-export const USE_SEPARATE_POOL =
-  'Give the store a separate pool or connection, on which your program opens no transactions.';
+export const USE_SEPARATE_POOL = `Give the store a separate pool or connection, on which your program opens no transactions. ${KEEP_THE_TABLE}`;
 
 /** Reads the options of a store. @throws FenceUsageError */
 export function tableOf(options: { readonly table?: string }): string {
@@ -41,7 +43,7 @@ export function checkOutsideTransaction(table: string, client: SqlHandle): void 
   if (client.inTransaction !== true) return;
   throw new FenceUsageError(
     table,
-    'A once store needs a client without a transaction, because a rollback would lose its records. Pass a separate pool instead of tx.',
+    `A once store needs a client without a transaction, because a rollback would lose its records. Pass a separate pool instead of tx. ${KEEP_THE_TABLE}`,
   );
 }
 
