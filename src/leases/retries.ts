@@ -101,6 +101,20 @@ export function responseOf<T>(clock: Clock, attempt: () => Promise<T>): Promise<
   return settle(clock, attempt, whileUnknown(clock)).finally(() => running.cancel());
 }
 
+/**
+ * Like {@link responseOf}, for a call that changes the store. If an attempt has lost its response and the retries can't connect,
+ * this throws that attempt's error, because the last one would claim that nothing has changed (C5).
+ */
+export function responseOfWrite<T>(clock: Clock, attempt: () => Promise<T>): Promise<T> {
+  let indefinite: PawlError | undefined;
+  return responseOf(clock, () =>
+    attempt().catch((error: unknown) => {
+      if (isPawlError(error) && error.outcome === 'indefinite') indefinite = error;
+      throw isOutage(error) ? (indefinite ?? error) : error;
+    }),
+  );
+}
+
 /** A delay of about 35 years, in ms. A timer with this delay keeps the process running until it is cancelled. */
 export const NEVER_MS = 2 ** 40;
 

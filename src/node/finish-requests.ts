@@ -1,7 +1,7 @@
 import type { FinishCommand } from '../core/commands.ts';
 import { isLockDelay } from '../core/holders.ts';
 import type { Engine } from '../engines/engine.ts';
-import { isPawlError } from '../errors/index.ts';
+import { isPawlError, type PawlError } from '../errors/index.ts';
 import type { CallOf, ResponseOf } from '../protocol/calls.ts';
 import { findBlockers } from './blockers.ts';
 import type { Committer } from './committer.ts';
@@ -41,11 +41,15 @@ export async function requestFinish(
 
 /** Retries here, where the command names one specific grant. If the client retried its call, it could reach the next holder. */
 async function submitWithRetries(committer: Committer, command: FinishCommand): Promise<boolean> {
+  let indefinite: PawlError | undefined;
   for (let attempts = 1; ; attempts += 1) {
     try {
       return (await committer.submit(command)).kind === 'asked';
     } catch (error) {
-      if (attempts === MAX_ATTEMPTS || !isPawlError(error) || !error.retryable) throw error;
+      if (!isPawlError(error) || !error.retryable) throw error;
+      if (error.outcome === 'indefinite') indefinite = error;
+      // An earlier attempt may have committed, even if the last one couldn't connect (C5).
+      if (attempts === MAX_ATTEMPTS) throw indefinite ?? error;
     }
   }
 }

@@ -5,7 +5,7 @@ import { checkName } from '../../protocol/arguments.ts';
 import { isAuthor } from '../../protocol/recorded-author.ts';
 import { isToken } from '../../tokens/token.ts';
 import type { ClientContext } from '../context.ts';
-import { responseOf } from '../retries.ts';
+import { responseOf, responseOfWrite } from '../retries.ts';
 
 /** Options for `breakLock`, which force-releases a lock. */
 export interface BreakSettings {
@@ -53,7 +53,7 @@ export async function breakLock(
   checkName(reason, 'reason');
   checkName(by, 'by');
   let attempts = 0;
-  const outcome = await responseOf(clock, () => {
+  const outcome = await responseOfWrite(clock, () => {
     attempts += 1;
     return service.ask({ method: 'breakHold', name, token, slot, reason, by });
   });

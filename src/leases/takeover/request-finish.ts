@@ -5,7 +5,7 @@ import { checkName } from '../../protocol/arguments.ts';
 import type { CallOf, ResponseOf } from '../../protocol/calls.ts';
 import { isToken } from '../../tokens/token.ts';
 import type { ClientContext } from '../context.ts';
-import { responseOf } from '../retries.ts';
+import { responseOfWrite } from '../retries.ts';
 
 /** Options for `requestFinish`. By default, it asks all current holders. */
 export interface FinishSettings {
@@ -37,7 +37,7 @@ export async function requestFinish(
   const send = () =>
     sendFinishRequest(context, { method: 'requestFinish', name, token, slot }, 'requestFinish');
   // Without a token, a second attempt could reach the next holder.
-  const { asked } = await (token === undefined ? send() : responseOf(context.clock, send));
+  const { asked } = await (token === undefined ? send() : responseOfWrite(context.clock, send));
   return asked.length;
 }
 
