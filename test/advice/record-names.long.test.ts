@@ -42,6 +42,16 @@ describe.skipIf(!havePostgres())('two spellings of one ID', () => {
     expect(await addConcurrently(looksUp ? await Promise.all(ids.map(lookUp)) : ids)).toBe(total);
   });
 
+  it("can't both edit a document (docs/from-redlock.md)", async () => {
+    const pawl = (await databaseFor(page)).newClient();
+    const saved = [];
+    const storage = { load: () => '', save: (id) => saved.push(id) };
+    const sample = { page: 'docs/from-redlock.md', declares: 'function editDocument' };
+    const editDocument = await loadSample(sample, { pawl, storage, applyEdit: () => '' });
+    await Promise.allSettled(['42', '042'].map((id) => editDocument(id)));
+    expect(saved).toEqual(['42']);
+  });
+
   it("can't reach the lock through a function's event (docs/deploy/serverless.md)", async () => {
     const { url } = await invoice('int', '42');
     const sample = { page: 'docs/deploy/serverless.md', declares: 'function handler' };

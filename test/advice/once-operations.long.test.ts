@@ -1,0 +1,79 @@
+import { once, postgresOnceStore } from 'pawl/fences/once';
+import { describe, expect, it } from 'vitest';
+import { havePostgres } from '../support/servers/postgres-server.ts';
+import { warningsOf } from '../support/warnings.ts';
+import { closing, newPgPool, newShop, quote } from './database-setup.ts';
+
+const REFUSE = { onCrash: 'refuse' } as const;
+const newStore = async () => postgresOnceStore((await newShop()).pool);
+
+describe.skipIf(!havePostgres())('a message with two operations', () => {
+  const message = { id: 'm1' };
+  const guideKeys = () =>
+    quote('tasks/once', /as in (.+?) for a queue message/)
+      .match(/`.+?`/g)
+      .map((template) => new Function('message', `return ${template}`)(message));
+
+  /** Delivers the message twice. @returns what ran */
+  async function deliver(store, keys: Record<string, string>) {
+    const ran = [];
+    for (const [operation, key] of [keys, keys].flatMap(Object.entries))
+      await once(store, key, () => ran.push(operation), REFUSE);
+    return ran;
+  }
+
+  it('only runs both if each has its own prefix (docs/tasks/once.md)', async () => {
+    expect(await deliver(await newStore(), { email: message.id, charge: message.id })).toEqual(['email']);
+    const [charge, email] = guideKeys();
+    expect(await deliver(await newStore(), { email, charge })).toEqual(['email', 'charge']);
+  });
+
+  it('O2: repeats the older operation unless it keeps its key (docs/tasks/once.md)', async () => {
+    const [store, [charge, email]] = [await newStore(), guideKeys()];
+    await deliver(store, { charge: message.id });
+    expect(await deliver(store, { email, charge: message.id })).toEqual(['email']);
+    expect(await deliver(store, { email, charge })).toEqual(['charge']);
+  });
+});
+
+describe.skipIf(!havePostgres())('a 429 that an SDK returns', () => {
+  const [limited, sent] = [{ error: { status: 429 } }, { id: 'mail' }];
+  const didNothing = ({ status }) => status === 429;
+
+  it.each([
+    ['is final if the operation returns it', false, { onCrash: 'repeat' }, limited],
+    ["is retried with 'repeat' if the operation throws it", true, { onCrash: 'repeat' }, sent],
+    ["blocks the key with 'refuse' if the operation throws it", true, REFUSE, 'PAWL_ONCE_UNFINISHED'],
+    ["is retried with 'refuse' if didNothing applies", true, { ...REFUSE, didNothing }, sent],
+  ])('%s (docs/tasks/once.md)', async (_, throws, options, outcome) => {
+    const [store, responses] = [await newStore(), [limited, sent]];
+    const check = throws ? quote('tasks/once', /inside your operation, as in `(.+?)`/) : '';
+    const checked = new Function('result', `${check}; return result`);
+    const send = () =>
+      once(store, 'email-1', () => checked(responses.shift()), options).catch(({ code }) => code);
+    await send();
+    expect([await send(), await send()]).toEqual([outcome, outcome]);
+  });
+});
+
+describe.skipIf(!havePostgres())('a warning that recommends another pool or table', () => {
+  it.each([
+    ['PAWL_ONCE_IN_TRANSACTION', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],
+    ['PAWL_ONCE_RECORDS_GONE', 'SET search_path = other', 'docs/reference/once.md'],
+  ])('O3: %s, after "%s", leads to the existing records (%s)', async (code, mistake, page) => {
+    const [{ url, pool }, warnings] = [await newShop(), warningsOf(code)];
+    const old = closing(await newPgPool(url).connect(), 'release');
+    await old.query('CREATE SCHEMA shop; CREATE SCHEMA other; SET search_path = shop');
+    const store = postgresOnceStore(old);
+    await once(store, 'charge-1', () => 'first', REFUSE);
+    const { rows } = await old.query(quote('upgrading', /^(SELECT relnamespace.+)/m));
+    await old.query(mistake);
+    await once(store, 'charge-2', () => {}, REFUSE);
+    await old.query('COMMIT');
+    await expect.poll(() => warnings.join()).toContain(page);
+
+    const retry = (options) => once(postgresOnceStore(pool, options), 'charge-1', () => 'again', REFUSE);
+    expect(await retry({ table: `${rows[0].relnamespace}.pawl_once` })).toBe('first');
+    expect(await retry({})).toBe('again');
+  });
+});

@@ -1,0 +1,25 @@
+import { sql } from 'drizzle-orm';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import knex from 'knex';
+import { describe, expect, it } from 'vitest';
+import { closing } from '../advice/database-setup.ts';
+import { databaseFor, loadSample } from '../advice/guide-sample.ts';
+import { havePostgres } from '../support/servers/postgres-server.ts';
+
+const sample = { page: 'docs/client.md', declares: 'function uploadAll' };
+
+describe.skipIf(!havePostgres())('parallel steps that are awaited twice (docs/client.md)', () => {
+  it.each([
+    ['once in an async function', {}, [1, 2]],
+    ['twice without one', { 'async (file)': '(file)' }, [1, 1, 2, 2]],
+  ])('a query of Knex or Drizzle runs %s', async (_, replace, ids) => {
+    const { url, pool, select, newClient } = await databaseFor(sample.page, 'CREATE TABLE file (id int)');
+    const pawl = newClient({ defaults: { ttlMs: 60_000 } });
+    const uploadAll = await loadSample({ ...sample, replace }, { pawl, upload: (query) => query });
+    await uploadAll([
+      closing(knex({ client: 'pg', connection: url }), 'destroy')('file').insert({ id: 1 }),
+      drizzle({ client: pool }).execute(sql`INSERT INTO file VALUES (2)`),
+    ]);
+    expect(await select('TABLE file ORDER BY id')).toEqual(ids);
+  });
+});
