@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { warningsOf } from '../support/warnings.ts';
+import { quote } from './database-setup.ts';
 import { databaseFor, loadSample } from './guide-sample.ts';
 
 const page = 'docs/tasks/jobs.md';
@@ -92,6 +93,35 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
     });
     await start();
     await expectPaid(1);
+  });
+
+  it.each([
+    ['repeats a restored tick despite a reset', false, 2],
+    ['skips a restored tick and its database work if its row is advanced', true, 1],
+  ])('%s (docs/operations.md)', async (_, advances, days) => {
+    const { pool, newClient, start, expectPaid } = await bank();
+    const table = quote('operations', /follows its restored `(\w+)` table/);
+    // This is the state of a backup from before yesterday's run.
+    await pool.query(`UPDATE next_tick SET tick = tick - interval '24 hours'`);
+    await newClient().resetJob('pay-interest', { doneTick: new Date(Date.now() - 60_000) });
+    if (advances) await pool.query(`UPDATE ${table} SET tick = tick + interval '24 hours'`);
+    await start();
+    await expectPaid(days);
+  });
+
+  it.each([
+    ["doesn't pay a new account for an earlier tick if it is deployed in time", true, 0],
+    ['pays a new account for an earlier tick if it is deployed late', false, 1],
+  ])('%s (docs/tasks/jobs.md)', async (_, isInTime, balance) => {
+    const { pool, select, newClient, start, expectPaid } = await bank();
+    if (isInTime) await start().then(() => expectPaid(1));
+    await pool.query('INSERT INTO account VALUES (4, 0)');
+    const [pawl, openedMs] = [newClient(), Date.now()];
+    await start();
+    await expect
+      .poll(async () => (await pawl.inspect('pay-interest')).job?.lastSuccessMs)
+      .toBeGreaterThan(openedMs);
+    expect(await select('SELECT balance FROM account WHERE id = 4')).toEqual([balance]);
   });
 
   it('starts at the next 03:00 UTC (docs/tasks/jobs.md)', async () => {

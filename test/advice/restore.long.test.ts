@@ -1,4 +1,5 @@
-import { cp, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { cp, rename, rm, truncate } from 'node:fs/promises';
 import { DatabaseSync } from 'node:sqlite';
 import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
@@ -19,7 +20,7 @@ import { CondaPackage } from '../support/servers/installed-once.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
-import { havePostgres } from '../support/servers/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { haveProgram } from '../support/servers/server-tools.ts';
 import { haveZooKeeper, ZooKeeperServer } from '../support/servers/zookeeper-server.ts';
@@ -28,7 +29,9 @@ import {
   closing,
   haveMysqlTools,
   mysqlLogin,
+  newPgPool,
   newShop,
+  postgresUrl,
   quote,
   STALE,
   started,
@@ -101,12 +104,29 @@ function separateData() {
   return { dataUrl, db: closing(new DatabaseSync(dataUrl)), onceStore: sqliteOnceStore };
 }
 
+const sqlite3 = (file: string, command: string) => tool('sqlite3', [file, '.timeout 30000', command]);
+
+async function moveAsideAndRestore(file: string, backup = `${file}.dump`) {
+  const suffixes = quote('operations', /move the old file aside, (.+?) files/).match(/-\w+/g);
+  for (const suffix of ['', ...suffixes])
+    if (existsSync(file + suffix)) await rename(file + suffix, `${file}.old${suffix}`);
+  await sqlite3(file, `.restore ${backup}`);
+}
+
 function sqlite(restoresData: boolean) {
   const data = separateData();
   const files = restoresData ? [bench.db, data.dataUrl] : [bench.db];
-  const run = (command: string) => () =>
-    Promise.all(files.map((file) => tool('sqlite3', [file, '.timeout 30000', `${command} ${file}.dump`])));
-  return { url: bench.db, ...data, restoresData, backUp: run('.backup'), restore: run('.restore') };
+  const store = {
+    url: bench.db,
+    ...data,
+    restoresData,
+    backUp: () => Promise.all(files.map((file) => sqlite3(file, `.backup ${file}.dump`))),
+    async restore() {
+      for (const file of files) await moveAsideAndRestore(file);
+      store.db = separateData().db;
+    },
+  };
+  return store;
 }
 
 /** A server whose backup is a copy of its files. */
@@ -153,7 +173,7 @@ describe('restoring a backup', { timeout: 180_000 }, () => {
     'S1, J1, O2: the steps repeat no payment or job on $kind, and fenced writes work again (docs/operations.md)',
     async ({ start }) => {
       const store = await start();
-      const { url, dataUrl, db, onceStore } = store;
+      const { url, dataUrl, onceStore } = store;
       await runApplication(store, MONDAY);
       await store.backUp();
       await succeeds(bench, 'token-floor', '--db', url, '--at-least', AHEAD);
@@ -167,7 +187,7 @@ describe('restoring a backup', { timeout: 180_000 }, () => {
         'once, store, key, result',
         `return ${quote('operations', /`(once\(.+?)`/)}`,
       );
-      await record(once, onceStore(db), TUESDAY, 'paid');
+      await record(once, onceStore(store.db), TUESDAY, 'paid');
       await succeeds(
         bench,
         'reset-job',
@@ -243,18 +263,85 @@ describe('restoring a backup', { timeout: 180_000 }, () => {
   );
 
   it.skipIf(!havePostgres())(
-    'PGOPTIONS lets data into a guarded table, which stays guarded (docs/operations.md)',
+    'PGOPTIONS lets data into a guarded table, which stays guarded (docs/reference/guards.md)',
     async () => {
       const [{ url, pool, total }, file] = [await newShop(), bench.path('dump')];
+      await succeeds(bench, 'migrate', '--db', url);
       await tool('pg_dump', ['-Fc', '-f', file, url]);
       await pool.query('DELETE FROM invoice');
       await installGuard(pool, { table: 'invoice', mode: 'enforce' });
-      const restore = (variable = '') =>
-        tool('sh', ['-c', `${variable} pg_restore --data-only -d ${url} ${file}`]);
-      await expect(restore()).rejects.toThrow('fence');
-      await restore(quote('operations', /`(PGOPTIONS=.+?)`/));
+      const variable = quote('reference/guards', /`(PGOPTIONS=.+?)`/);
+      const command = quote('reference/guards', /`(pg_restore .+?)`/);
+      const restore = (line: string) => tool('sh', ['-c', `${line} -d ${url} ${file}`]);
+      await expect(restore(command)).rejects.toThrow('fence');
+      await restore(`${variable} ${command}`);
       await expect(pool.query('DELETE FROM invoice')).rejects.toThrow('fence');
       expect(await total()).toBe(100);
+      await expect(restore(`${variable} pg_restore --data-only`)).rejects.toThrow('duplicate key');
+    },
+  );
+
+  it.skipIf(!havePostgres())(
+    'resetting its job repeats an undone migration whose lock is in another database (docs/operations.md)',
+    async () => {
+      const { url, db, backUp, restore } = await postgres();
+      const migrate = ['psql', url, '-c', 'ALTER TABLE invoice ADD tax int DEFAULT 7'];
+      async function startInstance() {
+        const flags = ['--db', bench.db, '--wait', '10m', '--ttl', '3m', '--tick', MONDAY];
+        await succeeds(bench, 'run', 'migrate', ...flags, '--', ...migrate);
+        return (await db.query('TABLE invoice')).rows[0].tax;
+      }
+      await backUp();
+      expect(await startInstance()).toBe(7);
+      await restore();
+      expect(await startInstance()).toBeUndefined();
+      await succeeds(
+        bench,
+        ...quote('operations', /Reset its job with `pawl (.+?) STORE`/).split(' '),
+        bench.db,
+      );
+      expect([await startInstance(), await startInstance()]).toEqual([7, 7]);
+    },
+  );
+
+  it.skipIf(!havePostgres())(
+    "the grant lets a backup's user dump Pawl's schemas, including later ones (docs/operations.md, docs/checklist.md)",
+    async () => {
+      const url = postgresUrl(await started(new PostgresServer()));
+      const db = newPgPool(url);
+      await db.query('CREATE USER backup; CREATE TABLE invoice (); GRANT SELECT ON invoice TO backup');
+      const dump = () => tool('pg_dump', [url.replace('postgres@', 'backup@')]);
+      await dump();
+      await using pawl = await connect(url);
+      await pawl.acquire('first');
+      await expect(dump()).rejects.toThrow('permission denied');
+      await db.query(quote('operations', /`(GRANT .+?)`/));
+      await once(postgresOnceStore(db), 'charge-7', () => 'paid', { onCrash: 'refuse' });
+      expect(await dump()).toContain('charge-7');
+    },
+  );
+
+  it.skipIf(!haveProgram('sqlite3'))(
+    'a truncated SQLite file can be restored once it is moved aside (docs/operations.md)',
+    async () => {
+      const store = sqlite(false);
+      await runApplication(store, MONDAY);
+      await store.backUp();
+      await truncate(store.url, 8192);
+      await expect(sqlite3(store.url, `.restore ${store.url}.dump`)).rejects.toThrow('malformed');
+      await store.restore();
+      expect(await runApplication(store, MONDAY)).toEqual([]);
+    },
+  );
+
+  it.skipIf(!haveProgram('sqlite3'))(
+    "an SQLite file that is moved aside survives a typo in the backup's path (docs/operations.md)",
+    async () => {
+      const file = bench.path('data.db');
+      await sqlite3(file, 'CREATE TABLE invoice (total)');
+      await moveAsideAndRestore(file, bench.path('typo'));
+      expect(await sqlite3(file, '.tables')).toBe('');
+      expect(await sqlite3(`${file}.old`, '.tables')).toContain('invoice');
     },
   );
 });
