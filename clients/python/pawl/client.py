@@ -96,6 +96,9 @@ class Client:
             explain_earlier_server(error)
             raise
         except PawlError as error:
+            if every is not None:
+                # Each call takes its tick from the clock, so a late retry would run the job again and use up the next tick.
+                error._retryable = False
             explain_unsupported(error)
             raise
         return lease

@@ -147,6 +147,16 @@ class OutagesTest(unittest.TestCase):
                 self.client.acquire(f"{self.job} {wait}", tick=1, wait=wait, ttl=3)
             self.assertFalse(caught.exception.retryable)
 
+    def test_j1_an_outage_is_not_retryable_with_every_because_a_retry_would_have_a_new_tick(self) -> None:
+        self.proxy.down = True
+        calls: list[dict[str, float]] = [{"every": 60}, {"every": 60, "wait": 0.1}, {"tick": 1, "wait": 0.1}]
+        retryable = []
+        for job in [self.pool.submit(self.runs, **options) for options in calls]:
+            with self.assertRaises(pawl.EngineUnavailableError) as caught:
+                job.result()
+            retryable.append(caught.exception.retryable)
+        self.assertEqual([False, False, True], retryable)
+
     def test_f2_a_call_that_could_reach_the_next_holder_is_not_retryable(self) -> None:
         self.proxy.down = True
         for call in (self.client.request_finish, self.client.reset_job):
