@@ -7,7 +7,8 @@ import { model } from './model.js';
 export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379', { keepAlive: 10_000 });
 export const pawl = createPawl(redis, {
   log: (entry) => console.log(JSON.stringify(entry)),
-  defaults: { ttlMs: 5000, waitMs: 30_000, maxHoldMs: 120_000 },
+  // A response is only saved if its lease outlasts an outage of Redis, so the TTL is long.
+  defaults: { ttlMs: 60_000, waitMs: 30_000, maxHoldMs: 120_000 },
 });
 
 export async function history(id, client = redis) {
