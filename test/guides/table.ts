@@ -245,7 +245,8 @@ const token: Row = {
   frame: `
     const { pawl, pool, serve } = openClients();
     const oncePool = openPool();
-    process.on('closed', () => oncePool.end());
+    // sample: const tokenPool
+    process.on('closed', () => Promise.all([oncePool.end(), tokenPool.end()]));
     const fresh = { accessToken: 'fresh', refreshToken: 'r2', expiresAt: 'infinity' };
     const provider = { refresh: (token, { signal }) => outside(token, signal).then(() => fresh) };
     // sample: function accessToken

@@ -14,6 +14,7 @@ const provider = {
 };
 const api = { call: async (token: string) => ({ status: token === 'a2' ? 200 : 401 }) };
 
+// sample: const tokenPool
 // sample: function accessToken
 // sample: response.status === 401
 
@@ -21,3 +22,4 @@ console.log(response.status, await accessToken(account)); // prints: 200 a2
 await pawl.close();
 await pool.end();
 await oncePool.end();
+await tokenPool.end();
