@@ -1,22 +1,25 @@
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
-import { Bench } from '../cli/cli.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Bench, PAWL } from '../cli/cli.ts';
 import { CHECKOUT } from '../samples/assemble.ts';
+import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 
 const bench = new Bench();
 const haveBusybox = havePackage('busybox', () => works('busybox', ['true']));
-const canChangeUser = works('runuser', ['-u', 'nobody', '--', 'true']);
+/** Stands for cron or a service manager, which leaves no process of its own between the signal and the command. */
+const AS_NOBODY = 'setpriv --reuid=65534 --regid=65534 --clear-groups';
+const canChangeUser = works('sh', ['-c', `${AS_NOBODY} ${process.execPath} --check ${PAWL}`]);
 
 /** A step that hangs in a child process, which ignores SIGTERM and prints its ID. */
-const STEP = `sh -c '(trap "" TERM; exec sleep 600) & echo $! $PAWL_TOKEN ready; wait'`;
+const STEP = `sh -c '(trap "" TERM; exec sleep 600) & echo $! ready; wait'`;
 
 /** The page's command line that contains `text`, with its placeholders filled in. */
 function advised(text: string, command: string): string {
   const lines = CHECKOUT.read('docs/reference/run.md').match(/(?<=`pawl run LOCK )[^`]*(?=COMMAND`)/g);
   const line = lines.find((each) => each.includes(text));
-  return line.replace('USER', 'nobody').replace('10m', '4s') + command;
+  return line.replace('10m', '4s') + command;
 }
 
 function script(text: string): string {
@@ -28,11 +31,10 @@ async function start(args: string) {
   const holder = bench.shell(`exec $PAWL run x ${args}`);
   const exit = once(holder.child, 'exit');
   await holder.prints('ready');
-  const [pid, token] = holder.stdout.split(' ');
-  // Another user's environment may be unreadable, so `bench.processes()` wouldn't do.
+  const [pid] = holder.stdout.split(' ');
   const isStepRunning = () => works('grep', ['-q', '^State:.[^Z]', `/proc/${pid}/status`]);
   expect(isStepRunning()).toBe(true);
-  return { holder, exit, token, isStepRunning };
+  return { holder, exit, isStepRunning };
 }
 
 describe.runIf(process.platform === 'linux')('a script under pawl run', () => {
@@ -60,14 +62,28 @@ describe.runIf(process.platform === 'linux')('a script under pawl run', () => {
     expect(isStepRunning()).toBe(true);
   });
 
-  it.runIf(canChangeUser).each([
-    ['SIGTERM', ({ holder }) => holder.child.kill('SIGTERM')],
-    ['pawl break', ({ token }) => bench.run('break', 'x', '--token', token, '--reason', 'test')],
-  ])("H1: %s stops another user's step (docs/reference/run.md)", async (_, stop) => {
-    const running = await start(advised('runuser', STEP));
-    await stop(running);
-    await running.exit;
-    await expect.poll(running.isStepRunning).toBe(false);
+  it("H2: holds the shared lock until another user's command has cleaned up after SIGTERM (docs/reference/run.md)", async ({
+    skip,
+  }) => {
+    skip(!canChangeUser || !haveRedis());
+    const redis = new RedisServer();
+    await redis.start();
+    onTestFinished(() => redis.stop());
+    const store = `redis://127.0.0.1:${redis.port}`;
+    // A second SIGTERM would end this program in the middle of its cleanup.
+    const program = `process.once("SIGTERM", () => setTimeout(process.exit, 3000, 7));
+      console.log(process.getuid(), "ready"); setTimeout(() => {}, 60000)`;
+    const [, line] = /as another user.*?`pawl (run LOCK [^`]*)COMMAND`/.exec(
+      CHECKOUT.read('docs/reference/run.md'),
+    );
+    const args = line.replace('STORE', store).replace('USER', 'nobody');
+    const launcher = line.includes('USER') ? '' : AS_NOBODY;
+    const holder = bench.shell(`exec ${launcher} $PAWL ${args} ${process.execPath} -e '${program}'`);
+    await holder.prints('65534 ready');
+    const rival = await bench.run('run', 'LOCK', '--db', store, '--wait', '0', '--', 'true');
+    holder.child.kill('SIGTERM');
+    expect(await holder.ended).toMatchObject({ code: 7 });
+    expect(rival).toMatchObject({ code: 75 });
   });
 
   it('H2: lets a program under exec clean up for more than 5 seconds (docs/reference/run.md)', async () => {
