@@ -1,10 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Pawl } from '../../src/index.ts';
 import { ROOT } from '../releases/release.ts';
+import { CHECKOUT } from '../samples/assemble.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { documentedPrograms, saveProgram } from '../support/servers/server-tools.ts';
 import { Application, type Replica } from './application.ts';
@@ -33,12 +35,12 @@ describe.skipIf(!haveRedis())('the program of docs/tasks/conversations.md', () =
     const env = { REDIS_URL: `redis://127.0.0.1:${store.port}`, NEXT_TELEMETRY_DISABLED: '1' };
     redis = new Redis(env.REDIS_URL);
     pawl = await connect(env.REDIS_URL);
-    // As docs/deploy/nextjs.md advises, instrumentation.js and the routes share one client.
-    const chat = documentedPrograms('tasks/conversations')[0].replace(
-      'createPawl(',
-      'globalThis.pawl ??= $&',
-    );
+    const [chat] = documentedPrograms('tasks/conversations');
     saveProgram(join(app.folder, 'chat.js'), chat);
+    const [, advice] = /`(after\(lease.*?)`/.exec(CHECKOUT.read('docs/deploy/nextjs.md'));
+    const nextChat = chat.replace(/lease\.waitUntil\((.*)\)/, advice.replace('promise', '$1'));
+    saveProgram(join(app.folder, 'next-chat.js'), `import { after } from 'next/server';\n${nextChat}`);
+    saveProgram(join(app.folder, 'order.js'), documentedPrograms('deploy/nextjs')[0]);
     await app.run('node_modules/.bin/next build', env);
     const start = async ([name, command]) => servers.set(name, await app.serve(env, command));
     await Promise.all(Object.entries(COMMANDS).map(start));
@@ -152,19 +154,45 @@ describe.skipIf(!haveRedis())('the program of docs/tasks/conversations.md', () =
     },
   );
 
-  it('Next lets a leader finish, and a route save its response, on SIGTERM (docs/deploy/nextjs.md)', async () => {
-    const env = { REDIS_URL: `redis://127.0.0.1:${store.port}`, NEXT_MANUAL_SIG_HANDLE: 'true' };
-    const server = await app.start(env, `exec ${COMMANDS.Next}`);
-    await server.says('leading');
-    await fetch(`${server.url}/waitUntil/drained?prompt=first`, { method: 'POST' });
-    await server.kill('SIGTERM');
-    expect(server.output).toContain('finished its step, and is held');
-    expect([server.exit, await redis.llen('answers:drained')]).toEqual([0, 1]);
+  // Each row has its own server, because the work of one would keep it alive for the others.
+  it.concurrent.for([
+    ['responds to an open request', 'order', 200],
+    ['finishes a callback whose caller has left', 'order', 'left'],
+    ['saves a stream whose reader has left', 'chat', 'left'],
+    ['saves a stream whose reader left before the grant', 'chat', 'left early'],
+  ])('on SIGTERM, Next %s (docs/deploy/nextjs.md)', async ([, kind, outcome], { onTestFinished }) => {
+    const id = ++chats;
+    const server = await app.serve({ REDIS_URL: `redis://127.0.0.1:${store.port}` }, `exec ${COMMANDS.Next}`);
+    onTestFinished(() => server.kill());
+    const holders = async () => (await pawl.inspect(`${kind}:${id}`)).holders;
+    const blocker = outcome === 'left early' ? await pawl.acquire(`chat:${id}`) : undefined;
+    const tab = request(`${server.url}/shutdown?lock=${kind}:${id}`, { method: 'POST', agent: false }).end();
+    const status = new Promise((resolve) => {
+      tab.on('response', (response) => resolve(response.resume().statusCode));
+      tab.on('error', () => resolve('cut off'));
+    });
+    await eventually(async () => {
+      if (blocker) expect(blocker.finishRequested.aborted).toBe(true);
+      else expect(await holders(), server.output).toHaveLength(1);
+    });
+    if (kind === 'chat' && !blocker) await status;
+    if (outcome !== 200) tab.destroy();
+
+    const exited = server.kill('SIGTERM');
+    await sleep(1000); // A server that doesn't wait for the work exits in this time.
+    await blocker?.release().catch(() => {});
+    await redis.sadd(`complete:${id}`, 'first');
+    await exited;
+    expect([await redis.llen(`answers:${id}`), await holders()], server.output).toEqual([1, []]);
+    if (outcome === 200) expect(await status).toBe(outcome);
   });
 
-  it('type-checks against the AI SDK', async () => {
+  it('type-checks against the AI SDK and Next', async () => {
+    // Next has no export map, so outside its bundler the import needs an extension.
+    const order = documentedPrograms('deploy/nextjs')[0].replace('next/server', '$&.js');
+    writeFileSync(join(app.folder, 'typed-order.ts'), order);
     writeFileSync(join(app.folder, 'typed.ts'), documentedPrograms('tasks/conversations')[0]);
     const flags = `--strict --skipLibCheck --module nodenext --types node --typeRoots ${join(ROOT, 'node_modules/@types')}`;
-    await app.run(`${join(ROOT, 'node_modules/.bin/tsc')} --noEmit ${flags} typed.ts`);
+    await app.run(`${join(ROOT, 'node_modules/.bin/tsc')} --noEmit ${flags} typed.ts typed-order.ts`);
   });
 });

@@ -5,7 +5,7 @@ import { MockLanguageModelV4 } from 'ai/test';
 import { pawl, redis, send, stop } from './chat.js';
 
 /** A model that records each word in Redis, and goes on until the test has added its prompt to a set. */
-function modelOf(id, prompt) {
+export function modelOf(id, prompt) {
   async function* parts(signal) {
     void aborted(signal).then(() => redis.sadd(`steps:${id}`, `${prompt} aborted`));
     yield { type: 'text-start', id };

@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm';
+import { after } from 'next/server';
 import { db, pawl } from '@/lib/database';
 import { events } from '@/lib/schema';
 
@@ -11,11 +12,13 @@ const DAY_MS = 24 * 60 * 60 * 1000;
  */
 export async function POST() {
   const price = sql`20 + 30 * ${events.sold} / ${events.seats}`;
-  const { ran } = await pawl.oncePer(
+  const run = pawl.oncePer(
     'nightly-prices',
     { everyMs: DAY_MS },
     (lease) => lease.transaction(db, (tx) => tx.update(events).set({ price })),
     { waitMs: 30_000, maxHoldMs: 60_000 },
   );
+  after(run); // A shutdown then waits for the job, even if the scheduler has disconnected.
+  const { ran } = await run;
   return Response.json({ ran });
 }

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { eq } from 'drizzle-orm';
+import { after } from 'next/server';
 import { isPawlError, type Lease } from 'pawl';
 import { db, pawl } from '@/lib/database';
 import { events } from '@/lib/schema';
@@ -11,7 +12,9 @@ export async function POST(_request: Request, { params }: { params: Promise<{ id
   const id = Number(text);
   try {
     const options = { fenced: true, ttlMs: 5000, waitMs: 30_000, maxHoldMs: 60_000 };
-    return await pawl.withLock(`event:${id}`, options, (lease) => sellSeat(lease, id));
+    const sale = pawl.withLock(`event:${id}`, options, (lease) => sellSeat(lease, id));
+    after(sale); // A shutdown then waits for the sale, even if the buyer has disconnected.
+    return await sale;
   } catch (error) {
     if (!isPawlError(error) || !error.retryable) throw error;
     return Response.json({ error: error.name, code: error.code }, { status: 503 });
