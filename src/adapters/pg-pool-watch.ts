@@ -1,4 +1,5 @@
 import { has } from './adapter.ts';
+import { protectCheckouts } from './pg-checkout.ts';
 import {
   BEGIN,
   COMMIT,
@@ -56,6 +57,7 @@ function watchOf(client: object): Watch | undefined {
 export function watchPool(pool: unknown): void {
   if (!has<Pool>(pool, 'on', 'connect') || !('totalCount' in pool) || watchedPools.has(pool)) return;
   watchedPools.add(pool);
+  protectCheckouts(pool);
   pool.on('acquire', (client) => watchLoan(client));
   pool.on('release', (_error, client) => closeIfUnconfirmed(client));
 }

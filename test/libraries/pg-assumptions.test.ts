@@ -4,6 +4,7 @@ import pg from 'pg';
 import oldestPg from 'pg-oldest';
 import OldestPool from 'pg-pool-oldest';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { OpeningRelay } from '../support/opening-relay.ts';
 import { plainPostgres, SHORT_TIMEOUT_MS } from './databases/plain-postgres.ts';
 
 /*
@@ -112,6 +113,17 @@ describe.skipIf(!server.have)("pg's pool", () => {
     client.release();
     client.connection.stream.destroy();
     expect((await once(pool, 'error'))[0].message).toContain('Connection terminated');
+  });
+
+  it("can emit a connection's error before its borrower resumes, and emits another when it closes", async () => {
+    using relay = new OpeningRelay('postgres');
+    relay.failure = { step: 'login', fault: 'ended' };
+    const events = [];
+    const pool = server.pool({ connectionString: await relay.urlTo(server.url()) });
+    pool.on('acquire', (client) => client.on('error', ({ code }) => events.push(code ?? 'closed')));
+    await pool.connect();
+    events.push('resumed');
+    await expect.poll(() => events).toEqual(['57P01', 'resumed', 'closed']);
   });
 
   it('lends a connection again with its transaction open', async () => {

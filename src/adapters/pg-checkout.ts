@@ -1,0 +1,37 @@
+import { has } from './adapter.ts';
+
+/*
+ * A `pg` pool removes its error listener from a connection when it lends it, and the borrower can only add one once its `await`
+ * resumes. If Postgres is shutting down, its "ready" and its notice can arrive in one chunk. `pg` then emits the error in between,
+ * which crashes the process.
+ */
+
+interface Pool {
+  on(event: 'acquire', listener: (client: unknown) => void): unknown;
+  listeners?(event: 'acquire'): unknown[];
+}
+
+type Client = Record<'on' | 'off', (event: 'error', listener: () => void) => unknown>;
+
+const protectedPools = new WeakSet<Pool>();
+
+/**
+ * Keeps a connection that ends just as a `pg` pool lends it from crashing the process. It ignores any other object.
+ *
+ * Relies on this test in `pg-assumptions.test.ts`:
+ * - "can emit a connection's error before its borrower resumes, and emits another when it closes"
+ */
+export function protectCheckouts(pool: unknown): void {
+  if (!has<Pool>(pool, 'on', 'connect') || !('totalCount' in pool) || protectedPools.has(pool)) return;
+  // We need both checks, because tracing may wrap each listener, and an application may pass a new proxy each time.
+  protectedPools.add(pool);
+  if (!pool.listeners?.('acquire').includes(listenDuringCheckout)) pool.on('acquire', listenDuringCheckout);
+}
+
+/** The listener mustn't stay, because the borrower may be an application that relies on a crash if its connection breaks. */
+function listenDuringCheckout(client: unknown): void {
+  if (!has<Client>(client, 'on', 'off')) return;
+  const ignore = () => {};
+  client.on('error', ignore);
+  void Promise.resolve().then(() => client.off('error', ignore));
+}
