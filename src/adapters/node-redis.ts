@@ -21,8 +21,10 @@ interface Client {
 
 type Duplicate = NodeRedisSubscriber &
   Client & {
+    /** `database` also reflects the URL. */
+    readonly options?: { readonly database?: number };
     select(database: number): Promise<unknown>;
-    on(event: 'connect' | 'reconnecting' | 'error', listener: () => void): unknown;
+    on(event: 'connect' | 'ready' | 'reconnecting' | 'error' | 'end', listener: () => void): unknown;
   };
 
 export interface NodeRedisSubscriber {
@@ -126,9 +128,41 @@ function subscriberOf(
 
 function connectionOf(pendingClient: Promise<Duplicate>, database: number | undefined): OwnConnection {
   const { connected, close } = inBackground(pendingClient, database);
+  let hasGivenUp = false;
+  const sender = connected().then((client) =>
+    (database ?? client.options?.database) ? senderInDatabase(client) : senderOf(client),
+  );
+  sender.catch(() => {
+    hasGivenUp = true;
+  });
   return {
-    send: async (command, options) => senderOf(await connected())(command, options),
+    send: async (command, options) => (await connected().then(() => sender))(command, options),
+    hasGivenUp: () => hasGivenUp,
     close,
+  };
+}
+
+/**
+ * When it reconnects, node-redis (4.0 to 6.4) sends its queued commands right behind `SELECT`. If Redis rejects that, their
+ * responses come from database 0, which has other locks. So a response only counts once its connection has become ready.
+ */
+function senderInDatabase(client: Duplicate): RedisHandle['send'] {
+  const send = senderOf(client);
+  let handshake: Promise<Error | undefined> | undefined;
+  let endHandshake = (_error?: Error) => {};
+  client.on('connect', () => {
+    handshake = new Promise((resolve) => {
+      endHandshake = resolve;
+    });
+  });
+  client.on('ready', () => endHandshake());
+  client.on('error', (error) => endHandshake(error));
+  client.on('end', () => endHandshake(new Error('The connection is closed')));
+  return async (command, options) => {
+    const response = await send(command, options);
+    const error = await handshake;
+    if (error !== undefined) throw new Error(`Could not reconnect: ${error.message}`);
+    return response;
   };
 }
 
@@ -151,8 +185,10 @@ function inBackground(
       // A cluster client (4.7 to 6.3) goes on to connect to its nodes if it was destroyed while it looked for them.
       if (isClosed) destroy();
     });
+    // In database 0, the documented ACL doesn't allow `SELECT`.
+    const isSelected = database === undefined || (database === 0 && !client.options?.database);
     // A database in the client's URL would win over an option of `duplicate`.
-    if (database !== undefined && !kindOf(client).isSentinel) await client.select(database);
+    if (!isSelected && !kindOf(client).isSentinel) await client.select(database);
     return client;
   });
   connecting.catch(() => {});

@@ -54,6 +54,8 @@ export interface RedisHandle {
 /** A connection that Pawl has opened. It does not keep the process running. */
 export interface OwnConnection {
   readonly send: RedisHandle['send'];
+  /** Whether it has stopped connecting. `send` then repeats its last error forever, which can look like a response from Redis. */
+  hasGivenUp?(): boolean;
   close(): void;
 }
 

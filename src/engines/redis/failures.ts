@@ -24,6 +24,11 @@ export function isFromReplica(error: unknown): boolean {
   return /^(READONLY|MASTERDOWN) | -READONLY /.test(messageOf(error));
 }
 
+/** Whether Redis has rejected a command because of its own state or the login, so that the same command may work later. */
+export function isTemporary(error: unknown): boolean {
+  return /^(BUSY|LOADING|MASTERDOWN|NOAUTH|WRONGPASS|ERR max) /.test(messageOf(error));
+}
+
 /** Converts an error of the driver to an error of Pawl. */
 export function toPawlError(error: unknown): EngineUnavailableError {
   if (error instanceof EngineUnavailableError) return error;

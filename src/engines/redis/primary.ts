@@ -2,7 +2,7 @@ import { isRejection, type OwnConnection, type RedisHandle } from '../../adapter
 import type { Clock } from '../../runtime/clock.ts';
 import { withResponseTimeout } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
-import { isFromReplica } from './failures.ts';
+import { isFromReplica, isTemporary } from './failures.ts';
 import { SpareConnection } from './spare-connection.ts';
 
 /**
@@ -93,20 +93,21 @@ export class Primary {
         if (database !== undefined) this.#database = Number(database);
       },
       (error) => {
-        this.#hasRequestedDatabase = isRejection(error);
+        this.#hasRequestedDatabase = isRejection(error) && !isTemporary(error);
       },
     );
   }
 
   async #replaceIfSilent(key: string): Promise<void> {
-    // A connection to another database would see other locks.
-    const knowsDatabase = this.#database !== undefined || this.#client.knowsDatabase;
+    // A connection to another database would see other locks. If we already have our own, the next goes to the same one.
+    const knowsDatabase =
+      this.#database !== undefined || this.#client.knowsDatabase || this.#own !== undefined;
     if (!knowsDatabase || this.#client.openConnection === undefined) return;
     const redis = this.#current;
     const isAlive = await this.#lastResponse.isAlive(() =>
       ping(redis, key).catch((error) => {
         // The user's driver reconnects by itself after an error. Our own connection may have given up, so treat it as dead.
-        if (redis !== this.#client && !isRejection(error)) throw error;
+        if (redis !== this.#client && (!isRejection(error) || this.#own?.hasGivenUp?.())) throw error;
       }),
     );
     if (isAlive || redis !== this.#current || this.#closed) return;

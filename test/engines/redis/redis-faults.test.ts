@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -7,6 +6,7 @@ import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { mustCommit, put } from '../../../src/testing/conformance/subject.ts';
 import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
 import { seeEachOther } from '../two-clients.ts';
+import { DOCUMENTED_ACL } from './documented-acl.ts';
 
 const NOTHING = { conditions: [], alive: [], puts: [], deletes: [], messages: [] };
 
@@ -48,8 +48,7 @@ describe.skipIf(!haveRedis())('faults of Redis', () => {
 
   it('the documented ACL is sufficient, and check() names each missing command without writing anything', async () => {
     const { admin, openAs } = await start();
-    const page = readFileSync(new URL('../../../docs/databases/redis.md', import.meta.url), 'utf8');
-    const rules = /^ACL SETUSER app (.*)$/m.exec(page)[1].split(' ');
+    const rules = DOCUMENTED_ACL;
     const engine = await openAs(...rules);
     expect(await rightsOf(engine)).toEqual({ setting: 'rights complete', warning: null });
     await seeEachOther(engine, await openAs(...rules));

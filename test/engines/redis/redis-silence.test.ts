@@ -2,26 +2,11 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
-import { systemClock } from '../../../src/runtime/clock.ts';
 import { mustCommit, put } from '../../../src/testing/conformance/subject.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { Gateway } from '../gateway.ts';
+import { freezable } from './freezable-clock.ts';
 import { RedisFixture } from './redis-fixture.ts';
-
-/** The real clock, whose date can skip ahead as after a freeze. */
-function freezable() {
-  let frozenMs = 0;
-  const clock = new Proxy(systemClock, {
-    get: (target, name) => {
-      if (name === 'wallMs') return () => target.wallMs() + frozenMs;
-      return typeof target[name] === 'function' ? target[name].bind(target) : target[name];
-    },
-  });
-  const freeze = () => {
-    frozenMs += 12_000;
-  };
-  return { clock, freeze };
-}
 
 const LOGIN = { username: 'app', password: 'dummy' };
 const DRIVERS = {
