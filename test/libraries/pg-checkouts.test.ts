@@ -2,7 +2,7 @@ import { sqlRow } from 'pawl/fences/conditional';
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import { postgresFence } from 'pawl/fences/postgres';
 import pg from 'pg';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { OpeningRelay } from '../support/opening-relay.ts';
 import { pgPool, WITH_ERROR_LISTENER } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
@@ -33,7 +33,13 @@ async function start(open) {
   return { db, relay, crashes };
 }
 
-const transaction = (db) => postgresFence().transaction(db, 'invoice', 1n, () => {});
+// A test's calls share their fence, because a new one looks for its tables before it borrows a connection.
+let fence: ReturnType<typeof postgresFence>;
+beforeEach(() => {
+  fence = postgresFence();
+});
+
+const transaction = (db) => fence.transaction(db, 'invoice', 1n, () => {});
 const pay = (db) => once(postgresOnceStore(db), 'charge', () => 'paid', { onCrash: 'refuse' });
 const read = (db) => sqlRow(db, { table: 'invoice', key: { id: 1 }, version: 'total' }).read();
 const listeningKnex = (address) => knexOnPool({ ...address, driver: WITH_ERROR_LISTENER });
@@ -65,7 +71,7 @@ describe.skipIf(!postgres.have())('if Postgres ends a connection just as the poo
     const client = await db.connect();
     relay.silence();
     client.release();
-    const raised = postgresFence().raise({ connect: () => db.connect() }, 'invoice', 2n);
+    const raised = fence.raise({ connect: () => db.connect() }, 'invoice', 2n);
     await expect.poll(() => db.idleCount).toBe(0);
     client.connection.stream.destroy();
     await expect(raised).rejects.toThrow();

@@ -124,6 +124,18 @@ describe.skipIf(!haveRedis()).concurrent("Pawl's own connections to Redis", () =
     await lookUntil(pawl);
   });
 
+  it('L5: without CLIENT INFO, the connection that Pawl has opened after a failover is replaced too', async (context) => {
+    const { relay, pawlThrough, lookUntil, survive } = await start(context, 3, [
+      ...documentedUser(3),
+      '-client|info',
+    ]);
+    relay.failure = rejected('EVALSHA', "READONLY You can't write against a read only replica.");
+    const pawl = await pawlThrough('redis-4');
+    await survive(pawl, relay.failure);
+    relay.silence();
+    await lookUntil(pawl);
+  });
+
   it('U1: a connection string with a database keeps working on a server without SELECT', async (context) => {
     const { address, pawlOn, lookUntil } = await start(context, 3, [
       ...documentedUser(0),
