@@ -175,6 +175,26 @@ describe('an exception', () => {
     const { code, output } = await explore('--replay', race);
     expect(code, output).toBe(0);
   });
+
+  it('C1, J2, S6: covers stated limits that take two faults to reach', async () => {
+    const races = [
+      `scenario: exported lease with one server
+       suspend the machine of S1 just before A's first transfer to S1, until C has hung up on S1 for the fourth time, with late hang-ups
+       hold S1's third keepAlive response to A for 20 seconds`,
+      `scenario: job behind a run with two servers
+       suspend the machine of A just before S1's first granted notification to A, for 20 seconds
+       pause A just before S1's first inspect response to A, for 20 seconds`,
+      `scenario: job that is overtaken with no server
+       hold the store's first grant commit response to A for 20 seconds
+       pause A just before the store's first read response to A, for 20 seconds`,
+      `scenario: running job and close with no server
+       lose A's first removal commit to the store
+       hold A's second list to the store until A has closed`,
+    ];
+    const files = await Promise.all(races.map((race) => raceFile(race.replaceAll(/^ +/gm, ''))));
+    const { code, output } = await explore('--replay', ...files);
+    expect(code, output).toBe(0);
+  });
 });
 
 describe('a schedule', () => {

@@ -73,15 +73,32 @@ export class Job {
     return this.#runs.some(({ tickMs }) => tickMs === TICK_MS);
   }
 
+  /** Whether a call with shared labels, which the checks can't name, was granted the previous tick and never ran it. */
+  get #hasTwinLostPreviousTick(): boolean {
+    const grant = this.#world.checks.lastGrants.get(PREVIOUS_TICK_MS);
+    const hasRun = this.#runs.some(({ tickMs }) => tickMs === PREVIOUS_TICK_MS);
+    return grant !== undefined && grant.call === undefined && !grant.isUndone && !hasRun;
+  }
+
   /** Checks that a call doesn't raise a false alarm. */
   #checkAlarm({ call, outcome, sharesLabels }: Told): void {
     const { checks } = this.#world;
+    // A call that has used up the tick has to throw, whether or not it can read the record.
+    const grant = checks.lastGrants.get(TICK_MS);
+    const wasGranted = grant !== undefined && (grant.call ? grant.call === call : sharesLabels);
+    if (wasGranted && !grant.isUndone && !this.#hasRun) return;
     if (
       outcome === 'unreadable' &&
       !checks.excuses("an instance throws if it can't read the job's record", call)
     )
       checks.fail("J2: an instance says that it can't read the job's record, although no call has failed");
     if (outcome !== 'lost' || !this.#hasRun) return;
+    if (
+      sharesLabels &&
+      this.#hasTwinLostPreviousTick &&
+      checks.excuses('a call can take the lost grant of another with its labels for its own', call)
+    )
+      return;
     const hasTwin = sharesLabels && this.#told.some((other) => other.sharesLabels && other.call !== call);
     if (!(hasTwin && checks.excuses('identical labels can cause a false alarm', call)))
       checks.fail('J2: the tick has run, but an instance is told that it is lost');

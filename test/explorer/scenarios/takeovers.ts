@@ -49,6 +49,7 @@ export const TAKEOVERS: Scenarios = {
         a.call(async () => {
           const lease = await a.pawl.acquire('x');
           await a.work(lease, 100);
+          world.checks.exportedAtMs.set(a.process, world.scheduler.nowMs);
           // An export can fail before it has touched the lease.
           exported = await lease.export().catch(() => lease.release().then(() => undefined));
         }),
