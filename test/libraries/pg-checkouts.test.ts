@@ -94,6 +94,15 @@ describe.skipIf(!postgres.have())('if Postgres ends a connection just as the poo
     },
   );
 
+  it('U1: a statement adds no listener that a wrapper has no way to remove', async () => {
+    const { db } = await start(pgPool);
+    await transaction(db);
+    const on = vi.fn();
+    const wrap = (client) => ({ query: client.query.bind(client), release: client.release, on });
+    await fence.raise({ connect: () => db.connect().then(wrap) }, 'invoice', 2n);
+    expect(on).not.toHaveBeenCalled();
+  });
+
   it('adds one listener to a pool, even if each call gets a new proxy of it', async () => {
     const { db } = await start(pgPool);
     for (let calls = 0; calls < 5; calls += 1) await transaction(new Proxy(db, {}));

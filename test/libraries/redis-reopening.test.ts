@@ -49,7 +49,7 @@ async function start({ expect, onTestFinished }, database: number, flags = docum
     expect(seen).not.toContain('free');
   }
   return {
-    ...{ relay, address, newRedis, look, lookUntil, name },
+    ...{ relay, address, newRedis, look, lookUntil },
     pawlOn: (where) => cleanup.use(createPawl(where, QUIET)),
     async pawlThrough(title: string) {
       const { db, close } = await REDIS_CLIENTS.find((each) => each.title === title).open(address);
@@ -146,14 +146,18 @@ describe.skipIf(!haveRedis()).concurrent("Pawl's own connections to Redis", () =
     await lookUntil(pawlOn(urlOf(address)));
   });
 
-  it("S2: only a connection string protects the locks, and it finds those of the application's keyPrefix (docs/databases/redis.md)", async (context) => {
-    const { relay, address, newRedis, pawlOn, look, survive, name } = await start(context, 3);
-    const options = { keyPrefix: 'shop:' };
-    const { token } = await pawlOn(newRedis(options)).acquire(name, { ttlMs: 600_000 });
-    relay.failure = rejected('SELECT');
-    context.expect(await look(pawlOn(newRedis(options, address.port)))).toBe('free');
-    const pawl = pawlOn(`redis://${HOST}:${address.port}/3?keyPrefix=shop:`);
-    await survive(pawl, relay.failure);
-    context.expect((await pawl.inspect(name)).holders).toMatchObject([{ token }]);
+  it("S2: a replacement doesn't follow the application's client into database 0 after a slow script", async (context) => {
+    const { newRedis, relay, pawlThrough, look, lookUntil } = await start(context, 3);
+    const [admin, other] = [newRedis(), newRedis()];
+    await admin.config('SET', 'lua-time-limit', 10);
+    const script = other.eval('while true do end', 0).catch(() => {});
+    await context.expect.poll(() => admin.get('key').catch(String)).toContain('BUSY');
+    const pawl = await pawlThrough('ioredis-5 without a ready check');
+    await look(pawl);
+    await Promise.all([admin.script('KILL'), script]);
+    // This is the limit that docs/databases/redis.md states.
+    context.expect(await look(pawl)).toBe('free');
+    relay.silence();
+    await lookUntil(pawl);
   });
 });

@@ -93,7 +93,10 @@ export class Primary {
         if (database !== undefined) this.#database = Number(database);
       },
       (error) => {
-        this.#hasRequestedDatabase = isRejection(error) && !isTemporary(error);
+        // If Redis has rejected the client's `SELECT` too, asking again would make us remember database 0. A client that knows
+        // its database is the safer source.
+        const shouldAskAgain = !isRejection(error) || (isTemporary(error) && !this.#client.knowsDatabase);
+        this.#hasRequestedDatabase = !shouldAskAgain;
       },
     );
   }
