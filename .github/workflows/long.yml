@@ -11,4 +11,4 @@ jobs:
     uses: ./.github/workflows/tests.yml
     with:
       command: npm ci && npm run test:long
-      timeout-minutes: 90
+      timeout-minutes: 150

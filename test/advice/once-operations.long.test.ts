@@ -1,5 +1,6 @@
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import { describe, expect, it } from 'vitest';
+import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { closing, newPgPool, newShop, quote } from './database-setup.ts';
@@ -61,6 +62,7 @@ describe.skipIf(!havePostgres())('a warning that recommends another pool or tabl
     ['PAWL_ONCE_IN_TRANSACTION', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],
     ['PAWL_ONCE_RECORDS_GONE', 'SET search_path = other', 'docs/reference/once.md'],
   ])('O3: %s, after "%s", leads to the existing records (%s)', async (code, mistake, page) => {
+    resetWarnings();
     const [{ url, pool }, warnings] = [await newShop(), warningsOf(code)];
     const old = closing(await newPgPool(url).connect(), 'release');
     await old.query('CREATE SCHEMA shop; CREATE SCHEMA other; SET search_path = shop');

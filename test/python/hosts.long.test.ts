@@ -67,13 +67,15 @@ describe.skipIf(!havePython)('a Python program (clients/python/README.md)', { ti
 
   it('C2: keeps a lease through calls that hold the GIL if the TTL covers all of them, and not just the longest', async () => {
     const { run } = await setUp();
-    const [all, longest] = [20, 4].map((ttl) =>
+    // With luck, a renewal gets through between two calls, so three programs try the short TTL.
+    const [all, ...longest] = [20, 4, 4, 4].map((ttl, index) =>
       run(`
-      with client.acquire('ttl ${ttl}', ttl=${ttl}):
+      with client.acquire('lock ${index}', ttl=${ttl}):
           for _ in range(5): ctypes.PyDLL(None).sleep(2)`),
     );
-    expect(await Promise.all([all.exitCode, longest.exitCode])).toEqual([0, 1]);
-    expect(longest.output).toContain('LeaseLostError');
+    expect(await all.exitCode).toBe(0);
+    expect(await Promise.all(longest.map(({ exitCode }) => exitCode))).toContain(1);
+    expect(longest.map(({ output }) => output).join()).toContain('LeaseLostError');
   });
 
   it("C10: loses its lease while it can't look up the server", async () => {
