@@ -17,13 +17,9 @@ const seededTests = globSync('test/**/*.test.ts', { exclude: ['**/node_modules']
   /fast-check|seed\.ts|random-play/.test(readFileSync(file, 'utf8')),
 );
 
-/** This table keeps two cores busy by itself. */
-const OPENINGS = 'test/libraries/openings/openings.long.test.ts';
-
 const GROUPS = {
   // Most of these files start servers and processes of their own. With six at a time, two cores stall each process for seconds.
-  long: vitest('long', '--maxWorkers', '4', '--exclude', OPENINGS),
-  openings: vitest('long', OPENINGS),
+  long: vitest('long', '--maxWorkers', '4'),
   guides: vitest('guides'),
   // The property tests of `npm test` again, with the new seed.
   properties: vitest('short', ...seededTests),
