@@ -12,6 +12,7 @@ const MINIFIED = ['test/libraries/*.minified.test.ts'];
 const CELLS = ['test/libraries/{postgres,mysql,sqlite,mongodb,redis}.test.ts'];
 const EXAMPLES = ['test/examples/*.test.ts'];
 const GUIDES = ['test/guides/*.test.ts'];
+const OPENINGS = ['test/libraries/openings/*.test.ts'];
 const PINNED = ['test/server-versions/pinned.test.ts'];
 const INSTALLED = ['**/node_modules/**'];
 
@@ -78,7 +79,16 @@ export default defineConfig({
       },
       // The cells of this table mostly wait, but each starts several processes, so more than eight at once overload two cores.
       { test: { name: 'guides', include: GUIDES, maxConcurrency: 8 } },
-      { test: { name: 'long', include: LONG, exclude: [...GUIDES, ...INSTALLED], ...WITH_INSTALLS } },
+      // This table keeps two cores busy by itself, so it doesn't run next to the other long tests.
+      { test: { name: 'openings', include: OPENINGS, ...WITH_INSTALLS } },
+      {
+        test: {
+          name: 'long',
+          include: LONG,
+          exclude: [...GUIDES, ...OPENINGS, ...INSTALLED],
+          ...WITH_INSTALLS,
+        },
+      },
       // `npm run test:servers` runs this next to files of the other projects. Without a pinned build, it has nothing to check.
       { test: { name: 'pinned', include: process.env.PINNED_SERVER_BUILD ? PINNED : [] } },
     ],

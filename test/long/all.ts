@@ -21,6 +21,7 @@ const GROUPS = {
   // Most of these files start servers and processes of their own. With six at a time, two cores stall each process for seconds.
   long: vitest('long', '--maxWorkers', '4'),
   guides: vitest('guides'),
+  openings: vitest('openings'),
   // The property tests of `npm test` again, with the new seed.
   properties: vitest('short', ...seededTests),
   simulation: together(

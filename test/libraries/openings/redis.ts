@@ -43,7 +43,8 @@ export const SUBJECTS = REDIS_CLIENTS.flatMap((client) =>
     title: `locks through ${client.title}, when Pawl's replacement ${isReconnecting ? 'reconnects' : 'opens'}`,
     server: client.topology ?? 'redis',
     isInBun: client.isInBun,
-    concurrency: 30,
+    // Creating a client of node-redis blocks the event loop, so more rows at once make each other's connections time out.
+    concurrency: client.topology === 'sentinel' ? 4 : 6,
     rows: (server) => sweep((cleanup) => sceneOf(client, isReconnecting, server, cleanup)),
   })),
 );
