@@ -187,6 +187,9 @@ describe('an exception', () => {
       `scenario: job that is overtaken with no server
        hold the store's first grant commit response to A for 20 seconds
        pause A just before the store's first read response to A, for 20 seconds`,
+      `scenario: job at its hold limit with no server
+       suspend the machine of A just before the store's first grant commit response to A, until A's session has ended
+       break the connection, but hold A's first removal commit to the store until A's first empty commit to the store has arrived`,
       `scenario: running job and close with no server
        lose A's first removal commit to the store
        hold A's second list to the store until A has closed`,

@@ -87,6 +87,9 @@ export class Job {
     const grant = checks.lastGrants.get(TICK_MS);
     const wasGranted = grant !== undefined && (grant.call ? grant.call === call : sharesLabels);
     if (wasGranted && !grant.isUndone && !this.#hasRun) return;
+    // A late cancel can still reopen the tick for someone else.
+    const hasLostOwn = ['lost', 'unreadable'].includes(outcome) && call.hasHadTick && call.hasExpired;
+    if (hasLostOwn && checks.excuses('a call throws if its own grant has expired', call)) return;
     if (
       outcome === 'unreadable' &&
       !checks.excuses("an instance throws if it can't read the job's record", call)
