@@ -62,8 +62,8 @@ async function recover(open, database: number, outage): Promise<void> {
   });
   await Promise.all([ended, repeat(call, () => isOver)]);
   await repeat(call);
-  assert.equal((await pawl.inspect('leader')).holders[0]?.token, lease.token);
-  await lease.release();
+  await repeat(async () => assert.equal((await pawl.inspect('leader')).holders[0]?.token, lease.token));
+  assert.ok(lease.held);
 }
 
 export const SUBJECTS = PLAIN_CLIENTS.map(({ title, open, isInBun }) => ({

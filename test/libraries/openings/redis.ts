@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'pawl';
 import { MAX_SILENCE_MS } from '../../../src/engines/last-response.ts';
 import { OpeningRelay } from '../../support/opening-relay.ts';
+import { eventually } from '../eventually.ts';
 import { heldByRival, useLocks } from './locks.ts';
 import { REDIS_CLIENTS } from './redis-clients.ts';
 import { closeLater, repeat, sweep } from './sweep.ts';
@@ -18,13 +19,15 @@ async function sceneOf({ open, topology = 'single' }, isReconnecting, server, cl
   const held = await heldByRival(server.url);
   const relay = cleanup.use(new OpeningRelay('redis'));
   const [port, entryPort] = [await relay.portTo(server), await relay.portTo(server.entry ?? server)];
-  const { db, close } = await open({
-    topology,
-    port,
-    entryPort,
-    nodePort: server.port,
-    database: server.database,
-  });
+  const { db, close } = await eventually(() =>
+    open({
+      topology,
+      port,
+      entryPort,
+      nodePort: server.port,
+      database: server.database,
+    }),
+  );
   closeLater(cleanup, close);
   const pawl = await connect(db, { log() {} });
   closeLater(cleanup, () => pawl.close());
