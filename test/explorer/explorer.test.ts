@@ -193,6 +193,9 @@ describe('an exception', () => {
       `scenario: running job and close with no server
        lose A's first removal commit to the store
        hold A's second list to the store until A has closed`,
+      `scenario: lock-delay and abort with one server
+       hold S1's first grant commit to the store until A has hung up on S1 for the third time
+       pause S1 just before A's first acquire to S1, until S1's first grant commit to the store has arrived, with late hang-ups`,
     ];
     const files = await Promise.all(races.map((race) => raceFile(race.replaceAll(/^ +/gm, ''))));
     const { code, output } = await explore('--replay', ...files);
