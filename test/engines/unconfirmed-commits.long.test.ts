@@ -6,6 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { requireAbsentStandby } from '../support/servers/absent-standby.ts';
 import { haveMongodb } from '../support/servers/mongodb-server.ts';
 import { MongodbTrio } from '../support/servers/mongodb-trio.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
@@ -33,20 +34,7 @@ async function postgres() {
     address,
     db,
     pay: (tx) => tx.query('INSERT INTO payment VALUES (1)'),
-    async needReplica(isNeeded) {
-      await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${isNeeded ? 'absent' : ''}'`);
-      await admin.query('SELECT pg_reload_conf()');
-      if (!isNeeded) return;
-      // The checkpointer passes the setting on. A write that gets cancelled shows that it has.
-      const cancelsOne = async () => {
-        const write = admin.query('INSERT INTO payment VALUES (0)');
-        await sleep(200);
-        const { rowCount } = await admin.query(`SELECT pg_cancel_backend(pid) ${WAITING}`);
-        await write;
-        return rowCount;
-      };
-      await expect.poll(cancelsOne, PATIENT).toBeGreaterThan(0);
-    },
+    needReplica: (isNeeded) => requireAbsentStandby(admin, isNeeded),
     cancelWaits: () => admin.query(`SELECT pg_cancel_backend(pid) ${WAITING}`),
   };
 }

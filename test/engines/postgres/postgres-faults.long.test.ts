@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../../src/client/open.ts';
+import { requireAbsentStandby } from '../../support/servers/absent-standby.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
 import { PATIENT } from '../expired-session-checks.ts';
 import { PostgresFixture, put } from './postgres-fixture.ts';
@@ -24,10 +25,7 @@ describe.skipIf(!havePostgres())('faults of Postgres', () => {
       if (ssl) await server.useTls();
       const engine = await store.open(undefined, postgres.connect({ application_name: 'engine', ssl }));
       await engine.openSession('s', 600_000);
-      await store.admin.query(`ALTER SYSTEM SET synchronous_standby_names = 'absent'`);
-      await store.admin.query('SELECT pg_reload_conf()');
-      // The checkpointer passes the setting on to the backends.
-      await sleep(1000);
+      await requireAbsentStandby(store.admin, true);
       const calls = [engine.keepAlive(['s']), ...['a', 'b', 'c'].map((key) => engine.commit([put(key)]))];
       for (const { reason } of await Promise.allSettled(calls))
         expect(reason).toMatchObject({ code: 'PAWL_ENGINE_UNAVAILABLE', outcome: 'indefinite' });

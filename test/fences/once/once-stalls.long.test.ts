@@ -9,6 +9,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { HOST } from '../../libraries/databases/database.ts';
 import { relayTo } from '../../libraries/databases/relay.ts';
 import { separatePool } from '../../libraries/samples.ts';
+import { requireAbsentStandby } from '../../support/servers/absent-standby.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
 
@@ -26,14 +27,8 @@ const DATABASES = [
     poolSize: 5,
     async stall(url: string) {
       const admin = new Pool({ connectionString: url });
-      async function requireStandby(name: string) {
-        await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${name}'`);
-        await admin.query('SELECT pg_reload_conf()');
-        // Commits only obey the setting once the checkpointer has read it.
-        await admin.query('CHECKPOINT');
-      }
-      await requireStandby('absent');
-      return () => requireStandby('').finally(() => admin.end());
+      await requireAbsentStandby(admin, true);
+      return () => requireAbsentStandby(admin, false).finally(() => admin.end());
     },
   },
   {
