@@ -196,6 +196,9 @@ describe('an exception', () => {
       `scenario: lock-delay and abort with one server
        hold S1's first grant commit to the store until A has hung up on S1 for the third time
        pause S1 just before A's first acquire to S1, until S1's first grant commit to the store has arrived, with late hang-ups`,
+      `scenario: HTTP job by UUID with one server
+       suspend the machine of S1 just before A's second acquire to S1, until B gets no response
+       hold the store's fourth read response to S1 until S1's third removal commit to the store has arrived`,
     ];
     const files = await Promise.all(races.map((race) => raceFile(race.replaceAll(/^ +/gm, ''))));
     const { code, output } = await explore('--replay', ...files);

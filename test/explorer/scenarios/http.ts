@@ -29,9 +29,13 @@ function tickIn(world: World): (user: HttpUser, identity: Identity, workMs: numb
   };
   return async (user, identity, workMs) => {
     await user.withLock('x', identity, { workMs, waitMs: 1000, tick: { atMs: TICK_MS }, onGrant });
+    const grantWhenTold = checks.lastGrants.get(TICK_MS);
     world.atEnd(() => {
       const call = checks.lastGrants.get(TICK_MS)?.call;
       if (runs > 0 || call?.process !== user.process || user.lastError !== 'PAWL_TICK_DONE') return;
+      // The response was about someone else's grant. An attempt that had hung up only got the tick after that.
+      const hasSkipped = grantWhenTold?.isUndone && grantWhenTold.call !== call;
+      if (hasSkipped && checks.excuses('an instance can skip a tick before it reopens')) return;
       if (identity === 'none' && checks.excuses('an HTTP acquire without IDs is new each time', call)) return;
       if (identity === 'uuid' && checks.excuses('an HTTP job without a session can lose its tick', call))
         return;
