@@ -199,6 +199,9 @@ describe('an exception', () => {
       `scenario: HTTP job by UUID with one server
        suspend the machine of S1 just before A's second acquire to S1, until B gets no response
        hold the store's fourth read response to S1 until S1's third removal commit to the store has arrived`,
+      `scenario: job that is overtaken with one server
+       pause S1 just before A's first release to S1, until A is told "ran"
+       pause A just before S1's first keepAlive response to A, until B has queued for x`,
     ];
     const files = await Promise.all(races.map((race) => raceFile(race.replaceAll(/^ +/gm, ''))));
     const { code, output } = await explore('--replay', ...files);

@@ -16,6 +16,7 @@ const JOB_FAILURE = new Error('The job has failed.');
 interface Told {
   readonly call: Call;
   readonly outcome: string;
+  readonly laterTickMs: number | undefined;
   /** Whether the scenario has replaced the label by which the checks recognize the call in the store. */
   readonly sharesLabels: boolean;
 }
@@ -57,15 +58,22 @@ export class Job {
     let isReleased = false;
     user.pawl.on('released', () => (isReleased = true));
     return checks.call(user.process, async (owner) => {
-      const outcome = await user.pawl
-        .oncePer('x', tickMs, job, { owner, ...settings })
-        .then((result) => (result.ran ? 'ran' : result.because), outcomeOf);
+      let laterTickMs: number | undefined;
+      const outcome = await user.pawl.oncePer('x', tickMs, job, { owner, ...settings }).then((result) => {
+        laterTickMs = result.laterTickMs;
+        return result.ran ? 'ran' : result.because;
+      }, outcomeOf);
       run.isComplete = outcome === 'ran' && isReleased;
       user.note(`is told "${outcome}"`);
       if (settings.takeOver && outcome === 'done' && !this.#hasSucceeded)
         checks.fail(`J1: ${user.name} is told "done", although no run has succeeded`);
       if (tickMs === TICK_MS)
-        this.#told.push({ call: checks.callOf(owner), outcome, sharesLabels: 'owner' in settings });
+        this.#told.push({
+          call: checks.callOf(owner),
+          outcome,
+          laterTickMs,
+          sharesLabels: 'owner' in settings,
+        });
     });
   };
 
@@ -129,7 +137,9 @@ export class Job {
 }
 
 /** The exception that could allow this call not to run the tick that it was granted. */
-function exceptionFor({ call, outcome }: Told, grant: TickGrant): Exception | undefined {
+function exceptionFor({ call, outcome, laterTickMs }: Told, grant: TickGrant): Exception | undefined {
+  // A grant that has expired leaves an incident, which the call must find. One that it has canceled leaves none.
+  if (laterTickMs !== undefined && grant.isUndone) return 'a later tick can overtake one that has reopened';
   if (outcome === 'done') return undefined;
   if (['lost', 'unreadable', 'unknown'].includes(outcome))
     return 'a tick can be lost if its caller is told so';
