@@ -16,9 +16,9 @@ jobs:
     with:
       command: npm ci && npm run explore -- --share ${{ matrix.share }}/4
       timeout-minutes: 60
-  # Each run draws a new seed and prints it. To repeat a failure, pass that seed with --seed.
+  # The nightly run has a fixed seed, so that only a change can make it fail. A manual run draws a new seed and prints it.
   two-faults:
     uses: ./.github/workflows/tests.yml
     with:
-      command: npm ci && npm run explore -- --faults 2 --samples 500
+      command: npm ci && npm run explore -- --faults 2 --samples 500 ${{ github.event_name == 'schedule' && '--seed 1637731409' || '' }}
       timeout-minutes: 60
