@@ -68,7 +68,8 @@ async function start({ expect, onTestFinished }, database: number, flags = docum
   };
 }
 
-describe.skipIf(!haveRedis()).concurrent("Pawl's own connections to Redis", () => {
+// These tests run one at a time. On a busy machine, loading a driver blocks the process until other tests' calls time out.
+describe.skipIf(!haveRedis())("Pawl's own connections to Redis", () => {
   it.for(['BUSY Redis is busy running a script.', 'NOPERM no permissions', 'ERR an error of a proxy'])(
     'S2: a connection string avoids database 0 and recovers if SELECT gets "%s" (docs/databases/redis.md)',
     async (error, context) => {
