@@ -6,6 +6,7 @@ import { CELLS } from './cells.ts';
 import { newMysql } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
 import { sqlite } from './databases/sqlite.ts';
+import { loadDrivers } from './load-drivers.ts';
 
 /** More than the default size of each library's pool. */
 const ROUNDS = 12;
@@ -29,14 +30,7 @@ describe.each([
   const cells = CELLS.filter(
     ({ database, isInBun, lacks }) => database === name && !isInBun && !lacks.support && !lacks.reconnection,
   );
-
-  // On a busy machine, loading all the libraries blocks the event loop for longer than a driver waits for a connection. So load
-  // them one at a time, before the tests connect concurrently.
-  beforeAll(async () => {
-    const database = await (await deployment.reserve())();
-    for (const { connect: open } of cells) await (await open(await database.address())).close();
-    await database.stop();
-  }, 600_000);
+  beforeAll(() => loadDrivers(deployment, cells), 600_000);
 
   /** Runs `fault`, and then checks that the client still works and can be closed. */
   async function expectToSurvive(expect, open, fault) {

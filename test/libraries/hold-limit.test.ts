@@ -8,6 +8,7 @@ import { mysql2, pgPool } from './clients/drivers.ts';
 import { statements, writing } from './clients/sql.ts';
 import { newMariadb, newMysql } from './databases/mysql.ts';
 import { postgres } from './databases/postgres.ts';
+import { loadDrivers } from './load-drivers.ts';
 
 /** More than the default size of each library's pool. */
 const CROWD = 12;
@@ -41,7 +42,7 @@ describe.each([
         GRANT CREATE ON DATABASE ${place} TO of_${place}; ALTER DATABASE ${place} SET role = of_${place}`);
     }
     const client = await open(address);
-    // Concurrent tests are loading their ORMs, which can block this process for longer than the connection timeout.
+    // On a busy machine, connecting can time out while the other tests are setting up their databases.
     const pawl = await vi.waitFor(() => connect(locksInDatabase ? address.url : memoryEngine()), 60_000);
     await pawl.transaction('first use', client.db, () => {});
     await other.db.query('INSERT INTO invoice VALUES (2, 0)');
@@ -81,6 +82,7 @@ describe.each([
   const cells = CELLS.filter(
     ({ database, library, isInBun }) => database === name && !isInBun && library !== 'your own adapter',
   );
+  beforeAll(() => loadDrivers(deployment, cells), 600_000);
 
   it.concurrent.each(name === 'Postgres' ? cells : [...cells, oneConnection])(
     'L1: the next holder writes although a statement hangs and the pool is full: $library (docs/reference/locks.md)',

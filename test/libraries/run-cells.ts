@@ -3,6 +3,7 @@ import { fenceConformance } from 'pawl/testing';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { CELLS } from './cells.ts';
 import type { Deployment } from './databases/database.ts';
+import { loadDrivers } from './load-drivers.ts';
 
 let lastTurn = Promise.resolve();
 
@@ -21,14 +22,7 @@ export function runCells(database: string, deployment: Deployment): void {
   describe.skipIf(!deployment.have())(database, () => {
     beforeAll(async () => {
       await deployment.start();
-      // A library loads its driver synchronously on first use. Meanwhile, the connections of other cells would time out.
-      const subject = await (await deployment.reserve())();
-      for (const { connect } of cells) {
-        const client = await connect(await subject.address());
-        await client.writeUnfenced(0);
-        await client.close();
-      }
-      await subject.stop();
+      await loadDrivers(deployment, cells);
     }, 600_000);
     afterAll(() => deployment.stop());
     for (const { library, connect, lacks } of cells) {
