@@ -17,11 +17,12 @@ import postgres from 'postgres';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { afterAll, beforeAll, describe, it } from 'vitest';
-import { mysqlOnceStore, postgresOnceStore } from '../../src/fences/once/index.ts';
+import { mysqlOnceStore, once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { expectRecordedDespite } from '../fences/once/interrupted-payment.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { prisma8 } from './clients/prisma-8.ts';
+import { eventually } from './eventually.ts';
 import { PrismaClient as MysqlPrisma } from './generated/mysql/client.ts';
 import { PrismaClient as PostgresPrisma } from './generated/postgresql/client.ts';
 
@@ -145,6 +146,15 @@ describe.each([POSTGRES, MARIADB].filter(({ have }) => have()))('once on $kind',
     const table = `once_${++tables}`;
     return { socket, table, store: database.createStore(db.em?.fork() ?? db, { table }) };
   }
+
+  // Some libraries load more code on first use, which can block a busy process until the other tests' queries time out.
+  beforeAll(async () => {
+    for (const library of libraries) {
+      await using cleanup = new AsyncDisposableStack();
+      const { store } = await setUp(library, (close) => cleanup.defer(close));
+      await eventually(() => once(store, crypto.randomUUID(), () => 'loaded', { onCrash: 'refuse' }));
+    }
+  }, 600_000);
 
   it.concurrent.for(libraries.filter((library) => library !== database.withoutTimeout))(
     'records its result after a query timeout of %s',
