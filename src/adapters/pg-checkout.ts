@@ -1,3 +1,4 @@
+import { EventEmitter, errorMonitor } from 'node:events';
 import { has } from './adapter.ts';
 
 /*
@@ -11,15 +12,16 @@ interface Pool {
   listeners?(event: 'acquire'): unknown[];
 }
 
-type Client = Record<'on' | 'off', (event: 'error', listener: () => void) => unknown>;
+type Client = Record<'on' | 'off', (event: string | symbol, listener: () => void) => unknown>;
 
 const protectedPools = new WeakSet<Pool>();
 
 /**
  * Keeps a connection that ends just as a `pg` pool lends it from crashing the process. It ignores any other object.
  *
- * Relies on this test in `pg-assumptions.test.ts`:
+ * Relies on these tests in `pg-assumptions.test.ts`:
  * - "can emit a connection's error before its borrower resumes, and emits another when it closes"
+ * - "lends connections whose error monitor can still add a listener for that error"
  */
 export function protectCheckouts(pool: unknown): void {
   if (!has<Pool>(pool, 'on', 'connect') || !('totalCount' in pool) || protectedPools.has(pool)) return;
@@ -32,6 +34,9 @@ export function protectCheckouts(pool: unknown): void {
 function listenDuringCheckout(client: unknown): void {
   if (!has<Client>(client, 'on', 'off')) return;
   const ignore = () => {};
-  client.on('error', ignore);
-  void Promise.resolve().then(() => client.off('error', ignore));
+  // A borrower may only add its listener if it finds none, so ours waits for the error. Neon's own emitter has no monitor.
+  const [event, listener] =
+    client instanceof EventEmitter ? [errorMonitor, () => client.once('error', ignore)] : ['error', ignore];
+  client.on(event, listener);
+  void Promise.resolve().then(() => client.off(event, listener));
 }

@@ -1,4 +1,4 @@
-import { once } from 'node:events';
+import { errorMonitor, once } from 'node:events';
 import { PGlite } from '@electric-sql/pglite';
 import pg from 'pg';
 import oldestPg from 'pg-oldest';
@@ -124,6 +124,14 @@ describe.skipIf(!server.have)("pg's pool", () => {
     await pool.connect();
     events.push('resumed');
     await expect.poll(() => events).toEqual(['57P01', 'resumed', 'closed']);
+  });
+
+  it('lends connections whose error monitor can still add a listener for that error', async () => {
+    const [client, listener] = [await server.pool().connect(), vi.fn()];
+    onTestFinished(() => client.release());
+    client.on(errorMonitor, () => client.once('error', listener));
+    client.emit('error', new Error('lost'));
+    expect([listener.mock.calls.length, client.listenerCount('error')]).toEqual([1, 0]);
   });
 
   it('lends a connection again with its transaction open', async () => {

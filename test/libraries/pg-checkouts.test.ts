@@ -23,8 +23,11 @@ async function start(open) {
   const crashes = [];
   const { emit } = pg.Client.prototype;
   const spy = vi.spyOn(pg.Client.prototype, 'emit').mockImplementation(function (event, ...args) {
-    if (event === 'error' && this.listenerCount(event) === 0) return crashes.push(args[0].message) > 0;
-    return emit.call(this, event, ...args);
+    try {
+      return emit.call(this, event, ...args);
+    } catch (error) {
+      return crashes.push(error.message) > 0;
+    }
   });
   onTestFinished(() => spy.mockRestore());
   const { db } = await setUp(postgres, async (address) =>
@@ -93,6 +96,18 @@ describe.skipIf(!postgres.have())('if Postgres ends a connection just as the poo
       await expect.poll(() => crashes).toContain('Connection terminated unexpectedly');
     },
   );
+
+  it('U1: a callback of pool.connect() finds no error listener that Pawl is about to remove', async () => {
+    const { db } = await start(pgPool);
+    await transaction(db);
+    const listeners = await new Promise((resolve) =>
+      db.connect((_error, client, release) => {
+        resolve(client.listenerCount('error'));
+        release();
+      }),
+    );
+    expect(listeners).toBe(0);
+  });
 
   it('U1: a statement adds no listener that a wrapper has no way to remove', async () => {
     const { db } = await start(pgPool);
