@@ -8,7 +8,7 @@ export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379'
 export const pawl = createPawl(redis, {
   log: (entry) => console.log(JSON.stringify(entry)),
   // A response is only saved if its lease outlasts an outage of Redis, so the TTL is long.
-  defaults: { ttlMs: 60_000, waitMs: 30_000, maxHoldMs: 120_000 },
+  defaults: { ttlMs: 24_000, waitMs: 30_000, maxHoldMs: 120_000 },
 });
 
 export async function history(id, client = redis) {
@@ -20,9 +20,10 @@ function save(lease, id, message) {
   return lease.transaction(redis, () => [['RPUSH', `messages:${id}`, JSON.stringify(message)]]);
 }
 
-/** One run for each conversation. A run in progress is asked to finish, and gets five seconds to save its answer. */
+/** One run for each conversation. A run in progress is asked to finish, and gets ten seconds to save its answer. */
 export function send(id, text) {
-  return pawl.withLock(`chat:${id}`, { preemptAfterMs: 5000 }, async (lease) => {
+  // A run that misses that request learns of it at its next renewal, so this must be longer than a third of the TTL.
+  return pawl.withLock(`chat:${id}`, { preemptAfterMs: 10_000 }, async (lease) => {
     await save(lease, id, { role: 'user', text });
     // The response depends on the history, so read that through the fence too.
     let messages;
