@@ -59,8 +59,11 @@ function describeDatabase(database: string, have: () => boolean, start, more = (
     afterAll(() => Promise.all([server?.stop(), rm(folder, { recursive: true })]));
 
     const cells = CELLS.filter((cell) => cell.database === database && !cell.lacks.reconnection);
-    it.concurrent.for(cells)(
+    // MongoDB's cells share their locks' collections. On a busy machine, they keep each other waiting until a commit is still
+    // running when its client closes, and driver 6.0 then has an unhandled rejection.
+    it.for(cells)(
       'still lets $library connect after Pawl has used it',
+      { concurrent: database !== 'MongoDB' },
       async ({ library, isInBun }) => {
         const cell = { library, database, port: port() };
         await (isInBun ? inBun('client-certificates.ts', JSON.stringify(cell)) : checkCertificate(cell));
