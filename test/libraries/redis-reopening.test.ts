@@ -93,6 +93,22 @@ describe.skipIf(!haveRedis())("Pawl's own connections to Redis", () => {
     },
   );
 
+  it('S2: a replacement whose commands leave keys in database 0 grants no lock from there (docs/reference/stores.md)', async (context) => {
+    const { relay, newRedis, pawlThrough, lookUntil } = await start(context, 3);
+    const [pawl, databaseZero] = [await pawlThrough('redis-4'), newRedis({ db: 0 })];
+    await lookUntil(pawl);
+    relay.silence();
+    await lookUntil(pawl);
+    relay.failure = rejected('SELECT');
+    await relay.cut();
+    const callback = vi.fn();
+    await vi.waitUntil(async () => {
+      await pawl.tryWithLock('invoice', callback).catch(() => {});
+      return (await databaseZero.dbsize()) > 0;
+    }, WITHIN);
+    context.expect(callback).not.toHaveBeenCalled();
+  });
+
   it.for(['redis', 'redis-4'])(
     "L5: %s is replaced in database 0 with only the manual's ACL (docs/databases/redis.md)",
     async (title, context) => {
