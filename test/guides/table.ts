@@ -35,7 +35,9 @@ const entity: Row = {
       // sample: attempt === 5
     });`,
   replace: { 'if (attempt === 5': 'console.log(error.code); $&' },
-  shorten: LIMITS,
+  // The second holder's maxHoldMs must not run out just as the outage ends, after 20 seconds. A cut-off during its commit would
+  // fail a call that has written, and the test's next request would write again.
+  shorten: { ...LIMITS, 'maxHoldMs: 60_000': 'maxHoldMs: 15_000' },
   data: (scene) => scene.query('SELECT total FROM invoice'),
   cells: {
     killed: { says: 'the next caller gets the lock', first: 'no response', second: 'ok', data: [1] },
@@ -60,7 +62,7 @@ const entity: Row = {
     hangs: {
       says: 'the lock passes on after maxHoldMs, and the call is not retried',
       first: 'PAWL_LEASE_LOST',
-      second: /^(PAWL_LEASE_LOST, )?ok$/,
+      second: 'ok',
       data: [1],
       meanwhile: secondCalls,
     },
