@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +15,8 @@ const CACHE = fileURLToPath(new URL('../../../node_modules/.cache/servers/', imp
  * @param make creates `folder` with the server's own program
  */
 export async function madeOnce(version: string, folder: string, make: () => Promise<unknown>): Promise<void> {
-  const kept = `${CACHE}${version.replaceAll(/[^\w.-]+/g, '_')}`;
+  // MariaDB's version includes the path of its program, which can be too long for a file name.
+  const kept = CACHE + createHash('sha256').update(version).digest('hex');
   if (existsSync(kept)) {
     await copyFolder(kept, folder);
     return;
