@@ -1,0 +1,31 @@
+import { postgresOnceStore } from 'pawl/fences/once';
+import { Pool } from 'pg';
+import { once } from 'pawl/fences/once';
+type Order = { id: number };
+let charges = 0;
+const payments = {
+  charge: async (_order: Order, _options: { idempotencyKey: string; timeoutMs: number }) => `ch_${++charges}`,
+};
+
+
+const oncePool = new Pool({
+  connectionString: process.env.DATABASE_URL,
+  max: 5,
+  connectionTimeoutMillis: 60_000,
+  query_timeout: 60_000,
+});
+oncePool.on('error', (error) => console.error(error.message));
+const store = postgresOnceStore(oncePool);
+
+function chargeOrder(order: Order) {
+  return once(
+    store,
+    `charge-order-${order.id}`,
+    ({ key }) => payments.charge(order, { idempotencyKey: key, timeoutMs: 20_000 }),
+    { onCrash: 'repeat' }, // Safe because the provider deduplicates by key.
+  );
+}
+
+console.log(await chargeOrder({ id: 7 }), await chargeOrder({ id: 7 })); // prints: ch_1 ch_1
+console.log(await chargeOrder({ id: 8 })); // prints: ch_2
+await oncePool.end();
