@@ -1,9 +1,13 @@
+import { join } from 'node:path';
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { TokenEndpoint } from '../examples/token-endpoint.ts';
+import { installed } from '../guides/scene.ts';
 import { relayTo } from '../libraries/databases/relay.ts';
 import { CHECKOUT } from '../samples/assemble.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
+import { quote } from './database-setup.ts';
 import { databaseFor, loadSample } from './guide-sample.ts';
 
 const page = 'docs/tasks/token-refresh.md';
@@ -37,12 +41,14 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
       await Promise.all([tokenPool.end(), oncePool.end()]);
     });
     const refresh = vi.fn(async () => FRESH);
-    const accessToken = await loadSample(
-      { page, declares: 'function accessToken', replace },
-      { pawl: newClient(), pool, oncePool, tokenPool, provider: { refresh }, console: { error() {} } },
-    );
+    const accessTokenOn = (pawl) =>
+      loadSample(
+        { page, declares: 'function accessToken', replace },
+        { pawl, pool, oncePool, tokenPool, provider: { refresh }, console: { error() {} } },
+      );
+    const accessToken = await accessTokenOn(newClient());
     const stored = () => select('SELECT DISTINCT refresh_token FROM credential');
-    return { ...database, relay, tokenPool, oncePool, refresh, accessToken, stored };
+    return { ...database, relay, tokenPool, oncePool, refresh, accessToken, accessTokenOn, stored };
   }
 
   it('saves the new tokens after old and new connections have gone silent (docs/tasks/token-refresh.md)', async () => {
@@ -108,6 +114,48 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
     const { accessToken } = await start();
     await expect(accessToken('grace')).rejects.toThrow(/account.*grace/);
   });
+
+  it('refreshes once and saves the new tokens if the response has no expires_in (docs/tasks/token-refresh.md)', async () => {
+    const expiry = new Function(
+      '{ expires_in }',
+      `return ${quote('tasks/token-refresh', /`(new Date\(.+?)`/)}`,
+    );
+    // The sample would repeat a save that fails forever.
+    const { refresh, accessToken, stored } = await start({ replace: { '.catch(console.error)': '' } });
+    refresh.mockResolvedValue({ ...FRESH, expiresAt: expiry({}) });
+    expect([await accessToken('ada'), await accessToken('ada'), await stored()]).toEqual([
+      'a2',
+      'a2',
+      ['r2'],
+    ]);
+    expect(refresh).toHaveBeenCalledOnce();
+  });
+
+  it('keeps the user signed in if a request of openid-client hangs in a shutdown (docs/tasks/token-refresh.md)', async () => {
+    const { dependencies } = JSON.parse(CHECKOUT.read('examples/token-refresh/package.json'));
+    const modules = installed(`openid-client@${dependencies['openid-client']}`);
+    const oidc = await import(join(modules, 'openid-client/build/index.js'));
+    const endpoint = await TokenEndpoint.start({ hangsOnce: true });
+    const config = new oidc.Configuration(
+      { issuer: endpoint.url, token_endpoint: endpoint.url },
+      'app',
+      'secret',
+    );
+    oidc.allowInsecureRequests(config);
+    new Function('config', quote('tasks/token-refresh', /`(config\.timeout.+?)`/))(config);
+
+    const { newClient, refresh, accessToken, accessTokenOn } = await start();
+    const stopping = newClient();
+    let hasExited = false;
+    refresh.mockImplementationOnce((token) =>
+      oidc.refreshTokenGrant(config, token).finally(() => hasExited && new Promise(() => {})),
+    );
+    (await accessTokenOn(stopping))('ada').catch(() => {});
+    await expect.poll(() => endpoint.received).toEqual(['r1']);
+    await stopping.close({ drainMs: 25_000 });
+    hasExited = true;
+    expect(await accessToken('ada')).toBe('a2');
+  }, 180_000);
 
   it('keeps the refresh token if the provider sends no new one (docs/tasks/token-refresh.md)', async () => {
     const { select, refresh, accessToken, stored } = await start();

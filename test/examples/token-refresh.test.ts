@@ -4,6 +4,7 @@ import { freePort } from '../support/servers/server-tools.ts';
 import { Application } from './application.ts';
 import { ENDLESS, SLOW } from './faults.ts';
 import { followReadme } from './readme.ts';
+import { TokenEndpoint } from './token-endpoint.ts';
 
 const grantsOf = (provider) => provider.output.match(/^(refreshed|refused) \w+/gm);
 
@@ -78,6 +79,40 @@ describe.skipIf(!havePostgres())('examples/token-refresh', () => {
     await rows('ALTER TABLE credential DROP CONSTRAINT outage');
     expect(await response).toMatchObject({ status: 200 });
     expect(grantsOf(provider)).toEqual(['refreshed ada']);
+  });
+
+  it('refreshes once and saves the new tokens if the response has no expires_in (docs/tasks/token-refresh.md)', async () => {
+    const { url, rows } = await app.database();
+    const endpoint = await TokenEndpoint.start();
+    const replica = await app.start({ DATABASE_URL: url, PROVIDER_URL: endpoint.url });
+
+    const first = replica.post('/accounts/ada/token');
+    first.catch(() => {});
+    const saved =
+      "SELECT refresh_token FROM credential WHERE account = 'ada' AND expires_at > now() + '14 min'";
+    await expect.poll(() => rows(saved)).toEqual([{ refresh_token: 'r2' }]);
+    const responses = [await first, await replica.post('/accounts/ada/token')];
+    expect(responses).toEqual(Array(2).fill({ status: 200, body: { accessToken: 'a2' } }));
+    expect(endpoint.received).toEqual(['first-of-ada']);
+  });
+
+  it('keeps the user signed in if the provider hangs in a shutdown (docs/tasks/token-refresh.md)', async () => {
+    const { url } = await app.database();
+    const endpoint = await TokenEndpoint.start({ hangsOnce: true });
+    const env = { DATABASE_URL: url, PROVIDER_URL: endpoint.url };
+    // To save time, a timeout that would end well before Kubernetes's SIGKILL takes a second, and a longer one never ends.
+    const hurry = `const { timeout } = AbortSignal;
+      AbortSignal.timeout = (ms) => (ms < 25_000 ? timeout(1000) : new AbortController().signal);`;
+    const [stopping, steady] = await Promise.all([
+      app.start(env, `exec node --import "data:text/javascript,${encodeURIComponent(hurry)}" server.js`),
+      app.start(env),
+    ]);
+
+    stopping.post('/accounts/ada/token').catch(() => {});
+    await expect.poll(() => endpoint.received).toHaveLength(1);
+    void stopping.kill('SIGTERM');
+    await expect.poll(() => stopping.exit, { timeout: 30_000 }).toBe(0);
+    expect(await steady.post('/accounts/ada/token')).toEqual({ status: 200, body: { accessToken: 'a2' } });
   });
 
   it('works as its README says', () =>
