@@ -1,9 +1,10 @@
 import { once, postgresOnceStore } from 'pawl/fences/once';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { closing, newPgPool, newShop, quote } from './database-setup.ts';
+import { loadSample } from './guide-sample.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const newStore = async () => postgresOnceStore((await newShop()).pool);
@@ -54,6 +55,61 @@ describe.skipIf(!havePostgres())('a 429 that an SDK returns', () => {
       once(store, 'email-1', () => checked(responses.shift()), options).catch(({ code }) => code);
     await send();
     expect([await send(), await send()]).toEqual([outcome, outcome]);
+  });
+});
+
+describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once.md)', () => {
+  const order = { id: 7 };
+
+  /** Runs a sample for the first time. Its provider handles the charge with this `status`, but the response is lost. */
+  async function loseResponse(name: string, status = 'paid') {
+    const charges = [];
+    const byKey = new Map();
+    const payments = {
+      charge: vi.fn(async (_, { idempotencyKey }) => {
+        if (idempotencyKey && byKey.has(idempotencyKey)) return byKey.get(idempotencyKey);
+        const isFirst = charges.length === 0;
+        charges.push({ id: charges.length + 1, status: isFirst ? status : 'paid' });
+        byKey.set(idempotencyKey, charges.at(-1));
+        if (isFirst) throw new Error('The response is lost.');
+        return charges.at(-1);
+      }),
+      findSuccessfulCharge: vi.fn(async () => charges.find((each) => each.status === 'paid')),
+    };
+    const sample = { page: 'docs/tasks/once.md', declares: `function ${name}` };
+    const pay = await loadSample(sample, { once, store: await newStore(), payments });
+    await expect(pay(order)).rejects.toThrow('is lost');
+    return { retry: () => pay(order), forgetKeys: () => byKey.clear(), charges, ...payments };
+  }
+
+  it.each([
+    ['chargeOrder', 2],
+    ['chargeUnlessPaid', 1],
+  ])('with %s, returns charge %i if the provider has forgotten the key', async (name, count) => {
+    const { retry, forgetKeys, charges } = await loseResponse(name);
+    forgetKeys();
+    expect([await retry(), charges.length]).toEqual([{ id: count, status: 'paid' }, count]);
+  });
+
+  it('charges again if the first charge was declined', async () => {
+    const { retry, forgetKeys } = await loseResponse('chargeUnlessPaid', 'declined');
+    forgetKeys();
+    expect(await retry()).toEqual({ id: 2, status: 'paid' });
+  });
+
+  it('charges nothing while the search fails, and searches again in the next retry', async () => {
+    const { retry, forgetKeys, findSuccessfulCharge, charge } = await loseResponse('chargeUnlessPaid');
+    forgetKeys();
+    findSuccessfulCharge.mockRejectedValueOnce(new Error('The search is down.'));
+    await expect(retry()).rejects.toThrow('is down');
+    expect(await retry()).toEqual({ id: 1, status: 'paid' });
+    expect(charge).toHaveBeenCalledOnce();
+  });
+
+  it("relies on the key if the search doesn't show the charge yet", async () => {
+    const { retry, findSuccessfulCharge, charges } = await loseResponse('chargeUnlessPaid');
+    findSuccessfulCharge.mockResolvedValue(undefined);
+    expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'paid' }, 1]);
   });
 });
 
