@@ -631,7 +631,7 @@ const service: Row = {
       await lease.transaction(pool, (tx) => tx.query('UPDATE wallet SET debits = $1', [rows[0].debits + 1]));
     }
     // sample: Fastify(`,
-  replace: { 'app.listen({': "$& host: '127.0.0.1'," },
+  replace: { 'process.env.HOST': "'127.0.0.1'" },
   shorten: { 'waitMs: 15_000': 'waitMs: 4000', 'maxHoldMs: 60_000': 'maxHoldMs: 12_000' },
   data: (scene) => scene.query('SELECT debits FROM wallet'),
   cells: {

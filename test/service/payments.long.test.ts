@@ -59,7 +59,7 @@ async function startCharge(path: string, edit = (program: string) => program) {
   );
   // The last change is the one that the guide for payments asks for.
   const service = assemble(SERVICE, 'docs/deploy/service.md')
-    .replace('await app.listen({', `${ROUTES} $& host: '127.0.0.1',`)
+    .replace('await app.listen({', `${ROUTES} $&`)
     .replace('await pool.end();', '$& shutdown.abort(); await oncePool.end();');
   const payments =
     assemble(PAYMENTS, 'docs/tasks/once.md') + assemble(RESERVATIONS, 'docs/tasks/reservations.md');
@@ -67,6 +67,7 @@ async function startCharge(path: string, edit = (program: string) => program) {
   const instance = startLogging([join(folder, 'main.js')], {
     DATABASE_URL: database.url.replace(`:${database.port}`, `:${relay.port}`),
     OUTSIDE_URL: await outside.start(),
+    HOST: '127.0.0.1',
     PORT: String(port),
   });
   const pawl = await client(database.url);

@@ -3,11 +3,19 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { CHECKOUT } from '../samples/assemble.ts';
 import { client } from '../server/setup.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { documentedPrograms, freePort, saveProgram } from '../support/servers/server-tools.ts';
 import { startLogging } from './process.ts';
+
+function save(program: string): string {
+  const folder = mkdtempSync(fileURLToPath(new URL('../.snippets-', import.meta.url)));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  saveProgram(join(folder, 'service.js'), program);
+  return join(folder, 'service.js');
+}
 
 /**
  * Saves the page's program, with a tick every `everyMs`, and a second in place of the timer's limit of a minute. The job may still
@@ -15,26 +23,23 @@ import { startLogging } from './process.ts';
  * the test, so only a release frees a lock.
  */
 function saveService(everyMs = 1000): string {
-  const folder = mkdtempSync(fileURLToPath(new URL('../.snippets-', import.meta.url)));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const program = documentedPrograms('deploy/service')[0]
     .replace('EVERY_MS = 60_000', `EVERY_MS = ${everyMs}`)
     .replace('EVERY_MS / 4, 60_000', 'EVERY_MS / 4, 1000')
     .replace('waitMs: CHECK_MS', 'waitMs: 15_000')
     .replace('defaults: {', '$& ttlMs: 600_000,');
   expect(program).toMatch(/ttlMs.*EVERY_MS = \d+;.*4, 1000.*waitMs: 15_000/s);
-  saveProgram(join(folder, 'service.js'), program);
-  return join(folder, 'service.js');
+  return save(program);
 }
 
-async function startInstance(file: string, DATABASE_URL: string) {
+async function startInstance(file: string, DATABASE_URL: string, HOST = '127.0.0.1') {
   const port = await freePort();
-  const instance = startLogging([file], { DATABASE_URL, PORT: String(port) });
+  const instance = startLogging([file], { DATABASE_URL, HOST, PORT: String(port) });
   await expect
     .poll(() => instance.lines.some(({ msg }) => msg.includes('listening')), { timeout: 60_000 })
     .toBe(true);
   const debit = async (id: number) => {
-    const answer = await fetch(`http://127.0.0.1:${port}/wallets/${id}`, { method: 'POST' });
+    const answer = await fetch(`http://${HOST}:${port}/wallets/${id}`, { method: 'POST' });
     await answer.text();
     return answer.status;
   };
@@ -42,6 +47,29 @@ async function startInstance(file: string, DATABASE_URL: string) {
 }
 
 describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => {
+  it('serves a request and shuts down if its code blocks are pasted in the order of the page', async () => {
+    const database = new PostgresDatabase();
+    await database.create();
+    const supplied = `const debit = (lease) => lease.transaction(pool, (tx) => tx.query('SELECT 1'));
+      const sendReport = () => {};
+      const lead = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));`;
+    const blocks = CHECKOUT.read('docs/deploy/service.md').match(
+      /(?<=^```(?:ts|typescript)\n).*?(?=^```)/gms,
+    );
+    const instance = await startInstance(save([supplied, ...blocks].join('\n')), database.url);
+    expect(await instance.debit(1)).toBe(204);
+    instance.child.kill('SIGTERM');
+    expect(await instance.exitCode).toBe(0);
+  }, 120_000);
+
+  // Only Linux has a second loopback address by default.
+  it.runIf(process.platform === 'linux')('listens on the address in HOST', { timeout: 120_000 }, async () => {
+    const database = new PostgresDatabase();
+    await database.create();
+    const instance = await startInstance(saveService(), database.url, '127.0.0.2');
+    expect(await instance.debit(1)).toBe(204);
+  });
+
   it('J1: 10 rolling restarts under load interrupt no callback, run no tick twice, and release every lock', async () => {
     const database = new PostgresDatabase();
     await database.create();
@@ -95,11 +123,15 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
     expect(alarms).toEqual([]);
   }, 400_000);
 
-  it('runs a daily job in an instance that lives for much less than a quarter of a day', async () => {
+  it('runs a new daily job at its first check, for the day that has already begun', async () => {
     const database = new PostgresDatabase();
     await database.create();
     const instance = await startInstance(saveService(86_400_000), database.url);
-    await expect.poll(() => instance.lines.some(({ msg }) => /^report \d+ ends$/.test(msg))).toBe(true);
+    const report = () => instance.lines.find(({ msg }) => /^report \d+ ends$/.test(msg));
+    await expect.poll(report).toBeDefined();
+    const tick = Number(report().msg.split(' ')[1]);
+    expect(new Date(tick).toISOString()).toMatch(/T00:00:00.000Z$/);
+    expect(tick).toBeLessThan(report().time);
     instance.child.kill('SIGTERM');
     expect(await instance.exitCode).toBe(0);
   }, 120_000);

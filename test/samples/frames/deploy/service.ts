@@ -1,8 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Lease } from 'pawl';
-import { Pool } from 'pg';
 
-const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 async function work(what: string) {
   logger.info(`${what} begins`);
   await sleep(200);
@@ -14,4 +12,5 @@ async function lead({ signal }: Lease) {
   while (!signal.aborted) await sleep(100);
 }
 
+// sample: const pool
 // sample: Fastify(
