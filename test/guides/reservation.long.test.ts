@@ -25,12 +25,15 @@ ${ONCE_POOL}
   process.on('closed', () => oncePool.end());
   // sample: async function buySeat
   // sample: async function settleReservations
-  serve(async (buyer) => {
-    if (buyer === 'b') await pawl.withLock('settle', settleReservations);
-    return buySeat(1, buyer);
-  });`;
+  // sample: const timer
+  if (process.env.NAME === 'a') clearInterval(timer);
+  serve((buyer) => buySeat(1, buyer));`;
 
-const SHORTER_LIMITS = { "onCrash: 'repeat'": '$&, runMs: 5000' };
+const SHORTER_LIMITS = {
+  "onCrash: 'repeat'": '$&, runMs: 5000',
+  '/ 300_000) * 300_000': '/ 1000) * 1000',
+  '}, 60_000)': '}, 200)',
+};
 
 /** The statement before which instance a freezes. */
 const BEFORE_RESERVING = 'const reserve =';
@@ -93,8 +96,8 @@ describe.skipIf(!havePostgres()).each(['killed', 'paused'])(
           expect(await pending()).toEqual(['a']);
 
           await scene.query(`UPDATE booking SET reserved_at = now() - interval '6 minutes'`);
-          const isSettled = async () => (await scene.second.request()) && (await pending()).length === 0;
-          await scene.until('the reservation is settled', isSettled, 1000);
+          await scene.until('the reservation is settled', async () => (await pending()).length === 0, 500);
+          await scene.second.succeeds();
           await resume();
           if (fault === 'paused') expect(scene.first.story).toBe(isDeclined ? 'declined' : 'booked');
           await expectOnlyOwnerPaid(scene, isDeclined ? 'b' : 'a');
