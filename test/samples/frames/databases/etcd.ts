@@ -1,6 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { connect } from 'pawl';
-
 const endpoints = String(process.env.ETCD_ENDPOINTS).split(',');
 const caFile = String(process.env.ETCD_CA);
 const certFile = String(process.env.ETCD_CERT);

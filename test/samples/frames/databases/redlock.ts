@@ -1,5 +1,3 @@
-import { Redis } from 'ioredis';
-
 const urls = String(process.env.REDIS_URLS).split(',');
 const saveInvoice = async (token: bigint) => console.log(`token ${token}`);
 

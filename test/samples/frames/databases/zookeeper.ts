@@ -1,5 +1,3 @@
-import { connect } from 'pawl';
-
 const servers = String(process.env.ZOOKEEPER);
 
 // sample: zookeeperEngine(

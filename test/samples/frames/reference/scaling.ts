@@ -1,4 +1,4 @@
-import { connect, type Lease } from 'pawl';
+import type { Lease } from 'pawl';
 
 const urls = ['locks-0.db', 'locks-1.db'];
 const updateInvoice = (lease: Lease) => console.log(`token ${lease.token}`); // prints: token …
