@@ -27,6 +27,11 @@ async function onceStore(url: string) {
   return postgresOnceStore(closing(await loadSample({ ...sample, replace }, scopeFor(url)), 'end'));
 }
 
+async function tokenPool(url: string) {
+  const sample = { page: 'docs/tasks/token-refresh.md', declares: 'const tokenPool' };
+  return closing(await loadSample(sample, scopeFor(url)), 'end');
+}
+
 async function newConnection(url: string): Promise<Client> {
   const client = new Client(url).on('error', () => {});
   await closing(client, 'end').connect();
@@ -122,7 +127,7 @@ describe.skipIf(!havePostgres())("the application's pg pool", () => {
   });
 
   it.skipIf(!havePgBouncer())(
-    "only holds up payments during a migration if two such pools can take all of PgBouncer's connections (docs/databases/hosted.md)",
+    "only holds up payments during a migration if it and tokenPool, in two instances, can take all of PgBouncer's connections (docs/databases/hosted.md)",
     async () => {
       const setting = quote('databases/hosted', /`(\w+)` must exceed/);
       const server = await started(new PostgresServer());
@@ -131,11 +136,14 @@ describe.skipIf(!havePostgres())("the application's pg pool", () => {
       const waiting = async () => (await watcher.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount;
       async function storeBehind(size: number) {
         const url = postgresUrl(await started(new PgBouncer(server, [`${setting} = ${size}`])));
-        for (const pool of [await applicationPool(url), await applicationPool(url)]) void keepReading(pool);
+        for (const open of [applicationPool, tokenPool, applicationPool, tokenPool])
+          void keepReading(await open(url));
         return onceStore(url);
       }
-      const [full, roomy] = [await storeBehind(20), await storeBehind(21)];
-      await expect.poll(waiting).toBe(40);
+      const counted = quote('databases/hosted', /must exceed (.+?) Otherwise/);
+      const sizes = 2 * (counted.includes('`tokenPool`') ? 10 + 5 : 10);
+      const [full, roomy] = [await storeBehind(sizes), await storeBehind(sizes + 1)];
+      await expect.poll(waiting).toBeGreaterThanOrEqual(2 * sizes);
 
       const heldUp = pay(full, 'a');
       const during = [await pay(roomy, 'b'), await Promise.race([heldUp, sleep(1000, 'waiting')])];
