@@ -15,6 +15,7 @@ import {
   STALE,
   started,
   succeeds,
+  tool,
 } from './database-setup.ts';
 
 const bench = new Bench();
@@ -106,6 +107,46 @@ describe.skipIf(!havePostgres())('Postgres', () => {
       await subscriber.query('DROP SUBSCRIPTION name');
       await expect(postgresFence().raise(subscriber, 'invoice', 1n)).rejects.toMatchObject(STALE);
       expect(await runApplication(subscriber, 'second')).toEqual([false, 'first']);
+    },
+  );
+
+  it.each([
+    ['work if it has run pawl migrate before a second role is used', 'before', true],
+    ['fail if it only runs pawl migrate afterwards', 'afterwards', false],
+  ])("the first role's backup and cleanup %s (docs/reference/postgres.md)", async (_, when, work) => {
+    const server = await started(new PostgresServer());
+    const [first, second] = ['first', 'app'].map((role) =>
+      postgresUrl(server).replace('postgres@', `${role}@`),
+    );
+    const admin = newPgPool(postgresUrl(server));
+    await admin.query(`CREATE USER first; CREATE USER app;
+      GRANT CREATE ON DATABASE postgres TO first, app; GRANT CREATE ON SCHEMA public TO first`);
+    const command = quote('reference/postgres', /`pawl (\w+ --db) URL` as the first role/).split(' ');
+    if (when === 'before') {
+      await succeeds(bench, ...command, first);
+      await admin.query(`GRANT USAGE ON SCHEMA pawl_fence TO app; GRANT SELECT ON pawl_fence.meta TO app;
+        GRANT SELECT, INSERT, UPDATE ON pawl_fence.token TO app`);
+    }
+    await using pawl = await connect(first);
+    await pawl.transaction('invoice', newPgPool(second), () => {});
+    if (when === 'afterwards') await bench.run(...command, first);
+
+    const [dump] = await Promise.allSettled([tool('pg_dump', [first])]);
+    const cleanup = await bench.run('fence', 'clean', '--db', first, '--locks', first);
+    expect([dump.status === 'fulfilled', cleanup.code === 0]).toEqual([work, work]);
+  });
+
+  it.skipIf(!havePgBouncer())(
+    "PgBouncer's open connection keeps a role's old statement_timeout for a new client (docs/reference/postgres.md)",
+    async () => {
+      const server = await started(new PostgresServer());
+      const [direct, pooled] = [postgresUrl(server), postgresUrl(await started(new PgBouncer(server)))];
+      const limitAt = async (url: string) =>
+        (await newPgPool(url).query('SHOW statement_timeout')).rows[0].statement_timeout;
+      await newPgPool(direct).query("ALTER ROLE postgres SET statement_timeout = '55s'");
+      await limitAt(pooled);
+      await newPgPool(direct).query('ALTER ROLE postgres RESET statement_timeout');
+      expect([await limitAt(direct), await limitAt(pooled)]).toEqual(['0', '55s']);
     },
   );
 
