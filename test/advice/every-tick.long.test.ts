@@ -65,6 +65,32 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
     expect(errors).toEqual(['PAWL_WRITE_UNKNOWN']);
   });
 
+  it.each([
+    ['pays once if it checks for an earlier payment', {}, 1],
+    ['pays twice if it relies on the lost lock', { 'rowCount === 0': 'false' }, 2],
+  ])("after a lost lease, another lock's transaction %s (docs/fences.md)", async (_, replace, balance) => {
+    const { pool, select, newClient } = await bank();
+    const [first, second] = [newClient(), newClient()];
+    const sample = { page, declares: 'function payInterest', replace };
+    const jobOf = (pawl) => loadSample(sample, { pawl, pool, setInterval() {} });
+    let takeover: Promise<unknown>;
+    async function takeOver() {
+      const [{ token }] = (await second.inspect('pay-interest')).holders;
+      await second.breakLock('pay-interest', { token, reason: 'stalled' });
+      await second.withLock('pay-interest', { fenced: true }, await jobOf(second));
+    }
+    // The first holder has read which accounts are unpaid, and stalls until the second has paid them all.
+    const stalledJob = await jobOf({
+      async transaction(...args) {
+        takeover ??= takeOver();
+        await takeover;
+        return first.transaction(...args);
+      },
+    });
+    await expect(first.withLock('pay-interest', { fenced: true }, stalledJob)).rejects.toThrow();
+    expect(await select('SELECT max(balance) FROM account')).toEqual([balance]);
+  });
+
   it('pays the ticks that passed while no instance was running (docs/reference/jobs.md)', async () => {
     const { pool, start, expectPaid } = await bank();
     await pool.query(`UPDATE next_tick SET tick = tick - interval '48 hours'`);
@@ -84,7 +110,7 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
     expect(warnings).toEqual([[], []]);
   });
 
-  it("doesn't repeat what a scheduler has paid for the same tick (docs/tasks/every-tick.md)", async () => {
+  it("doesn't repeat what a scheduler has paid for the same tick (docs/reference/early-releases.md)", async () => {
     const { pool, select, newClient, start, expectPaid } = await bank();
     const [tick] = await select('SELECT tick FROM next_tick');
     await newClient().oncePer('pay-interest', tick, async () => {
