@@ -9,6 +9,7 @@ import { emptyMysql, emptyPostgres } from '../fences/guarded-databases.ts';
 import { withInvoices } from '../fences/real-tables.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
+import { quote } from './database-setup.ts';
 
 const STALE = { code: 'PAWL_STALE_TOKEN' };
 const mysql = new MysqlServer();
@@ -27,6 +28,10 @@ const POSTGRES = {
   findHung:
     "SELECT pid AS id FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'",
   kill: (id) => `SELECT pg_terminate_backend(${id})`,
+  lockTable: 'BEGIN; LOCK invoice',
+  unlockTable: 'COMMIT',
+  listStates: 'SELECT wait_event AS state FROM pg_stat_activity WHERE datname = current_database()',
+  blockedState: /`wait_event` `(.+?)`/,
 };
 const MYSQL = {
   name: 'MySQL',
@@ -39,6 +44,10 @@ const MYSQL = {
   hang: 'SELECT SLEEP(600)',
   findHung: "SELECT id AS id FROM information_schema.processlist WHERE state = 'User sleep'",
   kill: (id) => `KILL ${id}`,
+  lockTable: 'LOCK TABLES invoice WRITE',
+  unlockTable: 'UNLOCK TABLES',
+  listStates: 'SELECT state AS state FROM information_schema.processlist',
+  blockedState: /`SHOW PROCESSLIST` says `(.+?)`/,
 };
 
 async function setUp({ empty, open, fenceAt }) {
@@ -103,6 +112,16 @@ describe.each([POSTGRES, MYSQL])('on $name', (server) => {
     const [{ id }] = await sql(server.findHung);
     await Promise.all([sql(server.kill(id)), next]);
     expect(await stuck).toMatchObject({ code: 'PAWL_TRANSACTION_ENDED' });
+    expect(await read(pool)).toBe(50);
+  });
+
+  test("a holder that waits for a migration's table lock can be recognized, and continues afterwards (docs/troubleshooting.md)", async () => {
+    const { pool, own, pawl, sql, read, add } = await setUp(server);
+    const state = quote('troubleshooting', server.blockedState);
+    await own.query(server.lockTable);
+    const holder = pawl.transaction('a', pool, add);
+    await expect.poll(() => sql(server.listStates)).toContainEqual({ state });
+    await Promise.all([own.query(server.unlockTable), holder]);
     expect(await read(pool)).toBe(50);
   });
 
