@@ -5,6 +5,9 @@
 
 const HTTP_IS_OFF = 'hasFetchUnsupportedListeners';
 const SYNTAX_ERROR = '42601';
+const SEVERAL_STATEMENTS = 'cannot insert multiple commands into a prepared statement';
+/** A chain of causes can be a cycle. */
+const MAX_CAUSES = 10;
 
 /**
  * Turns HTTP off until `action` returns, and then turns it on again, even if `action` has added a listener. A query that `action`
@@ -25,11 +28,18 @@ export function withHttpPaused<T>(pool: object, action: () => T): T {
   }
 }
 
-/** Whether `error` may be the rejection of several statements that `pool` has sent over HTTP. None of them has run then. */
-export function isScriptOverHttp(pool: object, error: unknown): boolean {
-  return (error as { code?: unknown } | undefined)?.code === SYNTAX_ERROR && mayUseHttp(pool);
+/**
+ * Whether `error` may be the rejection of several statements that were sent over HTTP. None of them has run then. A wrapper around
+ * `query` may throw an error of its own, with the database's as its cause or in its message.
+ */
+export function isScriptOverHttp(error: unknown, depth = 0): boolean {
+  const { code, message, cause }: Record<string, unknown> = Object(error);
+  if (code === SYNTAX_ERROR || (typeof message === 'string' && message.includes(SEVERAL_STATEMENTS)))
+    return true;
+  return depth < MAX_CAUSES && isScriptOverHttp(cause, depth + 1);
 }
 
-function mayUseHttp(pool: object): boolean {
+/** Whether `pool` is Neon's, and hasn't turned HTTP off. */
+export function mayUseHttp(pool: object): boolean {
   return HTTP_IS_OFF in pool && pool[HTTP_IS_OFF] === false;
 }

@@ -24,6 +24,12 @@ async function onKnex(pool) {
   return (await knexOnPool({ dialect: 'postgres' }, open)).db;
 }
 
+/** Wraps the pool's `query`, as a logger might, so that it awaits something first and passes its errors to `onError`. */
+function delayQueries(pool, onError) {
+  const query = pool.query.bind(pool);
+  pool.query = (...args) => Promise.resolve().then(() => query(...args).catch(onError));
+}
+
 describe.skipIf(!havePostgres())("Neon's pool with poolQueryViaFetch", () => {
   it.each([
     ['the pool itself', (pool) => pool],
@@ -59,15 +65,46 @@ describe.skipIf(!havePostgres())("Neon's pool with poolQueryViaFetch", () => {
     },
   );
 
-  it('U1: raises a token if a wrapper around query awaits something first', async () => {
+  it.each([
+    ['passes its errors on', (error) => error],
+    ['wraps its errors', (cause) => new Error('The query failed.', { cause })],
+    ['only keeps the message of its errors', (error) => new Error(`The query failed: ${error.message}`)],
+  ])('U1: raises a token if a wrapper around query awaits something first, and %s', async (_, wrap) => {
     const { neon, fence, transact } = await start();
     const pool = neon.pool();
-    const query = pool.query.bind(pool);
-    pool.query = (...args) => Promise.resolve().then(() => query(...args));
+    delayQueries(pool, (error) => Promise.reject(wrap(error)));
     await transact(pool);
     await fence.raise(pool, 'invoice', 5n);
     await expect(fence.raise(pool, 'invoice', 4n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
     expect(await neon.usesHttp(pool)).toBe(true);
+  });
+
+  it('U1: raises a token through such a wrapper while the first call of once turns HTTP off', async () => {
+    const { neon, fence, transact } = await start();
+    const pool = neon.pool();
+    await transact(pool);
+    let paid: Promise<unknown>;
+    delayQueries(pool, async (error) => {
+      if (error.code === '42601') {
+        paid ??= once(postgresOnceStore(pool), 'order', () => 'paid', { onCrash: 'refuse' });
+        await paid;
+      }
+      throw error;
+    });
+    await fence.raise(pool, 'invoice', 5n);
+    expect(await paid).toBe('paid');
+    await expect(fence.raise(pool, 'invoice', 4n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
+  });
+
+  it("doesn't repeat a script after any other error, because it may have run", async () => {
+    const { neon, fence, transact } = await start();
+    const pool = neon.pool();
+    await transact(pool);
+    const lost = new Error('The response was lost.');
+    lost.cause = lost;
+    delayQueries(pool, () => Promise.reject(lost));
+    await expect(fence.raise(pool, 'invoice', 5n)).rejects.toThrow('The response was lost.');
+    await fence.raise(neon.pool(), 'invoice', 4n);
   });
 
   it('migrates the fence and forgets its tokens after a transaction', async () => {
