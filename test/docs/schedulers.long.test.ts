@@ -131,35 +131,6 @@ describe('the schedulers of the docs', { timeout: 600_000 }, () => {
       await expectEachTickOnce(cwd, 4);
     },
   );
-
-  it.skipIf(!haveRedis())(
-    'J1: BullMQ workers skip no job, even if two schedules share a job name (docs/reference/schedulers.md)',
-    async () => {
-      const redis = new RedisServer();
-      await redis.start();
-      onTestFinished(() => redis.stop());
-      const cwd = project('schedulers', 'module');
-      const second =
-        "await new Queue('reports', { connection }).upsertJobScheduler('other', { pattern: '*/4 * * * * *' }, { name: 'nightly-report' });";
-      const program = example('bullmq')
-        .replace("host: 'localhost', port: 6379", `host: '127.0.0.1', port: ${redis.port}`)
-        .replace(
-          "'*/2 * * * * *', tz: 'UTC' });",
-          `'2-59/4 * * * * *', tz: 'UTC' }, { name: 'nightly-report' });\n${second}`,
-        )
-        // Only one instance registers the schedules. BullMQ computes the next job from the caller's clock, so an instance that
-        // starts just as a job is due could add that job a second time.
-        .replaceAll(/^await .*upsertJobScheduler/gm, "if (process.env.SKEW_MS === '0') $&")
-        // BullMQ reports it if another worker has taken a job meanwhile.
-        .replace(
-          /^\);$/m,
-          ").on('error', (error) => /Lock mismatch|Missing lock/.test(error.message) || console.error(error));",
-        );
-      expect(program).toMatch(/127\.0\.0\.1.*SKEW_MS.*2-59.*SKEW_MS.*'other'.*Lock mismatch/s);
-      compile(cwd, program);
-      await expectEachTickOnce(cwd, 4);
-    },
-  );
 });
 
 it.each([
@@ -356,34 +327,6 @@ describe.skipIf(!haveRedis())('a BullMQ job', { timeout: 600_000 }, () => {
     writeFileSync(join(cwd, 'processor.js'), processor);
     return runMain(cwd);
   }
-
-  it('that stalls makes its changes once, if it records its ID (docs/reference/schedulers.md)', async () => {
-    const output = await withQueue(`
-      import { DatabaseSync } from 'node:sqlite';
-      import { setTimeout as sleep } from 'node:timers/promises';
-      import { connect } from 'pawl';
-      const [pawl, db] = [await connect('./locks.db'), new DatabaseSync('data.db')];
-      db.exec('CREATE TABLE done (id text PRIMARY KEY)');
-      let deliveries = 0;
-      const run = (job) => {
-        deliveries += 1;
-        return pawl.withLock(job.queueName + ':' + job.id, async (lease) => {
-          while (deliveries < 2) await sleep(20);
-          await lease.transaction(db, (tx) => {
-            const { changes } = tx.prepare('INSERT OR IGNORE INTO done VALUES (?)').run(job.id);
-            console.log(changes ? 'changed' : 'skipped');
-          });
-        });
-      };
-      const options = { connection, stalledInterval: 200 };
-      const stalling = new Worker('reports', run, { ...options, lockDuration: 200, skipLockRenewal: true });
-      await Promise.all([once(stalling.on('error', () => {}), 'active'), queue.add('report', {})]);
-      await once(new Worker('reports', run, options), 'completed');
-      await queue.obliterate({ force: true });
-      await queue.pause();
-      console.log('the next ID is', (await queue.add('report', {})).id);`);
-    expect(output).toBe('changed\nskipped\nthe next ID is 1\n');
-  });
 
   it.each([
     ['fails with the message of a wrapped error', 'new Error(error.message, { cause: error })', /"busy"/],

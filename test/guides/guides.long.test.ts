@@ -27,7 +27,7 @@ describe.skipIf(!havePostgres() || !haveRedis())('the samples of the guides', ()
         });
 });
 
-it('every guide has a row, except the one about writing tests and the one that has its own file', () => {
+it('every guide has a row, except the one about writing tests and those that have their own files', () => {
   const withoutRow = CHECKOUT.list('docs/tasks').filter((path) => !TABLE.some(({ page }) => page === path));
-  expect(withoutRow).toEqual(['docs/tasks/reservations.md', 'docs/tasks/testing.md']);
+  expect(withoutRow).toEqual(['docs/tasks/queues.md', 'docs/tasks/reservations.md', 'docs/tasks/testing.md']);
 });

@@ -15,7 +15,9 @@ type Mode = 'works' | 'fails' | 'hangs';
 export class Outside {
   readonly calls: Call[] = [];
   #mode: Mode = 'works';
-  readonly #held = new Set<() => void>();
+  #hangsFor: (what: string) => boolean = () => false;
+  /** The calls that are hanging, by the function that responds to each. */
+  readonly #held = new Map<() => void, Call>();
   readonly #server = createServer((request, response) => {
     const [, by, pid, what] = request.url.split('/');
     const call: Call = { by, pid: Number(pid), what, state: 'open' };
@@ -25,8 +27,8 @@ export class Outside {
       call.state = this.#mode === 'fails' ? 'failed' : 'succeeded';
       response.writeHead(this.#mode === 'fails' ? 500 : 200, { connection: 'close' }).end();
     };
-    if (this.#mode !== 'hangs') return respond();
-    this.#held.add(respond);
+    if (!this.#hangsFor(what)) return respond();
+    this.#held.set(respond, call);
     response.on('close', () => {
       if (this.#held.delete(respond)) call.state = 'abandoned';
     });
@@ -38,10 +40,15 @@ export class Outside {
     return `http://127.0.0.1:${this.#server.address().port}`;
   }
 
-  /** Changes how the service responds, also to the calls that have been hanging. */
-  set(mode: Mode): void {
+  /**
+   * Changes how the service responds, also to the calls that have been hanging.
+   *
+   * @param shouldHang with `hangs`, picks the calls that do. The others succeed.
+   */
+  set(mode: Mode, shouldHang = (_what: string) => true): void {
     this.#mode = mode;
-    if (mode !== 'hangs') for (const respond of this.#held) respond();
+    this.#hangsFor = (what) => mode === 'hangs' && shouldHang(what);
+    for (const [respond, { what }] of this.#held) if (!this.#hangsFor(what)) respond();
   }
 
   stop(): void {

@@ -32,10 +32,10 @@ export function blocksOf(page: string, language: string): string[] {
   return [...CHECKOUT.read(page).matchAll(block)].map(([, text]) => text);
 }
 
-/** Installs an npm package once for each machine. @returns its `node_modules` folder */
-export function installed(spec: string): string {
-  const script = 'npm install --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund "$1"';
-  return join(installedOnce(spec, script, spec), 'node_modules');
+/** Installs npm packages, separated by spaces, once for each machine. @returns their `node_modules` folder */
+export function installed(specs: string): string {
+  const script = 'npm install --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund "$@"';
+  return join(installedOnce(specs.replaceAll(/[/ ]/g, '-'), script, ...specs.split(' ')), 'node_modules');
 }
 
 /** One cell's database, outside service, and two instances of the sample. */

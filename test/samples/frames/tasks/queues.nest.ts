@@ -1,0 +1,6 @@
+import { WorkerHost } from '@nestjs/bullmq';
+
+class Accounts extends WorkerHost {
+  async process() {}
+  // sample: onModuleDestroy
+}
