@@ -26,7 +26,7 @@ async function addItem(lease: Lease, key: string, item: string): Promise<string[
 }
 
 const server = Bun.serve({
-  hostname: process.env.HOST ?? '127.0.0.1',
+  hostname: '127.0.0.1',
   // In seconds. A request may wait for the lock longer than the default allows.
   idleTimeout: 60,
   routes: {

@@ -42,7 +42,7 @@ const server = createServer(async (request, response) => {
     console.error(error.message);
     send(isPawlError(error) ? 503 : 500, { code: error.code });
   }
-}).listen(process.env.PORT ?? 3000, process.env.HOST ?? '127.0.0.1');
+}).listen(process.env.PORT ?? 3000, '127.0.0.1');
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
 server.close();

@@ -34,7 +34,7 @@ const server = createServer(async (request, response) => {
   response.writeHead(status, Object.fromEntries(headers)).flushHeaders();
   // Without Readable.fromWeb: if the client has left, that stream gets no listener, and its error would end the process.
   await pipeline(body, response).catch((error) => console.error(error.message));
-}).listen(process.env.PORT ?? 3000, process.env.HOST ?? '127.0.0.1');
+}).listen(process.env.PORT ?? 3000, '127.0.0.1');
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
 server.close();

@@ -24,7 +24,7 @@ const server = createServer(async (request, response) => {
     console.error(error.message);
     send(503, {});
   }
-}).listen(process.env.PORT ?? 3000, process.env.HOST ?? '127.0.0.1', () => console.log('ready'));
+}).listen(process.env.PORT ?? 3000, '127.0.0.1', () => console.log('ready'));
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
 server.close(() => pool.end());

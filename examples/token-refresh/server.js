@@ -17,7 +17,7 @@ const server = createServer(async (request, response) => {
     const code = error.error ?? error.code;
     send(STATUS[code] ?? 503, { code });
   }
-}).listen(process.env.PORT ?? 3000, process.env.HOST ?? '127.0.0.1');
+}).listen(process.env.PORT ?? 3000, '127.0.0.1');
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
 server.close();

@@ -19,10 +19,10 @@ const WAIT_TIMEOUT_MS = 60_000;
 
 type Environment = Readonly<Record<string, string>>;
 
-/** A user's environment: without the settings of the npm and the Vitest that run the tests. It has no `HOST`, so servers only listen on loopback. */
+/** A user's environment: without the settings of the npm and the Vitest that run the tests. */
 function environment(more: Environment): NodeJS.ProcessEnv {
   const isOurs =
-    /^(npm_(package|lifecycle|config_(local_)?prefix)|NODE_(ENV|OPTIONS|PATH|COMPILE_CACHE)$|VITEST|PAWL_|HOST$)/;
+    /^(npm_(package|lifecycle|config_(local_)?prefix)|NODE_(ENV|OPTIONS|PATH|COMPILE_CACHE)$|VITEST|PAWL_)/;
   const inherited = Object.entries(process.env).filter(([name]) => !isOurs.test(name));
   return { ...Object.fromEntries(inherited), DO_NOT_TRACK: '1', NO_COLOR: '1', ...more };
 }

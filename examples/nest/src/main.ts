@@ -24,4 +24,4 @@ class AppModule {}
 
 const app = await NestFactory.create(AppModule);
 app.enableShutdownHooks();
-await app.listen(process.env.PORT ?? 3000, process.env.HOST ?? '127.0.0.1');
+await app.listen(process.env.PORT ?? 3000, '127.0.0.1');
