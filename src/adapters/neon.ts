@@ -28,15 +28,17 @@ export function withHttpPaused<T>(pool: object, action: () => T): T {
   }
 }
 
-/**
- * Whether `error` may be the rejection of several statements that were sent over HTTP. None of them has run then. A wrapper around
- * `query` may throw an error of its own, with the database's as its cause or in its message.
- */
-export function isScriptOverHttp(error: unknown, depth = 0): boolean {
-  const { code, message, cause }: Record<string, unknown> = Object(error);
-  if (code === SYNTAX_ERROR || (typeof message === 'string' && message.includes(SEVERAL_STATEMENTS)))
-    return true;
-  return depth < MAX_CAUSES && isScriptOverHttp(cause, depth + 1);
+/** Whether `error` may be the rejection of several statements that were sent over HTTP. None of them has run then. */
+export function isScriptOverHttp(error: unknown): boolean {
+  if (Object(error).code === SYNTAX_ERROR) return true;
+  // A wrapper around `query` may throw an error of its own. Only the message counts there, because its cause can also be the
+  // application's earlier syntax error, such as the one that has aborted a transaction.
+  for (let each = error, depth = 0; each !== undefined && depth < MAX_CAUSES; depth += 1) {
+    const { message, cause }: Record<string, unknown> = Object(each);
+    if (typeof message === 'string' && message.includes(SEVERAL_STATEMENTS)) return true;
+    each = cause;
+  }
+  return false;
 }
 
 /** Whether `pool` is Neon's, and hasn't turned HTTP off. */

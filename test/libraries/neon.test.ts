@@ -96,14 +96,20 @@ describe.skipIf(!havePostgres())("Neon's pool with poolQueryViaFetch", () => {
     await expect(fence.raise(pool, 'invoice', 4n)).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
   });
 
-  it("doesn't repeat a script after any other error, because it may have run", async () => {
+  it.each([
+    ['is its own cause', (error) => error],
+    [
+      'has an unrelated syntax error as its cause',
+      () => Object.assign(new Error('SELEC'), { code: '42601' }),
+    ],
+  ])("U1: doesn't send a script past a wrapper whose error %s", async (_, causeOf) => {
     const { neon, fence, transact } = await start();
     const pool = neon.pool();
     await transact(pool);
-    const lost = new Error('The response was lost.');
-    lost.cause = lost;
-    delayQueries(pool, () => Promise.reject(lost));
-    await expect(fence.raise(pool, 'invoice', 5n)).rejects.toThrow('The response was lost.');
+    const rejection = new Error('The transaction has failed.');
+    rejection.cause = causeOf(rejection);
+    pool.query = () => Promise.reject(rejection);
+    await expect(fence.raise(pool, 'invoice', 5n)).rejects.toThrow('The transaction has failed.');
     await fence.raise(neon.pool(), 'invoice', 4n);
   });
 
