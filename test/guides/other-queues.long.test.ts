@@ -3,26 +3,52 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 import { haveRedis } from '../support/servers/redis-server.ts';
 import { crash, deployment, JOBS, restart } from './queue-faults.ts';
 import { allDone, QueueScene } from './queue-scene.ts';
-import { changed, graphileWorker, OTHER_PACKAGES, pgBossWorker } from './queue-workers.ts';
+import { changed, graphileWorker, OTHER_PACKAGES, pgBossWorker, printed } from './queue-workers.ts';
 import { installed } from './scene.ts';
 
 const OPTIONS = { concurrent: true, timeout: 300_000 };
-const QUEUES = [
-  ['pg-boss', pgBossWorker],
-  ['graphile-worker', graphileWorker],
-];
+
+/** Ends the four hours for which graphile-worker leaves the jobs of an earlier worker locked. */
+async function unlockJobs(scene: QueueScene): Promise<void> {
+  await scene.query(
+    'SELECT graphile_worker.force_unlock_workers(array_agg(locked_by)) FROM graphile_worker.jobs',
+  );
+}
+
+/** Waits until only `count` jobs are left, so that no running one gets unlocked. */
+const untilLeft = (scene: QueueScene, count: number) =>
+  scene.until(`${count} jobs are left`, async () => (await scene.call('counts')).open <= count);
 
 describe.skipIf(!havePostgres() || !haveRedis())('other queues (docs/tasks/queues.md)', OPTIONS, () => {
   beforeAll(() => void installed(OTHER_PACKAGES), 600_000);
 
-  it.for(QUEUES)('C8: %s loses no job in a deployment with a backlog', async ([, program], test) => {
-    const scene = await new QueueScene(program(), test).start();
+  it('C8: pg-boss loses no job in a deployment with a backlog', async (test) => {
+    const scene = await new QueueScene(pgBossWorker(), test).start();
     const old = await deployment(scene);
     expect(await scene.outcome()).toEqual(allDone(JOBS));
     expect(old.exit).toBe(0);
   });
 
-  it.for(QUEUES)("%s loses no job when the locks' database restarts", async ([, program], test) => {
+  it('C8: graphile-worker loses no job in a deployment, although its last one may stay locked', async (test) => {
+    const scene = await new QueueScene(graphileWorker(), test).start();
+    const old = await deployment(scene);
+    await untilLeft(scene, 1);
+    await unlockJobs(scene);
+    expect(await scene.outcome()).toEqual(allDone(JOBS));
+    expect(old.exit).toBe(0);
+  });
+
+  const withExistingQueue = () =>
+    changed(pgBossWorker(), {
+      "await boss.createQueue('accounts', {": `await boss.createQueue('accounts');
+        await boss.${printed(/or to `(\w+)` if the queue already exists/)}('accounts', {`,
+    });
+
+  it.for([
+    ['pg-boss', pgBossWorker],
+    ['a queue of pg-boss that already existed', withExistingQueue],
+    ['graphile-worker', graphileWorker],
+  ])("%s loses no job when the locks' database restarts", async ([, program], test) => {
     const scene = await new QueueScene(program(), test).start({ separateLocks: true });
     await restart(scene);
     expect(await scene.outcome()).toEqual(allDone(JOBS));
@@ -38,14 +64,8 @@ describe.skipIf(!havePostgres() || !haveRedis())('other queues (docs/tasks/queue
   it('O2: graphile-worker sends every receipt after kill -9 inside once', async (test) => {
     const scene = await new QueueScene(graphileWorker(), test).start();
     await crash(scene);
-    await scene.until(
-      "only the dead worker's jobs are left",
-      async () => (await scene.call('counts')).open === 5,
-    );
-    // Otherwise they would stay locked for four hours.
-    await scene.query(
-      'SELECT graphile_worker.force_unlock_workers(array_agg(locked_by)) FROM graphile_worker.jobs',
-    );
+    await untilLeft(scene, 5);
+    await unlockJobs(scene);
     expect(await scene.outcome()).toEqual(allDone(JOBS));
   });
 });

@@ -9,6 +9,7 @@ import {
   bullmqWorker,
   changed,
   nestWorker,
+  OLDER_NEST_PACKAGES,
   printed,
   workerOfOldManual,
 } from './queue-workers.ts';
@@ -18,7 +19,9 @@ const OPTIONS = { concurrent: true, timeout: 300_000, skip: !havePostgres() || !
 const SHORT_SHUTDOWN = { 'drainMs: 25_000': 'drainMs: 2500', '28_000': '2800' };
 
 // An installation blocks this process, which also runs the provider of every test.
-beforeAll(() => void (OPTIONS.skip || installed(BULLMQ_PACKAGES)), 600_000);
+beforeAll(() => {
+  if (!OPTIONS.skip) for (const packages of [BULLMQ_PACKAGES, OLDER_NEST_PACKAGES]) installed(packages);
+}, 600_000);
 
 describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
   it.for([
@@ -42,27 +45,58 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
     },
   );
 
-  it('C8: a deployment hands a long job to another worker between two steps, and each step runs once', async (test) => {
-    const program = changed(bullmqWorker(), {
-      '(lease) => handle(lease, job)': `async (lease) => {
+  it.for([
+    ['SIGTERM', 'the sample', bullmqWorker],
+    ['SIGTERM', 'Nest', nestWorker],
+    ['SIGINT', 'Nest', nestWorker],
+  ])(
+    'C8: on %s, %s hands a long job to another worker between two steps, and each step runs once',
+    async ([signal, , worker], test) => {
+      const program = changed(worker(), {
+        '(lease) => handle(lease, job)': `async (lease) => {
         for (let step = 0; step < 3; step += 1) {
           ${printed(/Call `(lease\.finishRequested.*?)` between steps/)};
           await handle(lease, { data: { ...job.data, paymentId: job.data.paymentId + '-' + step } });
         }
       }`,
+      });
+      const scene = await new QueueScene(program, test).start();
+      scene.provider.set('hangs');
+      const old = await scene.startWorker();
+      await scene.call('add', payments(1));
+      await scene.untilSending(1);
+      const exited = scene.stopWorker(old, signal);
+      await old.says('stopping');
+      scene.provider.set('works');
+      await exited;
+      await scene.startWorker();
+      expect(await scene.outcome()).toEqual(allDone(3));
+      expect(scene.provider.calls.map(({ by }) => by)).toEqual(['worker0', 'worker1', 'worker1']);
+    },
+  );
+
+  it('a drain fails a job that was added without the options, if it is waiting for its lock', async (test) => {
+    const program = changed(bullmqWorker(), { '{ connection, defaultJobOptions }': '{ connection }' });
+    const scene = await new QueueScene(program, test).start();
+    await deployment(scene);
+    expect(await scene.outcome()).toEqual({ ...allDone(JOBS - 1), failed: 1 });
+  });
+
+  it.for([
+    ['once if their IDs come from its own', "job.data.paymentId + '-child'", 2],
+    ['twice if they get UUIDs', 'crypto.randomUUID()', 3],
+  ])('if a job that adds others is retried, their work is done %s', async ([, id, count], test) => {
+    const program = changed(bullmqWorker(), {
+      '(lease) => handle(lease, job)': `async (lease) => {
+        if (job.name !== 'child') await queue.add('child', { ...job.data, paymentId: ${id} });
+        if (job.name !== 'child' && job.attemptsMade === 0) throw new Error('The job is interrupted.');
+        await handle(lease, job);
+      }`,
     });
     const scene = await new QueueScene(program, test).start();
-    scene.provider.set('hangs');
-    const old = await scene.startWorker();
-    await scene.call('add', payments(1));
-    await scene.untilSending(1);
-    const exited = scene.stopWorker(old, 'SIGTERM');
-    await old.says('stopping');
-    scene.provider.set('works');
-    await exited;
     await scene.startWorker();
-    expect(await scene.outcome()).toEqual(allDone(3));
-    expect(scene.provider.calls.map(({ by }) => by)).toEqual(['worker0', 'worker1', 'worker1']);
+    await scene.call('add', payments(1));
+    expect(await scene.outcome()).toEqual(allDone(count));
   });
 
   const BY_JOB_ID = { 'const { paymentId,': 'const paymentId = job.id;\nconst {' };
@@ -155,7 +189,11 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
 // These show that the faults of queues.long.test.ts are hard enough.
 describe('a worker from the manual of 0.9.7 (docs/upgrading.md)', OPTIONS, () => {
   const inNest = () =>
-    changed(nestWorker(), { ', defaultJobOptions })': ' })', 'void this.worker.close();': '' });
+    changed(nestWorker(OLDER_NEST_PACKAGES), {
+      ', defaultJobOptions })': ' })',
+      'void this.worker.close();': '',
+      'void app.get(Pawl).close({ drainMs: 25_000 });': '',
+    });
 
   it.for([
     ['in a deployment', workerOfOldManual, deployment],

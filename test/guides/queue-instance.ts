@@ -13,7 +13,7 @@ if (process.env.PAUSE_AFTER_COMMIT) oncePool.once('acquire', () => process.kill(
 
 /** Lets the test call these functions. The server doesn't keep the process running. */
 export function serve(functions: Record<string, (argument: unknown) => unknown>): void {
-  process.once('SIGTERM', () => console.log('stopping'));
+  for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => console.log('stopping'));
   const server = createServer(async (request, response) => {
     const { argument } = await json(request);
     const result = await functions[request.url.slice(1)](argument);

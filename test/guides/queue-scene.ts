@@ -77,7 +77,7 @@ export class QueueScene {
   }
 
   /** Sends a signal that ends the worker, and resolves when it has exited. */
-  stopWorker(worker: Replica, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  stopWorker(worker: Replica, signal: NodeJS.Signals): Promise<void> {
     this.#running.delete(worker);
     return worker.kill(signal);
   }

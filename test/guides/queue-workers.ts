@@ -18,7 +18,9 @@ export interface WorkerProgram {
 }
 
 export const BULLMQ_PACKAGES =
-  'bullmq@6.9.0 ioredis@6.0.0 @nestjs/bullmq@12.0.0 @nestjs/common@12.7.2 @nestjs/core@12.7.0 reflect-metadata@0.2.2 rxjs@7.8.2';
+  'bullmq@6.9.0 ioredis@6.0.0 @nestjs/bullmq@12.0.2 @nestjs/common@12.7.2 @nestjs/core@12.7.0 reflect-metadata@0.2.2 rxjs@7.8.2';
+/** This version only closes its workers after the module's drain, whereas 12.0.2 waits for them before it. */
+export const OLDER_NEST_PACKAGES = BULLMQ_PACKAGES.replace('bullmq@12.0.2', 'bullmq@12.0.0');
 export const OTHER_PACKAGES = 'pg-boss@12.40.0 graphile-worker@0.18.0';
 
 export const printed = (pattern: RegExp) => quote('tasks/queues', pattern);
@@ -30,7 +32,7 @@ export function changed(program: WorkerProgram, replacements: Replacements): Wor
   let { text } = program;
   for (const [old, replacement] of Object.entries(replacements)) {
     if (!text.includes(old)) throw new Error(`The worker doesn't contain "${old}".`);
-    text = text.replace(old, replacement);
+    text = text.replaceAll(old, replacement);
   }
   return { ...program, text };
 }
@@ -65,12 +67,11 @@ export function workerOfOldManual(): WorkerProgram {
     serve(bullmqFunctions(queue));`);
 }
 
-export function nestWorker(): WorkerProgram {
+export function nestWorker(packages = BULLMQ_PACKAGES): WorkerProgram {
   const frame = `import 'reflect-metadata';
 import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { Inject, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { Pawl } from 'pawl';
 import { PawlModule } from 'pawl/nest';
     ${printed(/^(const defaultJobOptions = .*)/m)}
     ${printed(/^(const limits = .*)/m)}
@@ -96,9 +97,9 @@ import { PawlModule } from 'pawl/nest';
     class App {}
     const app = await NestFactory.createApplicationContext(App, { logger: ['error'] });
     app.enableShutdownHooks();
-    ${printed(/In `main.ts`, add `(.*?)`/)};
+    // sample: function startDrain
     serve(bullmqFunctions(app.get(getQueueToken('accounts'))));`;
-  return changed(withHandle(frame), SHORTER_BACKOFF);
+  return changed(withHandle(frame, packages), SHORTER_BACKOFF);
 }
 
 /** The parts of the first sample that the page's list of other queues keeps. */
@@ -135,12 +136,9 @@ export function pgBossWorker(): WorkerProgram {
 }
 
 export function graphileWorker(): WorkerProgram {
-  const options = [...printed(/^- \*\*graphile-worker:(.*)/m).matchAll(/`(\w+: .*?)`/g)].map(
-    ([, each]) => each,
-  );
   const setup = `import { run } from 'graphile-worker';
     const taskList = { payment: (data) => work({ data }) };
-    const runner = await run({ connectionString, concurrency: 5, taskList, ${options} });
+    const runner = await run({ connectionString, concurrency: 5, taskList, ${printed(/`(noHandleSignals.*?)`/)} });
     serve({
       async add(payments) {
         for (const data of payments) await runner.addJob('payment', data);

@@ -8,7 +8,14 @@ import { haveRedis } from '../support/servers/redis-server.ts';
 import { documentedPrograms } from '../support/servers/server-tools.ts';
 import { crash, deployment, JOBS, restart } from './queue-faults.ts';
 import { allDone, payments, QueueScene } from './queue-scene.ts';
-import { BULLMQ_PACKAGES, bullmqWorker, changed, nestWorker, printed } from './queue-workers.ts';
+import {
+  BULLMQ_PACKAGES,
+  bullmqWorker,
+  changed,
+  nestWorker,
+  OLDER_NEST_PACKAGES,
+  printed,
+} from './queue-workers.ts';
 import { installed } from './scene.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -16,7 +23,9 @@ const OPTIONS = { concurrent: true, timeout: 300_000 };
 
 describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/queues.md)', OPTIONS, () => {
   // An installation blocks this process, which also runs the provider of every test.
-  beforeAll(() => void installed(BULLMQ_PACKAGES), 600_000);
+  beforeAll(() => {
+    for (const packages of [BULLMQ_PACKAGES, OLDER_NEST_PACKAGES]) installed(packages);
+  }, 600_000);
 
   it('O2: sends every receipt after kill -9 inside once', async (test) => {
     const scene = await new QueueScene(bullmqWorker(), test).start();
@@ -65,6 +74,7 @@ describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/qu
     ['a deployment', bullmqWorker, 0],
     // After its hooks, Nest ends the process with the signal that it has received.
     ['a deployment in Nest', nestWorker, 'SIGTERM'],
+    ['a deployment on @nestjs/bullmq 12.0.0', () => nestWorker(OLDER_NEST_PACKAGES), 'SIGTERM'],
   ])('C8: loses no job in %s with a backlog', async ([, program, exit], test) => {
     const scene = await new QueueScene(program(), test).start();
     const old = await deployment(scene);
