@@ -12,7 +12,7 @@ const newStore = async () => postgresOnceStore((await newShop()).pool);
 describe.skipIf(!havePostgres())('a message with two operations', () => {
   const message = { id: 'm1' };
   const guideKeys = () =>
-    quote('tasks/once', /as in (.+?) for a queue message/)
+    quote('tasks/once', /as in (.+?) for \[a queue message/)
       .match(/`.+?`/g)
       .map((template) => new Function('message', `return ${template}`)(message));
 
@@ -89,6 +89,22 @@ describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once
     const { retry, forgetKeys, charges } = await loseResponse(name);
     forgetKeys();
     expect([await retry(), charges.length]).toEqual([{ id: count, status: 'paid' }, count]);
+  });
+
+  it.each([
+    ['charges a second order if it searches by order', 'id', [7, 8]],
+    ['leaves a second order unpaid if it searches by customer', 'customer', [7]],
+  ])('%s', async (_, field, paid) => {
+    const charges = [{ id: 7, customer: 'ada' }];
+    const payments = {
+      charge: vi.fn(async (each) => charges.push(each)).mockRejectedValueOnce(new Error('503')),
+      findSuccessfulCharge: async (wanted) => charges.find((each) => each[field] === wanted[field]),
+    };
+    const sample = { page: 'docs/tasks/once.md', declares: 'function chargeUnlessPaid' };
+    const pay = await loadSample(sample, { once, store: await newStore(), payments });
+    await expect(pay({ id: 8, customer: 'ada' })).rejects.toThrow('503');
+    await pay({ id: 8, customer: 'ada' });
+    expect(charges.map(({ id }) => id)).toEqual(paid);
   });
 
   it('charges again if the first charge was declined', async () => {
