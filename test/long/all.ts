@@ -20,7 +20,8 @@ const seededTests = globSync('test/**/*.test.ts', { exclude: ['**/node_modules']
 const GROUPS = {
   // Most of these files start servers and processes of their own. With six at a time, two cores stall each process for seconds.
   long: vitest('long', '--maxWorkers', '4'),
-  guides: vitest('guides'),
+  // Each of these files starts as many processes as two cores can take.
+  guides: vitest('guides', '--no-file-parallelism'),
   openings: vitest('openings'),
   // The property tests of `npm test` again, with the new seed.
   properties: vitest('short', ...seededTests),
