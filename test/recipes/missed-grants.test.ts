@@ -5,6 +5,7 @@ import { World } from '../client/world.ts';
 
 const DONE = { ran: false, because: 'done' };
 const LOST = { code: 'PAWL_OUTCOME_UNKNOWN', message: expect.stringContaining('counts as done') };
+const { inspect: readRecord } = ClientLocks.prototype;
 
 async function setup(options = {}) {
   const world = new World();
@@ -29,6 +30,15 @@ async function setup(options = {}) {
     return world.settle(result);
   };
   return { world, unlucky, other, call, callAndPause, runs: () => runs };
+}
+
+/** Runs `action` after the store has told a call that its tick is done, and before that call reads the job's record. */
+function beforeTheRead(action) {
+  const spy = vi.spyOn(ClientLocks.prototype, 'inspect').mockImplementationOnce(async function (name) {
+    await action();
+    return readRecord.call(this, name);
+  });
+  onTestFinished(() => spy.mockRestore());
 }
 
 describe('an instance that is paused for longer than its TTL while it asks for a tick', () => {
@@ -89,9 +99,31 @@ describe('an instance that is paused for longer than its TTL while it asks for a
   });
 });
 
-describe('an instance whose session lasts longer in the store than in the client', () => {
-  it('J1, J2: reopens the tick that it was granted, and runs it once', async () => {
+describe.each([
+  ['numbered ticks', 1, 2],
+  ['everyMs', { everyMs: 20_000 }, { everyMs: 20_000 }],
+])("with %s, a call that is overtaken just before it reads the job's record", (_, tick, laterTick) => {
+  it('J2: reports that it has missed its grant', async () => {
+    const { other, call, callAndPause, runs } = await setup();
+    beforeTheRead(() => call(other, laterTick));
+    expect([await callAndPause(tick, {}), runs()]).toMatchObject([LOST, 1]);
+  });
+
+  it('J2: says done after an outage if another instance has run its tick', async () => {
     const { world, unlucky, other, call, runs } = await setup();
+    unlucky.faults.onCall = () => ({ kind: 'late', delayMs: 100_000 });
+    const result = call(unlucky, tick, { waitMs: 50_000 });
+    await world.settle(call(other, tick));
+    await world.advance(15_000);
+    beforeTheRead(() => call(other, laterTick));
+    unlucky.faults.onCall = undefined;
+    expect([await world.settle(result, 2000), runs()]).toEqual([DONE, 2]);
+  });
+});
+
+describe('an instance whose session lasts longer in the store than in the client', () => {
+  /** @returns the pending `result` of a call whose grant of tick 1 is still in the store when the outage ends */
+  async function missGrant({ world, unlucky, call }) {
     // Until just before the client's session times out, all of its calls take effect, but it gets no response.
     unlucky.faults.onCall = () => ({ kind: 'lost' });
     const result = call(unlucky, 1, { waitMs: 50_000 });
@@ -100,9 +132,23 @@ describe('an instance whose session lasts longer in the store than in the client
     unlucky.faults.onCall = () => ({ kind: 'refused' });
     await world.advance(1000);
     unlucky.faults.onCall = undefined;
+    return { result };
+  }
+
+  it('J1, J2: reopens the tick that it was granted, and runs it once', async () => {
+    const { world, unlucky, other, call, runs } = await setup();
+    const { result } = await missGrant({ world, unlucky, call });
     expect(await world.settle(result, 2000)).toMatchObject({ ran: true });
     expect(await world.settle(call(other, 1))).toEqual(DONE);
     expect(runs()).toBe(1);
+  });
+
+  it('J2: names a later tick that overtakes the one that it has just reopened', async () => {
+    const { world, unlucky, other, call, runs } = await setup();
+    const { result } = await missGrant({ world, unlucky, call });
+    // The first read finds the call's own grant, which it then cancels.
+    beforeTheRead(() => beforeTheRead(() => call(other, 2)));
+    expect([await world.settle(result, 2000), runs()]).toEqual([{ ...DONE, laterTickMs: 2 }, 1]);
   });
 
   it("J2: reopens the tick for another instance if it can't open a new session", async () => {

@@ -7,7 +7,7 @@ import {
   EngineUnavailableError,
   type OutcomeUnknownError,
   SessionEndedError,
-  type TickDoneError,
+  TickDoneError,
 } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { outcomeUnknown } from '../../errors/outcome-unknown.ts';
@@ -34,6 +34,8 @@ export class MissedGrants {
   readonly #settings: CheckedSettings;
   readonly #calledAtMs: number;
   readonly #abandoned: AbandonedRequest[] = [];
+  /** Whether the call has canceled a grant of the tick. */
+  #hasReopened = false;
 
   constructor(locks: Locks, lock: AskedLock, settings: CheckedSettings) {
     this.#locks = locks;
@@ -47,7 +49,7 @@ export class MissedGrants {
     this.#abandoned.push(request);
     // Nothing else cancels the request of an expired session, but the store may still have it, and then the tick can be saved.
     // If this fails, `isTickOpen` tries again.
-    if (request.error instanceof SessionEndedError) request.cancel().catch(() => {});
+    if (request.error instanceof SessionEndedError) this.#cancel(request).catch(() => {});
   }
 
   /** The error of the call's last attempt only speaks for that attempt. It mustn't claim that the call has changed nothing (C5). */
@@ -63,7 +65,8 @@ export class MissedGrants {
    *
    * @param untilMs when the call has to end, on the monotonic clock
    * @returns true if the tick is open again, and false if it really is done
-   * @throws OutcomeUnknownError if the tick is lost, or if the store doesn't say in time whether it is
+   * @throws OutcomeUnknownError if the tick is lost, or if the store doesn't say in time whether it is; TickDoneError
+   *   if the call has reopened the tick, but a later one has overtaken it
    */
   async isTickOpen(done: TickDoneError, untilMs: number): Promise<boolean> {
     if (this.#requests.length === 0) return false;
@@ -76,6 +79,7 @@ export class MissedGrants {
     if (found === undefined)
       throw this.#lostTickError(" Pawl could not read the job's record in time to find out.");
     if (found.value === 'lost') throw this.#lostTickError();
+    if (found.value instanceof TickDoneError) throw found.value;
     return found.value === 'open';
   }
 
@@ -84,21 +88,33 @@ export class MissedGrants {
     return this.#abandoned.filter((request) => request.mayHaveTick());
   }
 
-  async #check(done: TickDoneError): Promise<'open' | 'done' | 'lost'> {
+  async #check(done: TickDoneError): Promise<'open' | 'done' | 'lost' | TickDoneError> {
     const { name, tick } = this.#lock;
     for (let survivorStartMs: number | undefined; ; ) {
       const { job, doneTickMs } = await this.#locks.inspect(name);
       const { running = null, lastRun = null } = job ?? {};
       if (lastRun?.outcome === 'lost' && this.#mayBeOwn(lastRun)) return 'lost';
-      if (tickRejection({ name, doneTickMs, job: undefined }, tick) === undefined) return 'open';
+      const rejection = tickRejection({ name, doneTickMs, job: undefined }, tick);
+      if (rejection === undefined) return 'open';
       // Another call can have the same labels, for example in this process. Only its run survives the cancel of our requests.
       if (running === null || !this.#mayBeOwn(running) || running.startMs === survivorStartMs) {
-        const isOverwritten = done.laterTickMs !== undefined && lastRun?.tickMs !== tick?.atMs;
-        return isOverwritten && (await this.#hasLostLease()) ? 'lost' : 'done';
+        // A later tick can also finish between the store's "done" and this read.
+        const laterTickMs =
+          done.laterTickMs ?? (rejection.kind === 'tickDone' ? rejection.laterTickMs : undefined);
+        if (laterTickMs === undefined || lastRun?.tickMs === tick?.atMs) return 'done';
+        if (await this.#hasLostLease()) return 'lost';
+        return this.#hasReopened ? new TickDoneError(name, laterTickMs) : 'done';
       }
       survivorStartMs = running.startMs;
-      await Promise.all(this.#requests.map(({ cancel }) => responseOf(this.#locks.clock, cancel)));
+      await Promise.all(
+        this.#requests.map((each) => responseOf(this.#locks.clock, () => this.#cancel(each))),
+      );
     }
+  }
+
+  async #cancel(request: AbandonedRequest): Promise<void> {
+    const { was } = await request.cancel();
+    if (was === 'held') this.#hasReopened = true;
   }
 
   #mayBeOwn({ tickMs, owner }: StartedRun): boolean {
