@@ -1,7 +1,9 @@
+import { writeFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { once, sqliteOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { expectWarning } from '../support/warnings.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -10,6 +12,15 @@ async function shareLockFile() {
   await (await connect(bench.db)).close();
   using db = new DatabaseSync(bench.db);
   db.exec('CREATE TABLE orders (id INTEGER PRIMARY KEY AUTOINCREMENT)');
+}
+
+async function logOfServer(...args: string[]) {
+  const { server } = await bench.serve(...args);
+  server.child.kill('SIGTERM');
+  return (await server.ended).stderr
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
 }
 
 describe('the warning about other tables in an SQLite lock file', () => {
@@ -42,13 +53,57 @@ describe('the warning about other tables in an SQLite lock file', () => {
 
   it('U1: is a JSON entry in the log of pawl serve', async () => {
     await shareLockFile();
-    const server = bench.start(['serve', '--port', '0']);
-    await server.url();
-    server.child.kill('SIGTERM');
-    const entries = (await server.ended).stderr
-      .trim()
-      .split('\n')
-      .map((line) => JSON.parse(line));
-    expect(entries).toContainEqual(expect.objectContaining({ event: 'warning', code: 'PAWL_SHARED_FILE' }));
+    expect(await logOfServer()).toContainEqual(
+      expect.objectContaining({ event: 'warning', code: 'PAWL_SHARED_FILE' }),
+    );
+  });
+});
+
+describe("the warning about a comment in an SQLite file's path", () => {
+  const path = () => `${bench.db}  # shared locks`;
+
+  it('is printed by pawl run for PAWL_DB, but stays out of the output of --json', async () => {
+    const env = { PAWL_DB: path() };
+    expect(await bench.start(['run', 'x', '--', 'true'], env).ended).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/PAWL_CONNECTION_STRING.*the comment in/),
+    });
+    expect(await bench.start(['ls', '--json'], env).ended).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  it('is a JSON entry in the log of pawl serve', async () => {
+    expect(await logOfServer('--db', path())).toContainEqual(
+      expect.objectContaining({ event: 'warning', message: expect.stringContaining('the comment in') }),
+    );
+  });
+
+  it.each([
+    'ls --db',
+    'jobs --db',
+    'inspect x --db',
+    'request-finish x --db',
+    'break x --token 1 --reason stuck --db',
+    'reset-job x --db',
+    'engines --db',
+    'migrate --db',
+    'token-floor --at-least 1 --db',
+    'token-floor --from',
+    'fence report --db',
+    'once ls --db',
+  ])('comes from pawl %s', async (line) => {
+    writeFileSync(path(), '');
+    expectWarning('PAWL_CONNECTION_STRING', 'the comment in');
+    await bench.run(...line.split(' '), path());
+  });
+
+  it.each([
+    ['J1: with pawl move, removing the comment repeats no tick', true, 'is done'],
+    ['without pawl move, removing the comment repeats the last tick', false, /^$/],
+  ])('%s (docs/upgrading.md)', async (_, moves, message) => {
+    expectWarning('PAWL_CONNECTION_STRING', 'the comment in');
+    const runJob = (db: string) => bench.run('run', 'nightly', '--db', db, '--tick', '1', '--', 'true');
+    await runJob(path());
+    if (moves) await bench.run('move', '--from', path(), '--to', bench.db);
+    expect(await runJob(bench.db)).toMatchObject({ code: 0, stderr: expect.stringMatching(message) });
   });
 });

@@ -7,6 +7,7 @@ import { DEFAULT_SCHEMA } from '../../fences/postgres/schema.ts';
 import { checkFenceTable, DEFAULT_TABLE, firstToken } from '../../fences/sql.ts';
 import { hasTable } from '../../fences/sqlite/client.ts';
 import { readAddress, wrongAddress } from '../../input/address.ts';
+import { warnOfComment } from '../../input/misleading-path.ts';
 import { isError } from '../../runtime/builtins.ts';
 import { openSqlite } from '../../sqlite/driver.ts';
 import type { GuardedDatabase } from './guarded-database.ts';
@@ -63,6 +64,7 @@ async function withSqlite<T>(
   callback: (database: GuardedDatabase) => Promise<T>,
   onlyReads: boolean,
 ): Promise<T> {
+  warnOfComment(path);
   // SQLite would create a missing file, and nobody would notice a wrong path.
   if (!existsSync(path)) throw new StoreUnusableError(`"${path}"`, 'there is no such file; check the path');
   const { installGuard, removeGuard, sqliteFence } = await import('../../fences/sqlite/index.ts');
