@@ -3,6 +3,7 @@ import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
 import { printable } from '../runtime/printable.ts';
 import type { Token } from '../tokens/token.ts';
+import { endedMessage } from './ended-message.ts';
 
 /* Fences also work without the rest of Pawl, so they have their own errors. These have the same fields as Pawl's other errors. */
 
@@ -145,7 +146,7 @@ export class FenceBusyError extends FenceError {
 /**
  * The database connection failed before the commit, so the transaction was rolled back or never began. This happens when the
  * database restarts, for example, or when it terminates the transaction of a paused process. On MongoDB, a write conflict
- * causes it too.
+ * causes it too, and so does a transaction that outlasts `transactionLifetimeLimitSeconds`.
  */
 export class TransactionEndedError extends FenceError {
   static override readonly name: string = 'TransactionEndedError';
@@ -153,27 +154,8 @@ export class TransactionEndedError extends FenceError {
   override readonly retryable = true;
 
   constructor(resource: string, cause: unknown) {
-    super(
-      resource,
-      `The transaction on "${resource}" ended before its commit, so it was rolled back (${messageOf(cause)}). ` +
-        'Earlier transactions are saved, and so are writes that bypassed tx or that a procedure committed. ' +
-        `To retry, acquire the lock again.${adviceFor(cause)}`,
-      { cause },
-    );
+    super(resource, endedMessage(resource, cause), { cause });
   }
-}
-
-/** A database doesn't always say why it has closed a connection, so the advice is only as certain as `cause` is. */
-function adviceFor(cause: unknown): string {
-  const message = messageOf(cause);
-  if (/administrator|shut(ting )?down|crash|ECONNREFUSED|failover/i.test(message)) return '';
-  if (/write ?conflict/i.test(message))
-    return ' Another writer changed the same document. To avoid that, let all of its writers take the same lock.';
-  const remedy =
-    'raise ttlMs, or read in one fenced transaction, make the slow call, and write in a second one.';
-  return /idle|inactivity/i.test(message)
-    ? ` The transaction was idle for too long, so ${remedy}`
-    : ` Either the database was interrupted, or it ended the transaction for being idle too long. If your callback waits for something slow, ${remedy}`;
 }
 
 /** The fence's tables were created by a newer release of Pawl, in a format that this release can't use. */

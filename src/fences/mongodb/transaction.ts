@@ -1,5 +1,7 @@
 import { failureOf, type MongoHandle, type MongoSession, revocable } from '../../adapters/mongodb.ts';
+import { withMessage } from '../../errors/restate.ts';
 import { runInTransactionContext } from '../enclosing-transactions.ts';
+import { endedMessage } from '../ended-message.ts';
 import { FenceUsageError, StaleTokenError, TransactionEndedError, WriteUnknownError } from '../errors.ts';
 import { checkTokens, type ResourceClaim, type Store, type Stores } from './store.ts';
 import { checkClaim, DURABLY } from './tokens.ts';
@@ -45,13 +47,21 @@ export async function runTransaction<T>(
     if (signal?.aborted && !isCommitting) await stores[0].interrupt(session, spares);
     const failure = failureOf(error);
     if (failure === 'aborted' || (failure === 'killed' && !isCommitting)) {
-      throw (await findStaleToken(stores, claims)) ?? new TransactionEndedError(resource, error);
+      throw (await findStaleToken(stores, claims)) ?? transactionEnded(resource, error);
     }
     throw isCommitting ? new WriteUnknownError(resource, error) : error;
   } finally {
     // This aborts the transaction if it is still open.
     await session.endSession();
   }
+}
+
+/** MongoDB has no idle timeout. It limits a transaction's whole time, and afterwards only says that it has been aborted. */
+function transactionEnded(resource: string, cause: unknown): TransactionEndedError {
+  const guess =
+    "Either the database was interrupted, or the transaction outlasted MongoDB's transactionLifetimeLimitSeconds, 60 by default. " +
+    "If your callback takes that long, a retry won't help, so split the work into several transactions.";
+  return withMessage(new TransactionEndedError(resource, cause), endedMessage(resource, cause, guess));
 }
 
 /** Retries if the next holder kills the session during the commit. A commit is idempotent, so the retry reveals the outcome. */
