@@ -1,6 +1,7 @@
 import { once, postgresOnceStore } from 'pawl/fences/once';
 import { describe, expect, it, vi } from 'vitest';
 import { resetWarnings } from '../../src/runtime/warnings.ts';
+import { CHECKOUT } from '../samples/assemble.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { closing, newPgPool, newShop, quote } from './database-setup.ts';
@@ -60,9 +61,14 @@ describe.skipIf(!havePostgres())('a 429 that an SDK returns', () => {
 
 describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once.md)', () => {
   const order = { id: 7 };
+  const search = quote('tasks/once', /await payments\.(find\w+)/);
+  /** The statuses that a reader of the page lets the search accept. */
+  const advised = CHECKOUT.read('docs/tasks/once.md').includes('or is still pending')
+    ? ['paid', 'pending']
+    : ['paid'];
 
   /** Runs a sample for the first time. Its provider handles the charge with this `status`, but the response is lost. */
-  async function loseResponse(name: string, status = 'paid') {
+  async function loseResponse(name: string, status = 'paid', accepted = advised) {
     const charges = [];
     const byKey = new Map();
     const payments = {
@@ -74,12 +80,13 @@ describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once
         if (isFirst) throw new Error('The response is lost.');
         return charges.at(-1);
       }),
-      findSuccessfulCharge: vi.fn(async () => charges.find((each) => each.status === 'paid')),
+      [search]: vi.fn(async () => charges.find((each) => accepted.includes(each.status))),
     };
     const sample = { page: 'docs/tasks/once.md', declares: `function ${name}` };
     const pay = await loadSample(sample, { once, store: await newStore(), payments });
     await expect(pay(order)).rejects.toThrow('is lost');
-    return { retry: () => pay(order), forgetKeys: () => byKey.clear(), charges, ...payments };
+    const { charge, [search]: findCharge } = payments;
+    return { retry: () => pay(order), forgetKeys: () => byKey.clear(), charges, charge, findCharge };
   }
 
   it.each([
@@ -98,13 +105,31 @@ describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once
     const charges = [{ id: 7, customer: 'ada' }];
     const payments = {
       charge: vi.fn(async (each) => charges.push(each)).mockRejectedValueOnce(new Error('503')),
-      findSuccessfulCharge: async (wanted) => charges.find((each) => each[field] === wanted[field]),
+      [search]: async (wanted) => charges.find((each) => each[field] === wanted[field]),
     };
     const sample = { page: 'docs/tasks/once.md', declares: 'function chargeUnlessPaid' };
     const pay = await loadSample(sample, { once, store: await newStore(), payments });
     await expect(pay({ id: 8, customer: 'ada' })).rejects.toThrow('503');
     await pay({ id: 8, customer: 'ada' });
     expect(charges.map(({ id }) => id)).toEqual(paid);
+  });
+
+  it.each([
+    ["doesn't debit a customer again while the first debit is pending", advised, 1],
+    ['debits a customer twice if the search only accepts a successful charge', ['paid'], 2],
+  ])('%s', async (_, accepted, count) => {
+    const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending', accepted);
+    forgetKeys();
+    await retry();
+    expect(charges).toHaveLength(count);
+  });
+
+  it('O3: keeps returning a pending charge after it has failed', async () => {
+    const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending');
+    forgetKeys();
+    await retry();
+    charges[0].status = 'declined';
+    expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'pending' }, 1]);
   });
 
   it('charges again if the first charge was declined', async () => {
@@ -114,17 +139,17 @@ describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once
   });
 
   it('charges nothing while the search fails, and searches again in the next retry', async () => {
-    const { retry, forgetKeys, findSuccessfulCharge, charge } = await loseResponse('chargeUnlessPaid');
+    const { retry, forgetKeys, findCharge, charge } = await loseResponse('chargeUnlessPaid');
     forgetKeys();
-    findSuccessfulCharge.mockRejectedValueOnce(new Error('The search is down.'));
+    findCharge.mockRejectedValueOnce(new Error('The search is down.'));
     await expect(retry()).rejects.toThrow('is down');
     expect(await retry()).toEqual({ id: 1, status: 'paid' });
     expect(charge).toHaveBeenCalledOnce();
   });
 
   it("relies on the key if the search doesn't show the charge yet", async () => {
-    const { retry, findSuccessfulCharge, charges } = await loseResponse('chargeUnlessPaid');
-    findSuccessfulCharge.mockResolvedValue(undefined);
+    const { retry, findCharge, charges } = await loseResponse('chargeUnlessPaid');
+    findCharge.mockResolvedValue(undefined);
     expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'paid' }, 1]);
   });
 });

@@ -2,7 +2,7 @@ type Order = { id: number };
 let charges = 0;
 const payments = {
   charge: async (_order: Order, _options: { idempotencyKey: string; timeoutMs: number }) => `ch_${++charges}`,
-  findSuccessfulCharge: async (_order: Order, _options: { timeoutMs: number }): Promise<string | undefined> =>
+  findCharge: async (_order: Order, _options: { timeoutMs: number }): Promise<string | undefined> =>
     undefined,
 };
 
