@@ -8,6 +8,7 @@ import { databaseFor } from './guide-sample.ts';
 const page = 'docs/tasks/migrations.md';
 const [script] = blocksOf(page, 'bash');
 const bench = new Bench();
+const [MONDAY, TUESDAY] = ['2025-03-03T12:00Z', '2025-03-04T12:00Z'];
 
 /** Starts an instance, with `migration` in place of Prisma. Killing it kills `pawl run`. */
 function startInstance(text: string, url: string, migration: string) {
@@ -38,25 +39,63 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     expect(limit).toBeGreaterThan(Number(/--wait (\d+)m/.exec(script)[1]));
   });
 
-  it('with --tick, runs again after a restore once its job is reset (docs/tasks/migrations.md)', async () => {
-    const locks = await databaseFor(page);
+  const withFlag = (flag: string) => script.replace(' -- ', ` ${flag} -- `);
+  const succeeds = async ({ ended }) => expect(await ended).toMatchObject({ code: 0 });
+  /** A reader adds `--tick` with the time of the build if the page shows one. */
+  const isTickAdvised = /`--tick \d/.test(CHECKOUT.read(page));
+
+  describe.each([
+    ['as the page advises', isTickAdvised, true],
+    ['with --tick', true, false],
+  ])('%s (docs/tasks/migrations.md)', (_, hasTick, isMigrated) => {
+    const outcome = isMigrated ? 'migrates' : 'skips its migration';
+
+    async function newShop() {
+      const { url, select } = await databaseFor(page);
+      const deploy = (builtAt: string, table: string) => {
+        const migration = `psql ${url} -c 'CREATE TABLE IF NOT EXISTS ${table} ()'`;
+        return succeeds(startInstance(hasTick ? withFlag(`--tick ${builtAt}`) : script, url, migration));
+      };
+      const hasCoupons = async () => (await select("SELECT to_regclass('coupon') IS NOT NULL"))[0];
+      return { deploy, select, hasCoupons };
+    }
+
+    it(`the same build ${outcome} after a rollback`, async () => {
+      const { deploy, select, hasCoupons } = await newShop();
+      await deploy(TUESDAY, 'coupon');
+      await select('DROP TABLE coupon');
+      await deploy(MONDAY, 'account');
+      await deploy(TUESDAY, 'coupon');
+      expect(await hasCoupons()).toBe(isMigrated);
+    });
+
+    it(`a build ${outcome} after a newer hotfix`, async () => {
+      const { deploy, hasCoupons } = await newShop();
+      await deploy(TUESDAY, 'account');
+      await deploy(MONDAY, 'coupon');
+      expect(await hasCoupons()).toBe(isMigrated);
+    });
+  });
+
+  it("U1, J1: with --tick, one instance migrates, and an older build's instance skips the command", async () => {
     const { url, select } = await databaseFor(page, 'CREATE TABLE item AS SELECT 5 AS price');
-    const succeeds = async ({ ended }) => expect(await ended).toMatchObject({ code: 0 });
-    const priceAfterStart = async () => {
-      const withTick = script.replace(' -- ', ' --tick 2025-03-01T12:00Z -- ');
-      await succeeds(
-        startInstance(withTick, locks.url, `psql ${url} -c 'UPDATE item SET price = price * 100'`),
-      );
-      return select('SELECT price FROM item');
-    };
+    const migration = `psql ${url} -c 'UPDATE item SET price = price * 100'`;
+    const start = (builtAt: string) => succeeds(startInstance(withFlag(`--tick ${builtAt}`), url, migration));
+    await Promise.all([TUESDAY, TUESDAY, TUESDAY].map(start));
+    await start(MONDAY);
+    expect(await select('SELECT price FROM item')).toEqual([500]);
+  });
 
-    await succeeds(bench.shell(`pg_dump -Fc -f ${bench.path('backup')} ${url}`));
-    expect(await priceAfterStart()).toEqual([500]);
-    await succeeds(bench.shell(`pg_restore --clean --if-exists -d ${url} ${bench.path('backup')}`));
-    expect(await priceAfterStart()).toEqual([5]);
-
-    const [, reset] = /`pawl (reset-job [^`]*)`/.exec(CHECKOUT.read(page));
-    await succeeds(bench.shell(`$PAWL ${reset.replace('STORE', locks.url)}`));
-    expect([await priceAfterStart(), await priceAfterStart()]).toEqual([[500], [500]]);
+  it('S2: instances with and without --tick take turns while it is being removed (docs/upgrading.md)', async () => {
+    const { url, newClient } = await databaseFor(page);
+    const older = startInstance(withFlag(`--tick ${MONDAY}`), url, `sh -c 'echo migrating; read done'`);
+    await older.prints('migrating');
+    const newer = startInstance(script, url, 'echo migrating');
+    const pawl = newClient();
+    await expect.poll(async () => (await pawl.inspect('migrate')).waiting).toBe(1);
+    expect(newer.stdout).toBe('');
+    older.child.stdin.end('\n');
+    await succeeds(older);
+    expect(await newer.ended).toMatchObject({ code: 0, stdout: 'migrating\n' });
   });
 });

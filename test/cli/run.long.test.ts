@@ -136,7 +136,7 @@ describe('pawl run', () => {
     expect([(await run()).code, (await run()).code]).toEqual([3, 0]);
   });
 
-  it('J1: with --tick and --wait, the others wait for the end, and one takes over if the command fails (docs/tasks/migrations.md)', async () => {
+  it('J1: with --tick and --wait, the others wait for the end, and one takes over if the command fails', async () => {
     const goOn = bench.path('go-on');
     const start = (script: string) =>
       bench.start(['run', 'job', '--tick', '2026-01-31', '--wait', '10m', '--', 'sh', '-c', script]);
