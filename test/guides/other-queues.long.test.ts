@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { haveRedis } from '../support/servers/redis-server.ts';
-import { crash, deployment, JOBS, restart } from './queue-faults.ts';
+import { crash, deployment, JOBS, restart, startBusyWorker } from './queue-faults.ts';
 import { allDone, QueueScene } from './queue-scene.ts';
 import { changed, graphileWorker, OTHER_PACKAGES, pgBossWorker, printed } from './queue-workers.ts';
 import { installed } from './scene.ts';
@@ -29,7 +29,7 @@ describe.skipIf(!havePostgres() || !haveRedis())('other queues (docs/tasks/queue
     expect(old.exit).toBe(0);
   });
 
-  it('C8: graphile-worker loses no job in a deployment, although its last one may stay locked', async (test) => {
+  it('C8: graphile-worker loses no job in a deployment, although some may stay locked', async (test) => {
     const scene = await new QueueScene(graphileWorker(), test).start();
     const old = await deployment(scene);
     await untilLeft(scene, 1);
@@ -52,6 +52,22 @@ describe.skipIf(!havePostgres() || !haveRedis())('other queues (docs/tasks/queue
     const scene = await new QueueScene(program(), test).start({ separateLocks: true });
     await restart(scene);
     expect(await scene.outcome()).toEqual(allDone(JOBS));
+  });
+
+  it('O2: a restart of its own Postgres crashes graphile-worker, whose jobs stay locked and then credit nothing twice', async (test) => {
+    const scene = await new QueueScene(graphileWorker(), test).start({ ownServer: true });
+    const crashed = await startBusyWorker(scene);
+    await scene.lockServer.kill();
+    scene.provider.set('works');
+    await expect.poll(() => crashed.exit, { timeout: 100_000 }).toBe(1);
+    await scene.stopWorker(crashed, 'SIGKILL');
+    await scene.lockServer.start();
+    await scene.startWorker();
+    await untilLeft(scene, 5);
+    expect(await scene.call('counts')).toEqual({ open: 5, active: 5, failed: 0 });
+    await unlockJobs(scene);
+    // The provider has accepted the receipts that were being sent, but their results couldn't be recorded.
+    expect(await scene.outcome()).toEqual({ ...allDone(JOBS), repeated: expect.any(Array) });
   });
 
   it('O2: pg-boss sends every receipt after kill -9 inside once', async (test) => {

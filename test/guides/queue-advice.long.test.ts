@@ -82,21 +82,23 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
     expect(await scene.outcome()).toEqual({ ...allDone(JOBS - 1), failed: 1 });
   });
 
-  it.for([
-    ['once if their IDs come from its own', "job.data.paymentId + '-child'", 2],
-    ['twice if they get UUIDs', 'crypto.randomUUID()', 3],
-  ])('if a job that adds others is retried, their work is done %s', async ([, id, count], test) => {
-    const program = changed(bullmqWorker(), {
-      '(lease) => handle(lease, job)': `async (lease) => {
-        if (job.name !== 'child') await queue.add('child', { ...job.data, paymentId: ${id} });
-        if (job.name !== 'child' && job.attemptsMade === 0) throw new Error('The job is interrupted.');
-        await handle(lease, job);
-      }`,
+  it('C8: after the signal, Nest rejects the lock call of a request, but not that of a running job', async (test) => {
+    const program = changed(nestWorker(), {
+      '(lease) => handle(lease, job)': `(lease) => handle(lease, job).then(() => this.pawl.withLock('audit', () => console.log('audited')))`,
+      'serve({': `$& request: () => app.get(Pawl).withLock('other', () => 'ran').catch(({ code }) => code),`,
     });
     const scene = await new QueueScene(program, test).start();
-    await scene.startWorker();
+    scene.provider.set('hangs');
+    const worker = await scene.startWorker();
     await scene.call('add', payments(1));
-    expect(await scene.outcome()).toEqual(allDone(count));
+    await scene.untilSending(1);
+    expect(await scene.call('request')).toBe('ran');
+    const exited = scene.stopWorker(worker, 'SIGTERM');
+    await worker.says('stopping');
+    expect(await scene.call('request')).toBe('PAWL_CLOSED');
+    scene.provider.set('works');
+    await exited;
+    expect(worker.output).toContain('audited');
   });
 
   const BY_JOB_ID = { 'const { paymentId,': 'const paymentId = job.id;\nconst {' };
@@ -187,7 +189,7 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
 });
 
 // These show that the faults of queues.long.test.ts are hard enough.
-describe('a worker from the manual of 0.9.7 (docs/upgrading.md)', OPTIONS, () => {
+describe('a worker from the manual of 0.9.7 (docs/reference/early-releases.md)', OPTIONS, () => {
   const inNest = () =>
     changed(nestWorker(OLDER_NEST_PACKAGES), {
       ', defaultJobOptions })': ' })',

@@ -8,7 +8,7 @@ export const JOBS = 30;
 const RESTART_MS = 7000;
 
 /** Starts a worker with a backlog. Four of its jobs are sending a receipt, and the fifth waits for the account of the fourth. */
-async function startBusyWorker(scene: QueueScene): Promise<Replica> {
+export async function startBusyWorker(scene: QueueScene): Promise<Replica> {
   scene.provider.set('hangs');
   const worker = await scene.startWorker();
   await scene.call('add', payments(4));

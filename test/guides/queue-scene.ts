@@ -1,8 +1,8 @@
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { transform } from 'esbuild';
 import { Client } from 'pg';
+import { ts } from 'ts-morph';
 import type { TestContext } from 'vitest';
 import { postgresUrl } from '../advice/database-setup.ts';
 import { listens, Replica } from '../examples/application.ts';
@@ -16,6 +16,13 @@ import { blocksOf, installed } from './scene.ts';
 
 const PATIENCE_MS = 150_000;
 const ACCOUNTS = 'CREATE TABLE account AS SELECT generate_series(0, 99) AS id, 0 AS balance';
+/** Nest finds the arguments of a constructor in its metadata, which esbuild doesn't emit. */
+const COMPILER_OPTIONS = {
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.ESNext,
+  experimentalDecorators: true,
+  emitDecoratorMetadata: true,
+};
 
 /** What {@link QueueScene.outcome} returns if each of `count` payments was credited once, and got one receipt. */
 export const allDone = (count: number) => ({ failed: 0, credited: count, receipts: count, repeated: [] });
@@ -44,29 +51,29 @@ export class QueueScene {
     onTestFinished(() => this.#stop());
   }
 
-  async start({ separateLocks = false } = {}): Promise<this> {
+  /** With `ownServer`, {@link lockServer} also has the data, and the jobs of a queue that uses Postgres. */
+  async start({ separateLocks = false, ownServer = false } = {}): Promise<this> {
     // The folder is inside the project, so that the programs find the packages.
     this.#folder = await mkdtemp(join(import.meta.dirname, '../.snippets-'));
     await symlink(installed(this.#program.packages), join(this.#folder, 'node_modules'));
-    if (separateLocks) this.lockServer = new PostgresServer();
+    if (separateLocks || ownServer) this.lockServer = new PostgresServer();
     await Promise.all([this.#database.create(), this.redis.start(), this.lockServer?.start()]);
-    await this.query([...blocksOf(PAGE, 'sql'), ACCOUNTS].join('\n'));
     this.#env = {
-      DATABASE_URL: this.#database.url,
+      DATABASE_URL: ownServer ? postgresUrl(this.lockServer) : this.#database.url,
       LOCKS_URL: this.lockServer ? postgresUrl(this.lockServer) : this.#database.url,
       REDIS_PORT: `${this.redis.port}`,
       OUTSIDE_URL: await this.provider.start(),
       NODE_OPTIONS: '--conditions=pawl-source',
       NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
     };
+    await this.query([...blocksOf(PAGE, 'sql'), ACCOUNTS].join('\n'));
     return this;
   }
 
   async startWorker(env = {}, { text } = this.#program): Promise<Replica> {
     const name = `worker${this.#workers.length}`;
-    const compilerOptions = { experimentalDecorators: true, useDefineForClassFields: false };
-    const { code } = await transform(text, { loader: 'ts', tsconfigRaw: { compilerOptions } });
-    await writeFile(join(this.#folder, `${name}.js`), code);
+    const { outputText } = ts.transpileModule(text, { compilerOptions: COMPILER_OPTIONS });
+    await writeFile(join(this.#folder, `${name}.js`), outputText);
     const port = await freePort();
     const command = `exec "${process.execPath}" ${name}.js`;
     const worker = new Replica(command, this.#folder, { ...this.#env, ...env, NAME: name, PORT: `${port}` });
@@ -89,7 +96,7 @@ export class QueueScene {
 
   /** @returns the values in the first column of the result */
   async query(sql: string): Promise<unknown[]> {
-    const client = new Client(this.#database.url);
+    const client = new Client(this.#env.DATABASE_URL);
     await client.connect();
     const { rows } = await client.query({ text: sql, rowMode: 'array' }).finally(() => client.end());
     return rows?.map(([value]) => value);

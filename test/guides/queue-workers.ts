@@ -25,7 +25,7 @@ export const OTHER_PACKAGES = 'pg-boss@12.40.0 graphile-worker@0.18.0';
 
 export const printed = (pattern: RegExp) => quote('tasks/queues', pattern);
 const STALLS = 'lockDuration: 10_000, stalledInterval: 1000';
-const SHORTER_BACKOFF = { 'delay: 5000': 'delay: 1667' };
+const SHORTER_TIMES = { 'delay: 5000': 'delay: 1667', 'concurrency: 5': `$&, ${STALLS}` };
 
 /** Returns `program` with these changes. It throws if a text is missing, so that a test can't silently run something else. */
 export function changed(program: WorkerProgram, replacements: Replacements): WorkerProgram {
@@ -49,7 +49,7 @@ export function bullmqWorker(): WorkerProgram {
   const frame = `const pawl = createPawl(process.env.LOCKS_URL);
     // sample: new Worker
     serve({ ...bullmqFunctions(queue) });`;
-  return changed(withHandle(frame), { ...SHORTER_BACKOFF, 'concurrency: 5': `$&, ${STALLS}` });
+  return changed(withHandle(frame), SHORTER_TIMES);
 }
 
 /** The sample of 0.9.7 with the same `handle` and concurrency, and with the shutdown of that release's checklist. */
@@ -69,19 +69,14 @@ export function workerOfOldManual(): WorkerProgram {
 
 export function nestWorker(packages = BULLMQ_PACKAGES): WorkerProgram {
   const frame = `import 'reflect-metadata';
-import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
-import { Inject, Module } from '@nestjs/common';
+import { BullModule, getQueueToken } from '@nestjs/bullmq';
+import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { PawlModule } from 'pawl/nest';
     ${printed(/^(const defaultJobOptions = .*)/m)}
     ${printed(/^(const limits = .*)/m)}
-    @Processor('accounts', { ${printed(/\{ connection, (concurrency.*?) \}/)}, ${STALLS} })
-    class Accounts extends WorkerHost {
-      @Inject(Pawl) pawl;
-      process(job) {
-        return this.${printed(/\(job\) => (pawl\.withLock.*),$/m)};
-      }
-      // sample: onModuleDestroy
+    // sample: class Accounts
+    class Pools {
       async onApplicationShutdown() {
         await Promise.all([pool.end(), oncePool.end()]);
       }
@@ -92,14 +87,14 @@ import { PawlModule } from 'pawl/nest';
         BullModule.registerQueue({ name: 'accounts', defaultJobOptions }),
         PawlModule.forRoot({ where: process.env.LOCKS_URL, drainMs: 25_000 }),
       ],
-      providers: [Accounts],
+      providers: [Accounts, Pools],
     })
     class App {}
     const app = await NestFactory.createApplicationContext(App, { logger: ['error'] });
     app.enableShutdownHooks();
     // sample: function startDrain
-    serve(bullmqFunctions(app.get(getQueueToken('accounts'))));`;
-  return changed(withHandle(frame, packages), SHORTER_BACKOFF);
+    serve({ ...bullmqFunctions(app.get(getQueueToken('accounts'))) });`;
+  return changed(withHandle(frame, packages), SHORTER_TIMES);
 }
 
 /** The parts of the first sample that the page's list of other queues keeps. */

@@ -27,8 +27,11 @@ describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/qu
     for (const packages of [BULLMQ_PACKAGES, OLDER_NEST_PACKAGES]) installed(packages);
   }, 600_000);
 
-  it('O2: sends every receipt after kill -9 inside once', async (test) => {
-    const scene = await new QueueScene(bullmqWorker(), test).start();
+  it.for([
+    ['', bullmqWorker],
+    [', in Nest', nestWorker],
+  ])('O2: sends every receipt after kill -9 inside once%s', async ([, program], test) => {
+    const scene = await new QueueScene(program(), test).start();
     await crash(scene);
     expect(await scene.outcome()).toEqual(allDone(JOBS));
   });
@@ -108,7 +111,7 @@ describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/qu
 
   it("retries a scheduler's jobs once it is upserted again, and keeps two tenants' runs apart", async (test) => {
     const program = changed(bullmqWorker(), {
-      'const { paymentId,': `const { paymentId = ${printed(/so use `` (.*?) `` for them/)},`,
+      'const { paymentId,': `const { paymentId = ${printed(/a daily report \| `` (.*?) ``/)},`,
       '{ connection, defaultJobOptions': '$&, prefix: process.env.TENANT',
       '{ connection, concurrency': '{ prefix: process.env.TENANT, connection, concurrency',
       'serve({': `$& async schedule(startDate) {
@@ -142,7 +145,9 @@ describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/qu
     const programs = documentedPrograms('tasks/queues');
     expect(programs).toHaveLength(2);
     for (const [i, program] of programs.entries()) await writeFile(join(folder, `${i}.ts`), program);
-    const tsconfig = { extends: join(root, 'tsconfig.json'), include: ['*.ts'] };
+    // A Nest project has decorators and parameter properties.
+    const compilerOptions = { experimentalDecorators: true, erasableSyntaxOnly: false };
+    const tsconfig = { extends: join(root, 'tsconfig.json'), compilerOptions, include: ['*.ts'] };
     await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
     const tsc = promisify(execFile)(join(root, 'node_modules/.bin/tsc'), ['-p', folder]);
     expect((await tsc.catch((error) => error)).stdout).toBe('');

@@ -1,10 +1,9 @@
-import { WorkerHost } from '@nestjs/bullmq';
 import type { INestApplication } from '@nestjs/common';
+import type { Lease } from 'pawl';
 
-class Accounts extends WorkerHost {
-  async process() {}
-  // sample: onModuleDestroy
-}
+declare const limits: { waitMs: number; maxHoldMs: number };
+declare function handle(lease: Lease, job: Job): Promise<void>;
+// sample: class Accounts
 
 declare const app: INestApplication;
 // sample: function startDrain
