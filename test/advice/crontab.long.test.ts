@@ -1,60 +1,176 @@
+import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { createServer } from 'node:http';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { Bench } from '../cli/cli.ts';
+import { blocksOf } from '../guides/scene.ts';
+import { freePort, haveProgram } from '../support/servers/server-tools.ts';
 import { quote } from './database-setup.ts';
 
 const bench = new Bench();
-const PREFIX = quote('tasks/jobs', /^0 3 \* \* \* (pawl run .* --) /m);
-const HEADER = [/begin it with `(.+?)`/, /begin it with `.+?` and `(.+?)`/].map((each) =>
-  quote('tasks/jobs', each),
-);
-const DUMP = 'first half\nsecond half\n';
+const LINE = quote('tasks/jobs', /^0 3 \* \* \* (pawl run .*)/m);
+const [SCRIPT] = blocksOf('docs/tasks/jobs.md', 'bash');
+const HEADER = SCRIPT.split('\n').slice(0, 2);
+const REPORT = 'first half\nsecond half\n';
 
 const STEPS = {
   pawl: 'exec $PAWL "$@"',
   // It stops halfway until the test creates the file `exit-code`. Only its first run can fail.
-  'dump.sh': `echo first half; touch begun; until [ -s exit-code ]; do sleep 0.1; done
+  'build-report': `echo first half; touch begun; until [ -s exit-code ]; do sleep 0.1; done
     code=$(cat exit-code); echo 0 > exit-code; [ $code = 0 ] && echo second half`,
-  'upload.sh': 'cat > result',
-  'send.sh': 'echo sent >> result',
+  'send-report': 'cat "$@" >> sent; echo INFO sent',
+  upload: 'cat > result',
+  notify: 'echo notified >> result',
 };
 
-/** Writes the scripts to a folder that all machines share. @returns a function that starts one machine's cron job */
-async function install(command: string): Promise<() => Promise<number>> {
-  for (const [name, text] of Object.entries(STEPS))
-    writeFileSync(bench.path(name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
-  const { url } = await bench.serve();
-  const line = `${PREFIX.replace('https://locks.example', url)} ${command}`;
-  return async () =>
-    (await bench.shell(`cd ${bench.folder}; unset PAWL_DB; PATH=.:$PATH; ${line}`).ended).code;
+/** A script with these lines in place of the sample's steps. */
+const scriptOf = (...lines: string[]) => [...HEADER, ...lines, ''].join('\n');
+const read = (name: string) => (existsSync(bench.path(name)) ? readFileSync(bench.path(name), 'utf8') : '');
+
+function replaced(text: string, old: string, replacement: string): string {
+  expect(text).toContain(old);
+  return text.replace(old, replacement);
 }
 
-const result = () => readFileSync(bench.path('result'), 'utf8');
+async function startMonitor(state: 'works' | 'is down' | 'fails' | 'hangs' = 'works') {
+  if (state === 'is down') return { url: `http://127.0.0.1:${await freePort()}`, pings: [] };
+  const pings = [];
+  const server = createServer((request, response) => {
+    pings.push(request.method);
+    if (state !== 'hangs') response.writeHead(state === 'works' ? 200 : 503).end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${server.address().port}`, pings };
+}
+
+/** Writes the scripts to a folder that all machines share. @returns a function that starts one machine's cron job */
+async function install(script: string, line = LINE): Promise<() => Promise<number>> {
+  for (const [name, text] of Object.entries(STEPS))
+    writeFileSync(bench.path(name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  writeFileSync(bench.path('report.sh'), script, { mode: 0o755 });
+  const command = replaced(line, 'https://locks.example', (await bench.serve()).url);
+  const setup = `cd ${bench.folder}; unset PAWL_DB; export no_proxy=127.0.0.1; PATH=.:$PATH`;
+  return async () => (await bench.shell(`${setup}; ${command}`).ended).code;
+}
+
+/**
+ * Runs the job on three machines. The second waits for the first, and the third comes when both have ended.
+ *
+ * @param buildCode the exit code of the first `build-report`
+ * @returns the exit code on each machine
+ */
+async function runNight(script: string, { line = LINE, buildCode = 0 } = {}): Promise<number[]> {
+  const startMachine = await install(script, line);
+  const first = startMachine();
+  await expect.poll(() => existsSync(bench.path('begun'))).toBe(true);
+  const second = startMachine();
+  await bench.untilWaiting('nightly-report');
+  writeFileSync(bench.path('exit-code'), `${buildCode}`);
+  return [await first, await second, await startMachine()];
+}
 
 describe.each([
-  ['./dump.sh > result', DUMP, ''],
-  ['./dump.sh | ./upload.sh', DUMP, ''],
-  ['./dump.sh && ./send.sh', 'sent\n', 'sent\nsent\n'],
-])('the cron job %s on two machines (docs/tasks/jobs.md)', (job, right, wrong) => {
+  ['./build-report > result', REPORT, ''],
+  ['./build-report | ./upload', REPORT, ''],
+  ['./build-report && ./notify', 'notified\n', 'notified\nnotified\n'],
+])('the cron job %s (docs/tasks/jobs.md)', (job, right, wrong) => {
   it.each([
     ['succeeds', 0],
     ['fails halfway', 1],
-  ])("J1: has one whole run's result in a script, if the first dump %s", async (_, code) => {
-    writeFileSync(bench.path('job.sh'), [...HEADER, job, ''].join('\n'), { mode: 0o755 });
-    const startMachine = await install('./job.sh');
-    const first = startMachine();
-    await expect.poll(() => existsSync(bench.path('begun'))).toBe(true);
-    const second = startMachine();
-    await bench.untilWaiting('nightly-report');
-    writeFileSync(bench.path('exit-code'), `${code}`);
-    expect([await first, await second, result()]).toEqual([code, 0, right]);
-    expect([await startMachine(), result()]).toEqual([0, right]);
+  ])("J1: has one whole run's result in a script, if the first build %s", async (_, buildCode) => {
+    expect([await runNight(scriptOf(job), { buildCode }), read('result')]).toEqual([
+      [buildCode, 0, 0],
+      right,
+    ]);
   });
 
   it('is spoiled by the machine that skips the tick, if its operator is on the crontab line', async () => {
     writeFileSync(bench.path('exit-code'), '0');
-    const startMachine = await install(job);
-    expect([await startMachine(), result()]).toEqual([0, right]);
-    expect([await startMachine(), result()]).toEqual([0, wrong]);
+    const startMachine = await install('', replaced(LINE, './report.sh', job));
+    expect([await startMachine(), read('result')]).toEqual([0, right]);
+    expect([await startMachine(), read('result')]).toEqual([0, wrong]);
   });
 });
+
+describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/jobs.md)", () => {
+  const sampleFor = ({ url }) => replaced(SCRIPT, 'https://monitor.example', url);
+
+  it('J1: stops at a step that fails, so that the next machine sends the whole report once', async () => {
+    const monitor = await startMonitor();
+    expect(await runNight(sampleFor(monitor), { buildCode: 1 })).toEqual([1, 0, 0]);
+    expect([read('sent'), monitor.pings.length]).toEqual([REPORT, 1]);
+  });
+
+  it('uses up the tick without a report if the step that fails is followed by &&', async () => {
+    const joined = sampleFor(await startMonitor()).replace(/ #.*\n(?=\.\/send-report)/, ' && ');
+    expect([await runNight(joined, { buildCode: 1 }), read('sent')]).toEqual([[0, 0, 0], '']);
+  });
+
+  it.each(['is down', 'fails', 'hangs'])('J1: sends one report if the monitor %s', async (state) => {
+    expect([await runNight(sampleFor(await startMonitor(state))), read('sent')]).toEqual([[0, 0, 0], REPORT]);
+  });
+
+  it('sends a report from each machine if the monitor is down, and the ping has no || true', async () => {
+    await runNight(replaced(sampleFor(await startMonitor('is down')), ' || true', ''));
+    expect(read('sent')).toBe(REPORT.repeat(3));
+  });
+
+  it('sends a report from each machine if the monitor hangs, and the ping has no timeout', async () => {
+    const script = replaced(sampleFor(await startMonitor('hangs')), ' -m 10', '');
+    await runNight(script, { line: replaced(LINE, '--max-hold 10m', '--max-hold 6s') });
+    expect(read('sent')).toBe(REPORT.repeat(3));
+  });
+
+  const FILTER = quote('tasks/jobs', /Only logging belongs .* or `(.+?)`/);
+  const REDIRECTION = quote('tasks/jobs', /Only logging belongs .* such as `(.+?)`/);
+
+  it.each([
+    ['succeeds', 0],
+    ['fails', 1],
+  ])(
+    'J1: sends one report with a filter on the crontab line, if the first build %s (docs/upgrading.md)',
+    async (_, buildCode) => {
+      await runNight(sampleFor(await startMonitor()), { line: `${LINE} ${FILTER}`, buildCode });
+      expect(read('sent')).toBe(REPORT);
+    },
+  );
+
+  it('sends a report from each machine if a filter in the script finds nothing to print', async () => {
+    await runNight(replaced(sampleFor(await startMonitor()), 'send-report report.csv', `$& ${FILTER}`));
+    expect(read('sent')).toBe(REPORT.repeat(3));
+  });
+
+  it("J1: keeps the run's log when other machines skip the tick", async () => {
+    await runNight(sampleFor(await startMonitor()), { line: `${LINE} ${REDIRECTION}` });
+    expect([read('sent'), read('report.log')]).toEqual([
+      REPORT,
+      expect.stringMatching(/INFO sent.*is done/s),
+    ]);
+  });
+});
+
+describe.skipIf(!haveProgram('curl'))(
+  'an older script that ends with && and a ping (docs/upgrading.md)',
+  () => {
+    const PING = quote('upgrading', /change its ping to `(.+?)`/);
+    const olderScript = (ping: string, { url }) =>
+      scriptOf(`./build-report > report.csv && ./send-report report.csv && ${replaced(ping, 'URL', url)}`);
+
+    it.each(['is down', 'hangs'])(
+      'J1: sends one report with the new ping if the monitor %s',
+      async (state) => {
+        const script = olderScript(PING, await startMonitor(state));
+        expect([await runNight(script), read('sent')]).toEqual([[0, 0, 0], REPORT]);
+      },
+    );
+
+    it.each([
+      ['J1: still retries a failed step with the new ping', PING, [1, 0, 0], REPORT],
+      ['hides a failed step if that ping has no parentheses', PING.slice(1, -1), [0, 0, 0], ''],
+    ])('%s', async (_, ping, codes, sent) => {
+      const script = olderScript(ping, await startMonitor());
+      expect([await runNight(script, { buildCode: 1 }), read('sent')]).toEqual([codes, sent]);
+    });
+  },
+);

@@ -1,6 +1,7 @@
 /** Stands in for a container: runs a command in a mount namespace of its own, whose mounts nothing else on the machine sees. */
 import { tmpdir } from 'node:os';
 import { works } from './servers/server-tools.ts';
+import { quoted } from './shell.ts';
 
 /** An ordinary user can only mount as the root of a new user namespace. */
 const FLAGS = process.getuid?.() === 0 ? ['--mount'] : ['--mount', '--map-root-user'];
@@ -18,9 +19,4 @@ export function haveMountNamespaces(): boolean {
 export function inContainer(volumes: Readonly<Record<string, string>>, command: string): string {
   const mounts = Object.entries(volumes).map((paths) => `mount --bind ${paths.map(quoted).join(' ')}`);
   return `exec unshare ${FLAGS.join(' ')} sh -c ${quoted([...mounts, `exec ${command}`].join(' && '))}`;
-}
-
-/** Quotes a string as one word for the shell. */
-export function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }
