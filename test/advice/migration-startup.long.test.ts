@@ -1,6 +1,7 @@
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { Bench } from '../cli/cli.ts';
-import { blocksOf } from '../guides/scene.ts';
+import { blocksOf, installed } from '../guides/scene.ts';
 import { CHECKOUT } from '../samples/assemble.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { databaseFor } from './guide-sample.ts';
@@ -86,7 +87,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     expect(await select('SELECT price FROM item')).toEqual([500]);
   });
 
-  it('S2: instances with and without --tick take turns while it is being removed (docs/upgrading.md)', async () => {
+  it('S2: instances with and without --tick take turns while it is being removed (docs/reference/early-releases.md)', async () => {
     const { url, newClient } = await databaseFor(page);
     const older = startInstance(withFlag(`--tick ${MONDAY}`), url, `sh -c 'echo migrating; read done'`);
     await older.prints('migrating');
@@ -99,3 +100,80 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     expect(await newer.ended).toMatchObject({ code: 0, stdout: 'migrating\n' });
   });
 });
+
+const MIGRATORS = {
+  Knex: {
+    command: 'node_modules/.bin/knex migrate:latest',
+    migration: (table) => `export const up = (db) => db.raw('CREATE TABLE ${table} ()');
+      export const down = (db) => db.raw('DROP TABLE ${table}');`,
+    complaint: 'The migration directory is corrupt',
+  },
+  Kysely: {
+    command: 'node migrate.js',
+    migration: (table) =>
+      `export const up = (db) => db.schema.createTable('${table}').addColumn('id', 'integer').execute();`,
+    complaint: 'corrupted migrations',
+  },
+};
+
+const KYSELY_PROGRAM = `
+  import fs from 'node:fs/promises';
+  import path from 'node:path';
+  import { Kysely, PostgresDialect } from 'kysely';
+  import { FileMigrationProvider, Migrator } from 'kysely/migration';
+  import pg from 'pg';
+
+  const db = new Kysely({ dialect: new PostgresDialect({ pool: new pg.Pool({ connectionString: process.env.DATABASE_URL }) }) });
+  const provider = new FileMigrationProvider({ fs, path, migrationFolder: path.resolve('migrations') });
+  const { error } = await new Migrator({ db, provider }).migrateToLatest();
+  await db.destroy();
+  if (error) throw error;`;
+
+describe.skipIf(!havePostgres()).each(Object.entries(MIGRATORS))(
+  'a rollback with %s (docs/tasks/migrations.md, docs/upgrading.md)',
+  { timeout: 180_000 },
+  (_, { command, migration, complaint }) => {
+    /** Creates two builds, of which the newer has one more migration. */
+    async function newShop() {
+      const { url } = await databaseFor(page);
+      const builds = { older: ['account'], newer: ['account', 'coupon'] };
+      for (const [build, tables] of Object.entries(builds)) {
+        const write = (name: string, text: string) => writeFileSync(bench.path(`${build}/${name}`), text);
+        mkdirSync(bench.path(`${build}/migrations`), { recursive: true });
+        symlinkSync(installed('knex@3.3.0 kysely@0.29.10 pg@8.23.1'), bench.path(`${build}/node_modules`));
+        write('package.json', '{ "type": "module" }');
+        write('knexfile.js', "export default { client: 'pg', connection: process.env.DATABASE_URL };");
+        write('migrate.js', KYSELY_PROGRAM);
+        for (const [i, table] of tables.entries()) write(`migrations/${i}-${table}.js`, migration(table));
+      }
+      const run = (build: string, text: string) =>
+        bench.shell(`cd ${bench.path(build)}; export DATABASE_URL=${url}\n${text}`).ended;
+      /** The application reads each of its build's tables when it starts. */
+      const appOf = (build: string) => `psql -q ${url} -c 'SELECT FROM ${builds[build]}' >&2 && echo started`;
+      return { run, appOf };
+    }
+    const migrate = script.replace('pawl run', '$PAWL run').replace('prisma migrate deploy', command);
+    const STARTED = { code: 0, stdout: expect.stringContaining('started') };
+
+    it('starts the older build if migrating is a separate step, which the rollback skips', async () => {
+      const { run, appOf } = await newShop();
+      async function deploy(build: string, { migrates = true } = {}) {
+        if (migrates) expect(await run(build, migrate)).toMatchObject({ code: 0 });
+        expect(await run(build, appOf(build))).toMatchObject(STARTED);
+      }
+      await deploy('older');
+      await deploy('newer');
+      await deploy('older', { migrates: false });
+      await deploy('newer');
+    });
+
+    it("can't start the older build if each instance migrates", async () => {
+      const { run, appOf } = await newShop();
+      const start = (build: string) => run(build, migrate + appOf(build));
+      for (const build of ['older', 'newer']) expect(await start(build)).toMatchObject(STARTED);
+      const { code, stdout, stderr } = await start('older');
+      expect([code, stdout.includes('started')]).toEqual([1, false]);
+      expect(stdout + stderr).toContain(complaint);
+    });
+  },
+);

@@ -154,6 +154,65 @@ describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once
   });
 });
 
+describe.skipIf(!havePostgres())(
+  'a decline that is thrown (docs/tasks/once.md, docs/tasks/queues.md)',
+  () => {
+    class CardDeclined extends Error {}
+    const DID_NOTHING = quote('tasks/once', /an option such as `(didNothing: .+?)`/);
+
+    /** Loads the sample with a provider that repeats its first response to each key. The card starts out empty. */
+    async function newCheckout(options: string) {
+      const provider = { hasFunds: false, losesResponse: false, charges: 0 };
+      const responses = new Map();
+      async function charge(_, { idempotencyKey }) {
+        if (!responses.has(idempotencyKey))
+          responses.set(idempotencyKey, provider.hasFunds ? ++provider.charges : undefined);
+        if (provider.losesResponse) throw new Error('timeout');
+        if (responses.get(idempotencyKey) === undefined) throw new CardDeclined('declined');
+        return 'paid';
+      }
+      const replace = { "onCrash: 'repeat'": `onCrash: 'repeat', ${options}` };
+      const sample = { page: 'docs/tasks/once.md', declares: 'function chargeOrder', replace };
+      const store = await newStore();
+      const chargeOrder = await loadSample(sample, { once, store, payments: { charge }, CardDeclined });
+      return { provider, store, pay: (id: number) => chargeOrder({ id }).catch(({ message }) => message) };
+    }
+
+    it.each([
+      ['with didNothing', DID_NOTHING],
+      ['without didNothing', ''],
+    ])('%s, is repeated for its key, and a new payment record charges once', async (_, options) => {
+      const { provider, pay } = await newCheckout(options);
+      expect(await pay(1)).toBe('declined');
+      provider.hasFunds = true;
+      expect([await pay(1), provider.charges]).toEqual(['declined', 0]);
+      expect([await pay(2), await pay(2), provider.charges]).toEqual(['paid', 'paid', 1]);
+    });
+
+    it.each([
+      ['O3: charges once if the retry after a timeout keeps its payment record', 2, 1],
+      ['charges twice if a timeout also gets a new payment record', 3, 2],
+    ])('%s', async (_, retriedId, charges) => {
+      const { provider, pay } = await newCheckout(DID_NOTHING);
+      await pay(1);
+      Object.assign(provider, { hasFunds: true, losesResponse: true });
+      expect(await pay(2)).toBe('timeout');
+      provider.losesResponse = false;
+      expect([await pay(retriedId), provider.charges]).toEqual(['paid', charges]);
+    });
+
+    it("O2: doesn't count as a crash with didNothing, unless an earlier attempt has timed out", async () => {
+      const { provider, store, pay } = await newCheckout(DID_NOTHING);
+      await pay(1);
+      provider.losesResponse = true;
+      await pay(2);
+      provider.losesResponse = false;
+      expect(await pay(2)).toBe('declined');
+      expect(await store.unfinished()).toMatchObject([{ key: 'charge-order-2' }]);
+    });
+  },
+);
+
 describe.skipIf(!havePostgres())('a warning that recommends another pool or table', () => {
   it.each([
     ['PAWL_ONCE_IN_TRANSACTION', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],

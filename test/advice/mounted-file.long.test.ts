@@ -1,0 +1,171 @@
+import { chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { Bench, PAWL } from '../cli/cli.ts';
+import { haveMountNamespaces, inContainer } from '../support/mount-namespace.ts';
+import { works } from '../support/servers/server-tools.ts';
+import { quoted } from '../support/shell.ts';
+
+const bench = new Bench();
+const WARNING = 'mounted without its directory';
+const [LAST_NIGHT, TONIGHT] = ['2025-03-03T03:00Z', '2025-03-04T03:00Z'];
+const AS_NOBODY = 'setpriv --reuid=65534 --regid=65534 --clear-groups';
+const canChangeUser = works('sh', ['-c', `${AS_NOBODY} ${process.execPath} --check ${PAWL}`]);
+
+/** A service that evaluates each line of its input, prints the result, and shuts down at the end of the input. */
+const SERVICE = `
+  import { createInterface } from 'node:readline';
+  import { DatabaseSync } from 'node:sqlite';
+  import { connect } from 'pawl';
+  import { once, sqliteOnceStore } from 'pawl/fences/once';
+
+  const pawl = await connect(process.env.PAWL_DB);
+  let db;
+  const data = () => (db ??= new DatabaseSync(process.env.DATA));
+  const take = async () => (await pawl.tryAcquire('invoice', { ttlMs: 600_000 })) !== null;
+  const job = async (tick) => (await pawl.oncePer('report', tick, () => {})).ran;
+  const write = () => pawl.transaction('invoice', data(), () => true);
+  async function charge() {
+    let hasRun = false;
+    await once(sqliteOnceStore(data()), 'charge', () => (hasRun = true), { onCrash: 'refuse' });
+    return hasRun;
+  }
+  for await (const line of createInterface(process.stdin)) console.log(await eval(line));
+  await pawl.close();
+  db?.close();`;
+
+let containers = 0;
+
+/** Creates a directory on the host with an empty `locks.db`, as a user does before mounting that file. */
+function newVolume(name: string): string {
+  mkdirSync(bench.path(name));
+  writeFileSync(bench.path(`${name}/locks.db`), '');
+  return bench.path(`${name}/locks.db`);
+}
+
+/**
+ * Starts the service in a new container, whose own files no other container sees.
+ *
+ * @param locks the lock file on the host
+ * @param options `data`: a file on the host for the service's data, whose directory is mounted. By default, it shares the lock file.
+ */
+function startContainer(mounted: 'file' | 'directory', locks: string, { data = '', asUser = '' } = {}) {
+  const inside = newVolume(`container-${++containers}`);
+  const volumes = mounted === 'file' ? { [locks]: inside } : { [dirname(locks)]: dirname(inside) };
+  const dataInside = data ? newVolume(`container-${containers}-data`) : inside;
+  if (data) volumes[dirname(data)] = dirname(dataInside);
+  const node = `${process.execPath} --conditions=pawl-source --input-type=module -e ${quoted(SERVICE)}`;
+  const service = bench.shell(
+    inContainer(volumes, `${asUser} env PAWL_DB=${inside} DATA=${dataInside} ${node}`),
+  );
+  return {
+    async ask(call: string): Promise<boolean> {
+      service.stdout = '';
+      service.child.stdin.on('error', () => {}).write(`${call}\n`);
+      await service.prints('\n');
+      return JSON.parse(service.stdout);
+    },
+    /** @returns the container's log */
+    async end(how: 'stopped' | 'killed' = 'stopped'): Promise<string> {
+      if (how === 'killed') service.child.kill('SIGKILL');
+      else service.child.stdin.end();
+      return (await service.ended).stderr;
+    },
+  };
+}
+
+const job = (tick: string) => `job(new Date('${tick}'))`;
+
+describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite', () => {
+  describe.each([
+    ['directory', false],
+    ['file', true],
+  ])('that mount the %s (docs/databases/sqlite.md)', (mounted, isSplit) => {
+    it(isSplit ? 'both get a lock, and warn' : 'S2: have one holder of a lock, and no warning', async () => {
+      const locks = newVolume('host');
+      const first = startContainer(mounted, locks);
+      expect(await first.ask('take()')).toBe(true);
+      const second = startContainer(mounted, locks);
+      expect(await second.ask('take()')).toBe(isSplit);
+      for (const each of [first, second]) expect((await each.end('killed')).includes(WARNING)).toBe(isSplit);
+    });
+
+    it(isSplit ? 'repeat a tick in a new container' : 'J1: remember a tick in a new container', async () => {
+      const locks = newVolume('host');
+      const old = startContainer(mounted, locks);
+      expect(await old.ask(job(LAST_NIGHT))).toBe(true);
+      await old.end('killed');
+      expect(await startContainer(mounted, locks).ask(job(LAST_NIGHT))).toBe(isSplit);
+    });
+  });
+
+  describe('after the warning about a mounted file (docs/upgrading.md)', () => {
+    /** Makes these calls in a container that mounts only the file. @returns that file, and a new one in an empty directory */
+    async function runOldContainer(how: 'stopped' | 'killed', ...calls: string[]) {
+      const oldFile = newVolume('old');
+      const old = startContainer('file', oldFile);
+      for (const call of calls) expect(await old.ask(call)).toBe(true);
+      expect(await old.end(how)).toContain(WARNING);
+      mkdirSync(bench.path('new'));
+      return { oldFile, newFile: bench.path('new/locks.db') };
+    }
+
+    async function resetJob(file: string, tick: string, asUser = '') {
+      const command = `${asUser} $PAWL reset-job report --db ${file} --done-tick ${tick}`;
+      expect(await bench.shell(command).ended).toMatchObject({ code: 0 });
+    }
+
+    it.each(['stopped', 'killed'])(
+      'J1: skip the last tick and run the next one once, if the old container was %s',
+      async (how) => {
+        const { newFile } = await runOldContainer(how, job(LAST_NIGHT));
+        await resetJob(newFile, LAST_NIGHT);
+        const pair = [startContainer('directory', newFile), startContainer('directory', newFile)];
+        const runs = async (tick) => (await Promise.all(pair.map(({ ask }) => ask(job(tick))))).sort();
+        expect(await runs(LAST_NIGHT)).toEqual([false, false]);
+        expect(await runs(TONIGHT)).toEqual([false, true]);
+        for (const each of pair) expect(await each.end()).not.toContain('PAWL_');
+      },
+    );
+
+    it('J1: skip the last tick of a job with everyMs', async () => {
+      const [daily, ranAt] = ['job({ everyMs: 86_400_000 })', new Date().toISOString()];
+      const { newFile } = await runOldContainer('killed', daily);
+      await resetJob(newFile, ranAt);
+      expect(await startContainer('directory', newFile).ask(daily)).toBe(false);
+    });
+
+    it.each([
+      ['start a new file without pawl reset-job', 'newFile'],
+      ["keep the outdated file, and mount that file's directory", 'oldFile'],
+    ])('repeat the last tick if they %s', async (_, file) => {
+      const files = await runOldContainer('killed', job(LAST_NIGHT));
+      expect(await startContainer('directory', files[file]).ask(job(LAST_NIGHT))).toBe(true);
+    });
+
+    it.each([
+      ["O3, S7: don't charge again, and pass the fence, if they keep the old file for their data", true],
+      ['charge again if they give up an old file that has the records of once', false],
+    ])('%s', async (_, keepsFile) => {
+      const { oldFile, newFile } = await runOldContainer('stopped', 'charge()', 'write()');
+      const { ask } = startContainer('directory', newFile, { data: keepsFile ? oldFile : newVolume('data') });
+      expect([await ask('charge()'), await ask('write()')]).toEqual([!keepsFile, true]);
+    });
+
+    it.skipIf(!canChangeUser)(
+      "can only open the new file if pawl reset-job ran as the containers' user",
+      async () => {
+        chownSync(bench.folder, 65534, 65534);
+        async function restartAfterReset(name: string, asUser: string) {
+          const file = bench.path(`${name}/locks.db`);
+          mkdirSync(dirname(file));
+          chownSync(dirname(file), 65534, 65534);
+          await resetJob(file, LAST_NIGHT, asUser);
+          return startContainer('directory', file, { asUser: AS_NOBODY }).ask(job(LAST_NIGHT));
+        }
+        expect(await restartAfterReset('right', AS_NOBODY)).toBe(false);
+        await expect(restartAfterReset('wrong', '')).rejects.toThrow('may not read and write the file');
+      },
+    );
+  });
+});
