@@ -6,7 +6,7 @@ import { coverage } from './test/support/coverage.ts';
 const TESTS = ['packages/*/test/**/*.test.ts', 'test/**/*.test.ts'];
 const LONG = ['packages/*/test/**/*.long.test.ts', 'test/**/*.long.test.ts'];
 const UPGRADE = ['test/releases/*.test.ts'];
-const LIBRARIES = ['test/libraries/*.test.ts'];
+const LIBRARIES = ['test/libraries/*.test.ts', 'test/fences/*/*.libraries.test.ts'];
 const MINIFIED = ['test/libraries/*.minified.test.ts'];
 /** The files that run the fence's suite for each library. */
 const CELLS = ['test/libraries/{postgres,mysql,sqlite,mongodb,redis}.test.ts'];

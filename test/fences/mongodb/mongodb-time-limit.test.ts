@@ -1,9 +1,9 @@
 import { MongoClient } from 'mongodb';
 import { expect, it } from 'vitest';
-import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { connect } from '../../src/index.ts';
-import { closing, started } from '../advice/database-setup.ts';
-import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
+import { memoryEngine } from '../../../src/engines/memory/index.ts';
+import { connect } from '../../../src/index.ts';
+import { closing, started } from '../../advice/database-setup.ts';
+import { haveMongodb, MongodbReplicaSet } from '../../support/servers/mongodb-server.ts';
 
 it.skipIf(!haveMongodb())(
   "C5: names MongoDB's time limit for a transaction, and the same work succeeds in several (docs/databases/mongodb.md)",

@@ -1,15 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MongoClient } from 'mongodb';
-import { Mongoose } from 'mongoose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { documentFence, mongodbFence } from '../../src/fences/mongodb/index.ts';
-import { connect } from '../../src/index.ts';
-import { fencedValue } from '../fences/fenced-value.ts';
-import { expectReportedRejection } from '../fences/reported-rejection.ts';
-import { release } from '../releases/release.ts';
-import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../support/servers/mongodb-server.ts';
-import { documentedPrograms, runProgram } from '../support/servers/server-tools.ts';
+import { memoryEngine } from '../../../src/engines/memory/index.ts';
+import { documentFence, mongodbFence } from '../../../src/fences/mongodb/index.ts';
+import { connect } from '../../../src/index.ts';
+import { DRIVER_URL, MongoClient, Mongoose } from '../../libraries/mongodb-packages.ts';
+import { release } from '../../releases/release.ts';
+import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../../support/servers/mongodb-server.ts';
+import { documentedPrograms, runProgram } from '../../support/servers/server-tools.ts';
+import { fencedValue } from '../fenced-value.ts';
+import { expectReportedRejection } from '../reported-rejection.ts';
 
 const failure = (code: string, text = '') =>
   expect.objectContaining({ code: `PAWL_${code}`, message: expect.stringContaining(text) });
@@ -103,8 +102,7 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     const program = documentedPrograms('reference/fences-by-hand').find((text) =>
       text.includes('documentFence(orders)'),
     );
-    const driver = `'${import.meta.resolve('mongodb')}'`;
-    const text = program.replace("'mongodb'", driver);
+    const text = program.replace("'mongodb'", `'${DRIVER_URL}'`);
     expect(runProgram(text, { MONGO_URL: set.address })).toBe('total 150\n');
   });
 
