@@ -1,7 +1,7 @@
+import type * as fenceErrors from '../errors/fence-errors.ts';
 import type * as errors from '../errors/index.ts';
 import { isPawlError as isAnyPawlError, type PawlError } from '../errors/index.ts';
 import type { UnknownOptionError } from '../errors/unknown-option.ts';
-import type * as fenceErrors from '../fences/errors.ts';
 
 type Exported = (typeof errors)[keyof typeof errors] | (typeof fenceErrors)[keyof typeof fenceErrors];
 type WithCode<Class> = Class extends (new (...given: never) => infer E extends { code: string }) ? E : never;

@@ -1,5 +1,6 @@
 import { unknownOption } from '../objects/option-names.ts';
 import { describeArgument } from './describe.ts';
+import { FenceUsageError } from './fence-errors.ts';
 import { type InvalidArgumentError, PawlError } from './index.ts';
 import { invalidArgument } from './invalid-argument.ts';
 
@@ -38,4 +39,21 @@ function notAnObject(options: unknown, names: readonly string[]): InvalidArgumen
     'options',
     `options must be an object, but was ${describeArgument(options)}. ${advice}`,
   );
+}
+
+/**
+ * Like {@link checkOptions}, for a fence or `once`, whose errors name their resource.
+ *
+ * @param names an object with all valid names as keys. The compiler reports a missing name.
+ * @throws FenceUsageError
+ */
+export function checkFenceOptions<T extends object>(
+  resource: string,
+  options: T,
+  names: Readonly<Record<keyof T, unknown>>,
+): void {
+  if (typeof options !== 'object' || options === null)
+    throw new FenceUsageError(resource, `The options must be an object, but were ${options}.`);
+  const unknown = unknownOption(options, names);
+  if (unknown !== undefined) throw new FenceUsageError(resource, `${unknown.advice}.`.replace(/\?\.$/, '?'));
 }

@@ -1,6 +1,4 @@
-import { systemClock } from '../runtime/clock.ts';
-import { isClockToken } from '../tokens/clock-token.ts';
-import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../tokens/token.ts';
+import { textOf } from '../database/resource-name.ts';
 import {
   FenceUsageError,
   InvalidSequencerError,
@@ -8,12 +6,15 @@ import {
   MissingTokenError,
   type StaleTokenError,
   TokenJumpError,
-} from './errors.ts';
+} from '../errors/fence-errors.ts';
+import { checkFenceOptions } from '../errors/unknown-option.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { isClockToken } from '../tokens/clock-token.ts';
+import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../tokens/token.ts';
 import type { Spares } from './interruption.ts';
 import { checkKeys, verifySequencer } from './sequencer.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
 import { staleToken } from './stale-token.ts';
-import { checkFenceOptions } from './unknown-option.ts';
 
 /** A signed token, as returned by `signSequencer`. */
 export type SignedToken = `pawl1.${string}`;
@@ -153,15 +154,6 @@ export function rejection(
   return undefined;
 }
 
-/** @throws FenceUsageError unless `resource` is a valid name */
-export function checkResource(resource: unknown): asserts resource is string {
-  if (typeof resource === 'string' && resource !== '' && resource.isWellFormed()) return;
-  throw new FenceUsageError(
-    textOf(resource),
-    'The name of a fenced resource must be a non-empty string of well-formed Unicode.',
-  );
-}
-
 /**
  * Rejects an `async` function before it runs. After its first `await`, it could write even though there is a newer holder.
  *
@@ -200,15 +192,6 @@ function asyncCallbackError(resource: string): FenceUsageError {
 function extractToken(bearer: Bearer, wantsSequencer: boolean): unknown {
   if (typeof bearer !== 'object' || bearer === null) return bearer;
   return wantsSequencer && typeof bearer.sequencer === 'string' ? bearer.sequencer : bearer.token;
-}
-
-/** `String` throws an error for some objects, for example `Object.create(null)`. */
-export function textOf(value: unknown): string {
-  try {
-    return String(value);
-  } catch {
-    return 'that cannot be printed';
-  }
 }
 
 function signedToken(resource: string, text: string, rules: SequencerRules): Token {

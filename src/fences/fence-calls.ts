@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import type { SqlStatements } from '../adapters/sql.ts';
+import { isBlockedBy } from '../database/enclosing-transactions.ts';
 import type { Check, Checks } from './bearer.ts';
-import { isBlockedBy } from './enclosing-transactions.ts';
 
 /*
  * Detects a deadlock: after `lease.fence(tx)`, the same code may call `lease.transaction` for the same lock, which would wait

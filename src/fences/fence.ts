@@ -1,9 +1,9 @@
+import { checkResource } from '../database/resource-name.ts';
 import type { Token } from '../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,
   checkFinished,
-  checkResource,
   checkRules,
   checkSynchronous,
   claimOf,

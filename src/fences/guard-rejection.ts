@@ -1,8 +1,8 @@
 import { databaseError } from '../adapters/errors.ts';
+import { FenceError, MissingTokenError } from '../errors/fence-errors.ts';
 import { withoutQuery } from '../runtime/query-text.ts';
 import { parseToken } from '../tokens/token.ts';
 import type { Checks } from './bearer.ts';
-import { FenceError, MissingTokenError } from './errors.ts';
 import { staleToken } from './stale-token.ts';
 
 /** Matches a guard's error message in every database and release. Only MySQL includes the highest token. */

@@ -1,5 +1,5 @@
+import { FenceUsageError } from '../errors/fence-errors.ts';
 import type { Bearer } from './bearer.ts';
-import { FenceUsageError } from './errors.ts';
 
 /*
  * If a holder stops in the middle of a transaction, its row stays locked, and the next holder waits. So the database ends the

@@ -1,5 +1,5 @@
+import { FenceUsageError } from '../errors/fence-errors.ts';
 import { warnOnce } from '../runtime/warnings.ts';
-import { FenceUsageError } from './errors.ts';
 
 /**
  * The error for a response that doesn't prove that the token was checked. A fence only accepts a write that the database has

@@ -1,7 +1,7 @@
 import { createHmac, createPublicKey, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
+import { FenceUsageError, InvalidSequencerError } from '../errors/fence-errors.ts';
 import { isToken, parseToken } from '../tokens/token.ts';
 import type { SignedToken } from './bearer.ts';
-import { FenceUsageError, InvalidSequencerError } from './errors.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
 
 export type { Sequencer, SequencerKeys };

@@ -1,5 +1,5 @@
+import { StaleTokenError } from '../errors/fence-errors.ts';
 import type { Token } from '../tokens/token.ts';
-import { StaleTokenError } from './errors.ts';
 
 /** The method through which a fence notifies a lease of a rejected write. The symbol is the same in every copy of Pawl. */
 export const ON_REJECTED: unique symbol = Symbol.for('pawl.onRefused');

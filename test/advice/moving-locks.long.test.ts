@@ -1,8 +1,8 @@
 import { MongoClient } from 'mongodb';
 import { describe, expect, it } from 'vitest';
 import { documentFence } from '../../src/fences/mongodb/index.ts';
-import { mongodbOnceStore, once } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { mongodbOnceStore, once } from '../../src/once/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';

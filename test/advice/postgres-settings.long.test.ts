@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { installGuard, postgresFence } from '../../src/fences/postgres/index.ts';
 import { connect } from '../../src/index.ts';
+import { once, postgresOnceStore } from '../../src/once/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { PostgresPair } from '../support/servers/postgres-pair.ts';
 import { havePgBouncer, PgBouncer } from '../support/servers/postgres-poolers.ts';

@@ -1,6 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { once, sqliteOnceStore } from '../../src/fences/once/index.ts';
+import { once, sqliteOnceStore } from '../../src/once/index.ts';
 import { Bench } from '../cli/cli.ts';
 
 const bench = new Bench();

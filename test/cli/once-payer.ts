@@ -5,7 +5,7 @@ import {
   once,
   postgresOnceStore,
   sqliteOnceStore,
-} from '../../src/fences/once/index.ts';
+} from '../../src/once/index.ts';
 
 /* Starts one payment for each key, and is killed while all of them are under way. Arguments: the database, then the keys. */
 

@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { escaped, unescaped } from '../../src/cli/once/escapes.ts';
-import { sqliteOnceStore } from '../../src/fences/once/index.ts';
+import { sqliteOnceStore } from '../../src/once/index.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/once/index.ts';
 import { tokenAt } from '../../src/tokens/clock-token.ts';
 import { Bench } from './cli.ts';
 import { STORES } from './operated-stores.ts';

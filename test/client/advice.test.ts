@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import * as fenceErrors from '../../src/fences/errors.ts';
+import * as fenceErrors from '../../src/errors/fence-errors.ts';
 import * as pawlExports from '../../src/index.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { World } from './world.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { memoryOnceStore, once } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { memoryOnceStore, once } from '../../src/once/index.ts';
 import { warningsOf } from '../support/warnings.ts';
 
 const CODE = 'PAWL_SUSPICIOUS_NAME';

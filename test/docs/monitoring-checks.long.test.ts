@@ -7,7 +7,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { once, sqliteOnceStore } from '../../src/fences/once/index.ts';
+import { once, sqliteOnceStore } from '../../src/once/index.ts';
 import { ROOT, release } from '../releases/release.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 

@@ -9,14 +9,12 @@ import {
   InvalidSequencerError,
   InvalidTokenError,
   MissingTokenError,
-  OnceRunningError,
-  OnceUnfinishedError,
-  OnceUnrecordedError,
   StaleTokenError,
   TokenJumpError,
   UnexpectedResponseError,
   WriteUnknownError,
-} from '../../src/fences/errors.ts';
+} from '../../src/errors/fence-errors.ts';
+import { OnceRunningError, OnceUnfinishedError, OnceUnrecordedError } from '../../src/errors/once-errors.ts';
 
 /** C5: each error, with its code, its outcome, whether a retry can help, and parts of its message. */
 const errors: [

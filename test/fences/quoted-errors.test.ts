@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { TransactionEndedError, WriteUnknownError } from '../../src/errors/fence-errors.ts';
 import { messageOf } from '../../src/errors/message-of.ts';
-import { OnceUnrecordedError, TransactionEndedError, WriteUnknownError } from '../../src/fences/errors.ts';
+import { OnceUnrecordedError } from '../../src/errors/once-errors.ts';
 
 /* `test/libraries/error-messages.test.ts` gets these formats from the real libraries. */
 

@@ -3,12 +3,12 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { databaseError } from '../../src/adapters/errors.ts';
 import { rowsOf } from '../../src/adapters/legacy/plain-sql.ts';
+import { checkText, literal, textValue } from '../../src/database/postgres.ts';
+import { identifier } from '../../src/database/sql.ts';
 import { httpResource, sqliteRunner, sqlRow } from '../../src/fences/conditional/index.ts';
 import { memoryFence, nodeFence } from '../../src/fences/http/index.ts';
-import { checkText, literal, textValue } from '../../src/fences/postgres/client.ts';
 import { installGuard, type PostgresClient, postgresFence } from '../../src/fences/postgres/index.ts';
 import { type RedisClient, redisFence } from '../../src/fences/redis/index.ts';
-import { identifier } from '../../src/fences/sql.ts';
 import { listen } from './http/http-servers.ts';
 
 const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });

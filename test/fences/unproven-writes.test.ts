@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import { MongoClient } from 'mongodb';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { handleOf } from '../../src/adapters/list.ts';
-import { commitFailure } from '../../src/fences/commit.ts';
+import { commitFailure } from '../../src/database/commit-failure.ts';
 import { httpResource } from '../../src/fences/conditional/index.ts';
 import { dynamodbFence } from '../../src/fences/dynamodb/index.ts';
 import { nodeFence } from '../../src/fences/http/index.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { StaleTokenError } from '../../src/fences/errors.ts';
+import { StaleTokenError } from '../../src/errors/fence-errors.ts';
 import { fileFence } from '../../src/fences/files/index.ts';
 import { memoryFence, problemOf } from '../../src/fences/http/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';

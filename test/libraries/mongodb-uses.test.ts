@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient as OldestClient } from 'mongodb-oldest';
 import { Mongoose } from 'mongoose';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { mongodbOnceStore, once } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { mongodbOnceStore, once } from '../../src/once/index.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
 
 describe.skipIf(!haveMongodb())('locks and once through Mongoose and the oldest driver', () => {

@@ -8,8 +8,8 @@ import oldest from 'mysql2-oldest/promise';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { mysqlOnceStore, once } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { mysqlOnceStore, once } from '../../src/once/index.ts';
 import { ask } from '../engines/mysql/mysql-fixture.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 

@@ -1,11 +1,11 @@
 import { MongoClient } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { mongodbOnceStore, once } from '../../src/fences/once/index.ts';
-import { expectRecordedDespite } from '../fences/once/interrupted-payment.ts';
+import { mongodbOnceStore, once } from '../../src/once/index.ts';
+import { expectRecordedDespite } from '../once/interrupted-payment.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
 import { CELLS } from './cells.ts';
 
-/* A fail point makes the server send these errors on cue. `test/fences/once/once-outages.long.test.ts` has real step-downs. */
+/* A fail point makes the server send these errors on cue. `test/once/once-outages.long.test.ts` has real step-downs. */
 
 describe.skipIf(!haveMongodb())('once while the primary of MongoDB changes', () => {
   const set = new MongodbReplicaSet(1, ['--setParameter=enableTestCommands=1']);

@@ -9,9 +9,9 @@ import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts';
-import { once, postgresOnceStore } from '../../src/fences/once/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { connect, createPawl } from '../../src/index.ts';
+import { once, postgresOnceStore } from '../../src/once/index.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 
 const closing = (client, close) => {

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { Socket } from 'node:net';
 import { PostgresDialect } from 'kysely';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { postgresOnceStore } from '../../src/fences/once/index.ts';
+import { postgresOnceStore } from '../../src/once/index.ts';
 import { CELLS } from './cells.ts';
 import { pgPool } from './clients/drivers.ts';
 import { knexOnPool } from './clients/knex.ts';

@@ -1,8 +1,8 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, vi } from 'vitest';
+import { StaleTokenError } from '../../src/errors/fence-errors.ts';
 import { HeldError } from '../../src/errors/index.ts';
-import { StaleTokenError } from '../../src/fences/errors.ts';
-import { memoryOnceStore } from '../../src/fences/once/index.ts';
+import { memoryOnceStore } from '../../src/once/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { memoryOnceStore } from '../../src/fences/once/index.ts';
+import { memoryOnceStore } from '../../src/once/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 

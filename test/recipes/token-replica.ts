@@ -1,7 +1,7 @@
 /** One replica of `single-use.long.test.ts`. For each message, 50 callers ask for the access token of an account. */
 import pg from 'pg';
-import { postgresOnceStore } from '../../src/fences/once/index.ts';
 import { connect } from '../../src/index.ts';
+import { postgresOnceStore } from '../../src/once/index.ts';
 
 const [url, provider] = process.argv.slice(2);
 const pool = new pg.Pool({ connectionString: url, max: 2 });

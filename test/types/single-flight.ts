@@ -1,5 +1,5 @@
-import type { memoryOnceStore } from '../../src/fences/once/index.ts';
 import type { Pawl } from '../../src/index.ts';
+import type { memoryOnceStore } from '../../src/once/index.ts';
 
 declare const pawl: Pawl;
 declare const store: ReturnType<typeof memoryOnceStore>;

@@ -5,11 +5,11 @@ import { fileFence } from '../../src/fences/files/index.ts';
 import { expressFence, memoryFence } from '../../src/fences/http/index.ts';
 import { Fence } from '../../src/fences/index.ts';
 import * as mysql from '../../src/fences/mysql/index.ts';
-import { memoryOnceStore, once } from '../../src/fences/once/index.ts';
 import * as postgres from '../../src/fences/postgres/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { s3Fence } from '../../src/fences/s3/index.ts';
 import * as sqlite from '../../src/fences/sqlite/index.ts';
+import { memoryOnceStore, once } from '../../src/once/index.ts';
 
 const db = new DatabaseSync(':memory:');
 /** Stands for any client. No fence may use it, because the options are wrong. */

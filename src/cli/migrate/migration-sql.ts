@@ -3,11 +3,11 @@ import { schemaSql as postgresStoreSql } from '../../engines/postgres/schema.ts'
 import { checkSchemaName, rejectSchema } from '../../engines/schema-name.ts';
 import { schemaSql as sqliteStoreSql } from '../../engines/sqlite/schema.ts';
 import { tableStatements } from '../../fences/mysql/table.ts';
-import { mysqlOnceSql } from '../../fences/once/mysql-store.ts';
-import { postgresOnceSql } from '../../fences/once/postgres-table.ts';
 import { DEFAULT_SCHEMA, migration } from '../../fences/postgres/schema.ts';
 import { DEFAULT_TABLE } from '../../fences/sql.ts';
 import { readAddress } from '../../input/address.ts';
+import { mysqlOnceSql } from '../../once/mysql-store.ts';
+import { postgresOnceSql } from '../../once/postgres-table.ts';
 import { UsageError } from '../arguments/usage-error.ts';
 import type { StoreLocation } from '../stores/store.ts';
 

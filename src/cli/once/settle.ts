@@ -1,5 +1,5 @@
-import { OnceRunningError } from '../../fences/errors.ts';
-import type { UnfinishedRun } from '../../fences/once/store.ts';
+import { OnceRunningError } from '../../errors/once-errors.ts';
+import type { UnfinishedRun } from '../../once/store.ts';
 import { UsageError } from '../arguments/usage-error.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { OnceTable } from './records.ts';

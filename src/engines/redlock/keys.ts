@@ -1,5 +1,5 @@
 import type { RedisHandle } from '../../adapters/redis.ts';
-import { legacyLayout } from './legacy/layout.ts';
+import { legacyLayout } from './old-formats/layout.ts';
 
 /** The prefix of the keys that store tokens. After the prefix comes the lock's name. */
 export const TOKEN_PREFIX = 'pawl:token:';

@@ -8,18 +8,16 @@ import {
   type DynamodbWritten,
   driverOf,
 } from '../../adapters/dynamodb.ts';
-import type { Token } from '../../tokens/token.ts';
+import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../../database/layout.ts';
+import { checkResource } from '../../database/resource-name.ts';
 import {
-  type Bearer,
-  type BearerRules,
-  type Claim,
-  checkResource,
-  checkRules,
-  claimOf,
-  rejection,
-} from '../bearer.ts';
-import { FenceUsageError, StaleTokenError, TokenJumpError, WriteUnknownError } from '../errors.ts';
-import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../layout.ts';
+  FenceUsageError,
+  StaleTokenError,
+  TokenJumpError,
+  WriteUnknownError,
+} from '../../errors/fence-errors.ts';
+import type { Token } from '../../tokens/token.ts';
+import { type Bearer, type BearerRules, type Claim, checkRules, claimOf, rejection } from '../bearer.ts';
 import { unconfirmedResponse } from '../proof.ts';
 import { DIGITS, parseSortable, sortable } from '../sortable-token.ts';
 

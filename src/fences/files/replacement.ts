@@ -2,9 +2,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { closeSync, constants, fsyncSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { chmod, type FileHandle, lchown, open, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { isError } from '../../runtime/builtins.ts';
 import { hasPermissionModel, hostName } from '../../runtime/machine.ts';
-import { FenceUsageError } from '../errors.ts';
 
 /** The new content of a file. */
 export type FileData =

@@ -11,12 +11,12 @@ import {
   statSync,
 } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
+import { hasTable, translateBusy } from '../../database/sqlite.ts';
+import { FenceUsageError, FenceVersionError } from '../../errors/fence-errors.ts';
 import { hasPermissionModel } from '../../runtime/machine.ts';
 import { openSqlite, sqliteResultCode } from '../../sqlite/driver.ts';
 import { parseToken, type Token } from '../../tokens/token.ts';
 import type { Bearer, BearerRules } from '../bearer.ts';
-import { FenceUsageError, FenceVersionError } from '../errors.ts';
-import { hasTable, translateBusy } from '../sqlite/client.ts';
 import { sqliteFence } from '../sqlite/index.ts';
 import { tempPathFor } from './replacement.ts';
 

@@ -1,7 +1,8 @@
+import { checkResource } from '../../database/resource-name.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { checkFenceOptions } from '../../errors/unknown-option.ts';
 import { withResolvers } from '../../runtime/builtins.ts';
-import { type Bearer, checkResource } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
-import { checkFenceOptions } from '../unknown-option.ts';
+import type { Bearer } from '../bearer.ts';
 import { bearerOf } from './header.ts';
 import { type Problem, problemOf } from './problem.ts';
 

@@ -1,4 +1,5 @@
-import { type Bearer, type BearerRules, checkResource, checkRules } from '../bearer.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { type Bearer, type BearerRules, checkRules } from '../bearer.ts';
 import { Fence } from '../fence.ts';
 
 /** Fences for many resources, in the memory of this process. Use them for tests, or if the data is in the same memory. */

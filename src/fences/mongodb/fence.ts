@@ -11,23 +11,23 @@ import {
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
 import { remember } from '../../collections/caches.ts';
+import { nestedTransactionError } from '../../database/enclosing-transactions.ts';
+import type { MongodbClient, MongodbSession, SessionOf } from '../../database/mongodb.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import type { Token } from '../../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,
   type Check,
   type Checks,
-  checkResource,
   checkRules,
   checkToken,
   claimOf,
 } from '../bearer.ts';
-import { nestedTransactionError } from '../enclosing-transactions.ts';
-import { FenceUsageError } from '../errors.ts';
 import { findFencedByCaller, recordFenceCall } from '../fence-calls.ts';
 import { checkTokens, type ResourceClaim, Store, type Stores, withTenantFallback } from './store.ts';
 import { runTransaction } from './transaction.ts';
-import type { MongodbClient, MongodbSession, SessionOf } from './types.ts';
 
 /** Databases that no transaction may write. */
 const WITHOUT_TRANSACTIONS = ['admin', 'config', 'local'];

@@ -1,3 +1,4 @@
+export type { MongodbClient, MongodbSession, SessionOf } from '../../database/mongodb.ts';
 export {
   type DocumentFence,
   type DocumentFenceOptions,
@@ -5,4 +6,3 @@ export {
   type MongodbCollection,
 } from './document-fence.ts';
 export { type MongodbFence, type MongodbFenceOptions, mongodbFence } from './fence.ts';
-export type { MongodbClient, MongodbSession, SessionOf } from './types.ts';

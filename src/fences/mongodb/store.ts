@@ -7,16 +7,17 @@ import {
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
 import { dropOldest } from '../../collections/caches.ts';
+import { enclosingTransactions, nestedTransactionError } from '../../database/enclosing-transactions.ts';
+import { READ_OPTIONS } from '../../database/mongodb.ts';
+import { FenceBusyError, FenceUsageError } from '../../errors/fence-errors.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
 import type { Token } from '../../tokens/token.ts';
 import type { Claim } from '../bearer.ts';
-import { enclosingTransactions, nestedTransactionError } from '../enclosing-transactions.ts';
-import { FenceBusyError, FenceUsageError } from '../errors.ts';
 import type { Spares } from '../interruption.ts';
 import { warnOfLostTokens } from '../proof.ts';
 import { isStillHeld } from '../stale-token.ts';
 import { Eviction } from './eviction.ts';
-import { checkClaim, LOCK_WAIT_MS, READ_OPTIONS, type Stored, Tokens } from './tokens.ts';
+import { checkClaim, LOCK_WAIT_MS, type Stored, Tokens } from './tokens.ts';
 
 /** MongoDB ends a transaction after 60 s by default, and looks for such transactions every 30 s. */
 const MAX_WAIT_MS = 100_000;

@@ -5,9 +5,10 @@ import {
   type MongoWritten,
 } from '../../adapters/mongodb.ts';
 import { type TransactionId, transactionOf } from '../../adapters/mongodb-abort.ts';
+import { checkLayout, FORMAT, unreadableState } from '../../database/layout.ts';
+import { READ_OPTIONS } from '../../database/mongodb.ts';
 import type { Token } from '../../tokens/token.ts';
 import { type Claim, rejection } from '../bearer.ts';
-import { checkLayout, FORMAT, unreadableState } from '../layout.ts';
 import { unconfirmedResponse } from '../proof.ts';
 import { parseSortable, sortable } from '../sortable-token.ts';
 
@@ -28,8 +29,6 @@ const EARLIER_LAYOUT = `${FORMAT}.1`;
 const SHARED_ID = '';
 const TOKEN_PATTERN = '^\\d{19}$';
 
-/** These options replace the client's own, which could read old data or change the types of values. */
-export const READ_OPTIONS = { readPreference: 'primary', raw: false, promoteBuffers: false };
 export const DURABLY = { writeConcern: { w: 'majority' } };
 
 /** How long a write waits for an open transaction before the fence checks who is blocking it. */

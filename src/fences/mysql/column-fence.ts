@@ -1,8 +1,9 @@
 import type { MysqlClient } from '../../adapters/mysql2.ts';
-import { type Bearer, checkResource, claimOf } from '../bearer.ts';
+import { identifier } from '../../database/mysql.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { checkFenceOptions } from '../../errors/unknown-option.ts';
+import { type Bearer, claimOf } from '../bearer.ts';
 import { highestInColumn, settleColumn } from '../sql.ts';
-import { checkFenceOptions } from '../unknown-option.ts';
-import { identifier } from './client.ts';
 
 /** SQL fragments for your own `UPDATE` of one row. They make it write nothing if the row already has a higher token. */
 export interface ColumnFence {

@@ -1,9 +1,10 @@
 import { has } from '../../adapters/adapter.ts';
 import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlClient } from '../../adapters/mysql2.ts';
-import { FenceUsageError } from '../errors.ts';
+import { hex, textsOf } from '../../database/sql.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { checkTable, noSuchTable } from '../guard.ts';
-import { checkFenceTable, hex, textsOf } from '../sql.ts';
+import { checkFenceTable } from '../sql.ts';
 import { keepsOldTokens, type Mark, readMark } from './guard-triggers.ts';
 
 /* What the installation and the report of guards read about tables and triggers. */

@@ -1,4 +1,6 @@
 import type { MysqlClient } from '../../adapters/mysql2.ts';
+import { mysqlHandle } from '../../database/mysql.ts';
+import { checkFenceOptions } from '../../errors/unknown-option.ts';
 import {
   fromStored,
   type GuardReport,
@@ -10,8 +12,6 @@ import {
 } from '../guard.ts';
 import { type Inspection, missingColumns, outdatedGuardMessage, reportAndWarn } from '../guard-problems.ts';
 import { DEFAULT_TABLE } from '../sql.ts';
-import { checkFenceOptions } from '../unknown-option.ts';
-import { mysqlHandle } from './client.ts';
 import {
   checkClient,
   checkGuardedFence,

@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto';
-import { FenceVersionError } from '../errors.ts';
+import { identifier } from '../../database/mysql.ts';
+import { hex } from '../../database/sql.ts';
+import { FenceVersionError } from '../../errors/fence-errors.ts';
 import {
   columnsOf,
   type GuardSettings,
@@ -8,8 +10,6 @@ import {
   type StoredSettings,
   toStored,
 } from '../guard.ts';
-import { hex } from '../sql.ts';
-import { identifier } from './client.ts';
 
 /*
  * Every token check is an upsert into the fence's table. A trigger on that table copies the token into a session

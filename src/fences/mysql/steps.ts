@@ -5,12 +5,12 @@ import {
   type SqlStatements,
   type SqlTransaction,
 } from '../../adapters/sql.ts';
+import { NO_SUCH_SAVEPOINT } from '../../database/mysql.ts';
+import { runAndCommit } from '../../database/own-write.ts';
+import { firstText } from '../../database/sql.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
-import { runAndCommit } from '../own-write.ts';
-import { firstText } from '../sql.ts';
 import type { Steps } from '../sql-transaction.ts';
 import { endedEarly } from '../statement-guard.ts';
-import { NO_SUCH_SAVEPOINT } from './client.ts';
 
 const NOT_PREPARABLE = 1295;
 /**

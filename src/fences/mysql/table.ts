@@ -1,9 +1,9 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { RunOutside } from '../../adapters/sql.ts';
+import { formatComment } from '../../database/format.ts';
+import { retryOnDeadlock } from '../../database/mysql.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { withoutQuery } from '../../runtime/query-text.ts';
-import { FenceUsageError } from '../errors.ts';
-import { formatComment } from '../format.ts';
-import { retryOnDeadlock } from './client.ts';
 
 export const MAX_NAME = 2048;
 /**

@@ -1,5 +1,5 @@
+import { textValue } from '../../database/postgres.ts';
 import type { Claim } from '../bearer.ts';
-import { textValue } from './client.ts';
 import { advisoryLockKey, carryToken, EMPTIED, RESULT_SETTING } from './procedures.ts';
 import { hasLowest } from './schema.ts';
 

@@ -1,6 +1,6 @@
 import type { SqlStatements } from '../../adapters/sql.ts';
+import { textsOf } from '../../database/sql.ts';
 import { vanishedGuardMessage } from '../guard-problems.ts';
-import { textsOf } from '../sql.ts';
 import { TRIGGER } from './guard-check.ts';
 import { guardList } from './guard-functions.ts';
 

@@ -6,7 +6,7 @@ import {
   toWire,
 } from '../../adapters/redis.ts';
 import { describeArgument } from '../../errors/describe.ts';
-import { FenceUsageError } from '../errors.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 
 /** The maximum length of a command: its name and its arguments. The stack of Lua has no room for more. */
 const MAX_PARTS = 7000;

@@ -1,11 +1,11 @@
 import { isRejection, type RedisCommand } from '../../adapters/redis.ts';
-import { type Checks, tokenOf } from '../bearer.ts';
 import {
   enclosingTransactions,
   nestedTransactionError,
   runInTransactionContext,
-} from '../enclosing-transactions.ts';
-import { FenceError, FenceUsageError, WriteUnknownError } from '../errors.ts';
+} from '../../database/enclosing-transactions.ts';
+import { FenceError, FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts';
+import { type Checks, tokenOf } from '../bearer.ts';
 import type { RedisClient } from './client.ts';
 import { type OpenRedisFence, openRedisFence, type RedisFenceOptions } from './fence.ts';
 import { ReadOnlyClient, realClientOf } from './read-only-client.ts';

@@ -1,7 +1,8 @@
 import { failureOf, isResponse } from '../../adapters/aws-failure.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { ContentionError, FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts';
 import type { Token } from '../../tokens/token.ts';
-import { type Bearer, type BearerRules, checkResource, checkRules, claimOf, rejection } from '../bearer.ts';
-import { ContentionError, FenceUsageError, WriteUnknownError } from '../errors.ts';
+import { type Bearer, type BearerRules, checkRules, claimOf, rejection } from '../bearer.ts';
 import { unconfirmedResponse } from '../proof.ts';
 import type { S3Head, S3Like, S3Put } from './client.ts';
 import {

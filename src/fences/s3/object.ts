@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { checkLayout, LAYOUT } from '../../database/layout.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { parseToken, type Token } from '../../tokens/token.ts';
-import { FenceUsageError } from '../errors.ts';
-import { checkLayout, LAYOUT } from '../layout.ts';
 import type { S3Head } from './client.ts';
 
 /*

@@ -1,10 +1,20 @@
 import type { Row } from '../../adapters/sql.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { unreadable } from '../../database/sql.ts';
+import {
+  atomically,
+  durably,
+  inTransaction,
+  isDropped,
+  type SqliteDatabase,
+  translateBusy,
+  translateBusyInTransaction,
+} from '../../database/sqlite.ts';
 import type { Token } from '../../tokens/token.ts';
 import {
   type Bearer,
   type BearerRules,
   checkFinished,
-  checkResource,
   checkRules,
   checkSynchronous,
   checkToken,
@@ -14,26 +24,9 @@ import {
 import { warnOfGuards } from '../guard-problems.ts';
 import { withGuardRejection } from '../guard-rejection.ts';
 import { warnOfLostTokens } from '../proof.ts';
-import {
-  checkFenceTable,
-  DEFAULT_TABLE,
-  firstToken,
-  outsideTransaction,
-  unconfirmed,
-  unreadable,
-} from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, firstToken, outsideTransaction, unconfirmed } from '../sql.ts';
 import { CarriedTokens } from './carried.ts';
-import {
-  atomically,
-  createFenceTable,
-  durably,
-  inTransaction,
-  isDropped,
-  type SqliteDatabase,
-  translateBusy,
-  translateBusyInTransaction,
-  writeLockStatement,
-} from './client.ts';
+import { createFenceTable, writeLockStatement } from './table.ts';
 import { vanishedGuards } from './vanished-guards.ts';
 
 /** Options for `sqliteFence`. */

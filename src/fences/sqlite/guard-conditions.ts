@@ -1,6 +1,6 @@
+import { identifier } from '../../database/sql.ts';
+import { literal } from '../../database/sqlite.ts';
 import { type PatternPart, parseResourcePattern } from '../guard.ts';
-import { identifier } from '../sql.ts';
-import { literal } from './client.ts';
 import { guardTables } from './guard-tables.ts';
 
 /** The name under which a trigger reads a row of its own table, beside `OLD` and `NEW`. */

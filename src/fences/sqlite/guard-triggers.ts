@@ -1,7 +1,7 @@
-import { FenceUsageError } from '../errors.ts';
+import { identifier } from '../../database/sql.ts';
+import { literal, type SqliteDatabase } from '../../database/sqlite.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { columnsOf, fromStored, type GuardSettings, INSERT_ADVICE, toStored } from '../guard.ts';
-import { identifier } from '../sql.ts';
-import { literal, type SqliteDatabase } from './client.ts';
 import { mayWrite, OTHER, reasonFor, tolerateDroppedColumns } from './guard-conditions.ts';
 import { guardTables } from './guard-tables.ts';
 import type { GuardedTable } from './guarded-table.ts';

@@ -1,5 +1,5 @@
+import type { SqliteDatabase } from '../../database/sqlite.ts';
 import { checkTable, noSuchTable } from '../guard.ts';
-import type { SqliteDatabase } from './client.ts';
 
 export interface KeyColumn {
   readonly name: string;

@@ -1,12 +1,13 @@
 import type { SyncSqliteHandle } from '../../adapters/sql.ts';
+import { inTransaction, type SqliteDatabase } from '../../database/sqlite.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { type Checks, checkSynchronous } from '../bearer.ts';
-import { FenceUsageError } from '../errors.ts';
 import { warnAndWait } from '../guard-problems.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { endedEarly, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
 import { endsTransaction } from '../statement-kinds.ts';
-import { inTransaction, type SqliteDatabase, writeLockStatement } from './client.ts';
 import { type SqliteFence, type SqliteFenceOptions, sqliteFence } from './fence.ts';
+import { writeLockStatement } from './table.ts';
 import { vanishedGuards } from './vanished-guards.ts';
 
 /**

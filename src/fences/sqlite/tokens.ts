@@ -1,23 +1,19 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
-import { type Check, type Checks, checkResource, tokenOf } from '../bearer.ts';
-import { FenceBusyError } from '../errors.ts';
+import { checkFormat } from '../../database/format.ts';
+import { checkResource } from '../../database/resource-name.ts';
+import { firstText } from '../../database/sql.ts';
+import { definitionOf, isDropped } from '../../database/sqlite.ts';
+import { FenceBusyError } from '../../errors/fence-errors.ts';
+import { type Check, type Checks, tokenOf } from '../bearer.ts';
 import { acceptsStatements, recordFenceCall } from '../fence-calls.ts';
-import { checkFormat } from '../format.ts';
 import { warnAndWait } from '../guard-problems.ts';
 import { warnOfLostTokens } from '../proof.ts';
-import {
-  checkFenceTable,
-  DEFAULT_TABLE,
-  firstText,
-  firstToken,
-  outsideTransaction,
-  unconfirmed,
-} from '../sql.ts';
+import { checkFenceTable, DEFAULT_TABLE, firstToken, outsideTransaction, unconfirmed } from '../sql.ts';
 import { type Steps, sqlTransaction } from '../sql-transaction.ts';
 import { staleToken } from '../stale-token.ts';
-import { definitionOf, fenceTable, isDropped, writeLockStatement } from './client.ts';
 import { guardTables } from './guard-tables.ts';
+import { fenceTable, writeLockStatement } from './table.ts';
 import { vanishedGuardsAsync } from './vanished-guards.ts';
 
 /** Checks tokens in one table of SQLite, through a library whose transactions are asynchronous. */

@@ -1,7 +1,7 @@
 import type { Row, SqlStatements } from '../../adapters/sql.ts';
+import { textsOf } from '../../database/sql.ts';
+import { definitionOf, hasTable, type SqliteDatabase } from '../../database/sqlite.ts';
 import { vanishedGuardMessage } from '../guard-problems.ts';
-import { textsOf } from '../sql.ts';
-import { definitionOf, hasTable, type SqliteDatabase } from './client.ts';
 import { guardTables } from './guard-tables.ts';
 
 /** Finds the tables that have had a guard, and still exist without one. */

@@ -1,6 +1,6 @@
+import { StaleTokenError } from '../../errors/fence-errors.ts';
 import type { LeaseLostError } from '../../errors/index.ts';
 import { restate } from '../../errors/restate.ts';
-import { StaleTokenError } from '../../fences/errors.ts';
 import type { ResponseOf } from '../../protocol/calls.ts';
 import { TOKEN_FLOOR_COMMAND } from '../../protocol/incidents.ts';
 import type { GrantedLock, LockService } from '../../protocol/service.ts';

@@ -1,5 +1,10 @@
 import type { Driver } from '../../adapters/mongodb.ts';
-import { type RunOutside, SPARE_TIMEOUT_MS, type WithConnection } from '../../adapters/sql.ts';
+import {
+  type RunOutside,
+  SPARE_TIMEOUT_MS,
+  type SqlDialect,
+  type WithConnection,
+} from '../../adapters/sql.ts';
 import type { Checks } from '../../fences/bearer.ts';
 import type { Spares } from '../../fences/interruption.ts';
 import type { ClientContext } from '../context.ts';
@@ -8,17 +13,15 @@ import type { ClientContext } from '../context.ts';
  * Adds spare connections from which a transaction can be interrupted when `maxHoldMs` runs out. They are either the store's
  * own, or opened on demand with an engine's driver.
  */
-export function withSpares(
-  checks: Checks,
-  db: unknown,
-  { runInPostgres, runInMysql }: ClientContext,
-): Checks {
+export function withSpares(checks: Checks, db: unknown, context: ClientContext): Checks {
   const [first, ...others] = checks;
   const spares: Spares = {
     sql({ dialect, spare, source }) {
-      if (dialect === 'mysql') return spare === undefined ? inStore(runInMysql) : [];
+      const run = runInStore(context, dialect);
+      const inStore: WithConnection[] = run === undefined ? [] : [(use) => use(run)];
+      if (dialect === 'mysql') return spare === undefined ? inStore : [];
       const opensWithPg = spare === undefined && source !== undefined;
-      return [...(opensWithPg ? [withPg(db)] : []), ...inStore(runInPostgres)];
+      return [...(opensWithPg ? [withPg(db)] : []), ...inStore];
     },
     async mongodb(client, use) {
       const { ownClient } = await import('../../engines/mongodb/own-client.ts');
@@ -30,8 +33,9 @@ export function withSpares(
   return [{ ...first, spares }, ...others];
 }
 
-function inStore(run: RunOutside | undefined): WithConnection[] {
-  return run === undefined ? [] : [(use) => use(run)];
+/** Runs a statement on one of the store's connections, if the store is a database of this dialect. */
+export function runInStore({ sql }: ClientContext, dialect: SqlDialect): RunOutside | undefined {
+  return sql?.dialect === dialect ? sql.run : undefined;
 }
 
 function withPg(db: unknown): WithConnection {

@@ -75,7 +75,7 @@ describe.skipIf(!havePostgres())('connections to Postgres', () => {
 
   it("the application's statement_timeout does not apply to Pawl's statements", async () => {
     const engine = await postgres.newStore().open(undefined, postgres.connect({ statement_timeout: 1 }));
-    await engine.runInPostgres('SELECT pg_sleep(0.05)');
+    await engine.sql.run('SELECT pg_sleep(0.05)');
     expect(await engine.list('', 1)).toEqual([]);
   });
 
@@ -88,7 +88,7 @@ describe.skipIf(!havePostgres())('connections to Postgres', () => {
     const engine = await postgresEngine({ pool: postgresJs(database.url, { connection }), schema: 'copied' });
     onTestFinished(() => engine.close());
     const settings = Object.keys(connection).map((name) => `current_setting('${name}')`);
-    expect(await engine.runInPostgres(`SELECT ARRAY[${settings}] AS found`)).toEqual([
+    expect(await engine.sql.run(`SELECT ARRAY[${settings}] AS found`)).toEqual([
       { found: ['shop', 'a b', 'read committed'] },
     ]);
   });

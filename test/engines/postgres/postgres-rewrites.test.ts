@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { once, postgresOnceStore } from '../../../src/fences/once/index.ts';
 import { installGuard, postgresFence } from '../../../src/fences/postgres/index.ts';
+import { once, postgresOnceStore } from '../../../src/once/index.ts';
 import { release } from '../../releases/release.ts';
 import { CHECKOUT } from '../../samples/assemble.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';

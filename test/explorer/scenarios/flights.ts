@@ -1,6 +1,6 @@
 /** Two instances need the same missing value, and get it through `singleFlight`. */
 import { isPawlError } from '../../../src/errors/index.ts';
-import { memoryOnceStore } from '../../../src/fences/once/index.ts';
+import { memoryOnceStore } from '../../../src/once/index.ts';
 import { isConnectionReset } from '../network/calls.ts';
 import { EVERYWHERE } from '../setups.ts';
 import type { User } from '../user.ts';

@@ -1,9 +1,9 @@
 /** Two instances charge the same order through `once`. Its store and the payment provider are across the network. */
 import { isPawlError } from '../../../src/errors/index.ts';
-import { finishWithRetries } from '../../../src/fences/once/finish-retries.ts';
-import { memoryOnceStore, type OnceStore } from '../../../src/fences/once/index.ts';
-import { runOnce } from '../../../src/fences/once/once.ts';
-import { UnusedRuns } from '../../../src/fences/once/unused-runs.ts';
+import { finishWithRetries } from '../../../src/once/finish-retries.ts';
+import { memoryOnceStore, type OnceStore } from '../../../src/once/index.ts';
+import { runOnce } from '../../../src/once/once.ts';
+import { UnusedRuns } from '../../../src/once/unused-runs.ts';
 import type { Actor } from '../actor.ts';
 import type { Process } from '../scheduler.ts';
 import type { Scenario, Scenarios } from './scenario.ts';

@@ -2,7 +2,7 @@ import { createServer, type RequestListener, type ServerResponse } from 'node:ht
 import express from 'express';
 import Fastify, { type FastifyRequest } from 'fastify';
 import { afterEach, describe, expect, it } from 'vitest';
-import { StaleTokenError } from '../../../src/fences/errors.ts';
+import { StaleTokenError } from '../../../src/errors/fence-errors.ts';
 import {
   expressFence,
   type FenceStore,

@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
-import { StaleTokenError } from '../../../src/fences/errors.ts';
+import { StaleTokenError } from '../../../src/errors/fence-errors.ts';
 import { memoryFence, nodeFence } from '../../../src/fences/http/index.ts';
 import { listen, unfinished } from './http-servers.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { once } from 'pawl/fences/once';
-import { finishWithRetries } from '../../../src/fences/once/finish-retries.ts';
-import { slowClock } from '../../fences/once/slow-clock.ts';
+import { finishWithRetries } from '../../../src/once/finish-retries.ts';
+import { slowClock } from '../../once/slow-clock.ts';
 import { newName } from '../databases/database.ts';
 import { relayTo } from '../databases/relay.ts';
 import { eventually } from '../eventually.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { postgresOnceStore } from 'pawl/fences/once';
-import { finishWithRetries } from '../../../src/fences/once/finish-retries.ts';
-import { slowClock } from '../../fences/once/slow-clock.ts';
+import { finishWithRetries } from '../../../src/once/finish-retries.ts';
+import { slowClock } from '../../once/slow-clock.ts';
 import { bunSql } from '../clients/bun.ts';
 import { pgPool, postgresJs } from '../clients/drivers.ts';
 

@@ -1,6 +1,6 @@
 /** Hostile callers of `singleFlight`, and the promises G1 to G5. */
 import { createHash } from 'node:crypto';
-import { memoryOnceStore } from '../../../src/fences/once/index.ts';
+import { memoryOnceStore } from '../../../src/once/index.ts';
 import { type Call, chainOf } from './holds.ts';
 import { PLANNED, type Replica } from './replica.ts';
 import type { Works } from './works.ts';

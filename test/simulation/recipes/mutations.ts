@@ -80,7 +80,7 @@ export const OF_THE_RECIPES = [
   },
   {
     defect: 'the record of an unused input is deleted only if the store answers at once',
-    file: 'fences/once/unused-runs.ts',
+    file: 'once/unused-runs.ts',
     from: 'if (!(await this.#attempt(unused))) this.#enqueue(unused);',
     to: 'if (!(await this.#attempt(unused))) return;',
   },

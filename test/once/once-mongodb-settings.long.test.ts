@@ -1,0 +1,56 @@
+import { MongoClient } from 'mongodb';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { mongodbOnceStore, once } from '../../src/once/index.ts';
+import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
+
+const REFUSE = { onCrash: 'refuse' };
+const hour = { runMs: 3_600_000, takeOver: false };
+
+describe.skipIf(!haveMongodb())("once on MongoDB, whatever the application's settings", () => {
+  const set = new MongodbReplicaSet();
+  beforeAll(() => set.start(), 120_000);
+  afterAll(() => set.stop());
+
+  /** Calls each method of a store. @returns the commands that the server has got for its collection */
+  async function commandsWith(settings: object, collection: string) {
+    await using client = new MongoClient(set.address, { ...settings, monitorCommands: true });
+    const commands = [];
+    client.on('commandStarted', ({ commandName, command }) => {
+      if (command[commandName] === collection) commands.push(command);
+    });
+    const store = mongodbOnceStore(client, { collection });
+    await store.begin('k', 'one', hour);
+    await store.giveUp('k', 'one');
+    await store.unfinished();
+    await store.forget('k', 'one');
+    await store.finish('k', '1', undefined);
+    await store.deleteExpired();
+    await store.deleteOlderThan(0);
+    return commands;
+  }
+
+  it('O1, O3: asks a majority to journal each write, so that an election loses none', async () => {
+    const writes = (await commandsWith({ w: 1, journal: false }, 'hasty')).filter(({ find }) => !find);
+    expect(writes).not.toEqual([]);
+    for (const write of writes) expect(write).toHaveProperty('writeConcern', { w: 'majority', j: true });
+  });
+
+  it('O1, O3: allows no secondary to respond', async () => {
+    const commands = await commandsWith({ readPreference: 'secondaryPreferred' }, 'stale');
+    const modes = commands.map(({ $readPreference }) => $readPreference?.mode ?? 'primary');
+    expect(new Set(modes)).toEqual(new Set(['primary']));
+  });
+
+  it('O1, O3: never uses the record of another key in a collection that ignores case', async () => {
+    await using client = new MongoClient(set.address);
+    await client.db().createCollection('caseless', { collation: { locale: 'en', strength: 1 } });
+    const store = mongodbOnceStore(client, { collection: 'caseless' });
+    await store.begin('k', 'one', hour);
+    await store.giveUp('K', 'one');
+    await store.forget('K', 'one');
+    expect(await store.begin('k', 'two', hour)).toEqual({ state: 'running' });
+    await store.finish('k', '1', undefined);
+    // The collection's index has no room for both keys.
+    await expect(once(store, 'K', () => 2, REFUSE)).rejects.toMatchObject({ cause: { code: 11000 } });
+  });
+});
