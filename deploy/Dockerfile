@@ -4,7 +4,6 @@ WORKDIR /build
 COPY package.json package-lock.json tsconfig.json tsconfig.build.json ./
 COPY bin bin
 COPY dashboard dashboard
-COPY legacy legacy
 COPY packages packages
 COPY scripts scripts
 COPY src src

@@ -2,7 +2,7 @@
 
 import { Node, SyntaxKind } from 'ts-morph';
 import { type EntryPoints, isPublic, membersOf } from '../declarations.ts';
-import { docstringOf, isDeprecated } from './docstring.ts';
+import { docstringOf } from './docstring.ts';
 
 /** The sections of a page, in order. */
 export const SECTIONS = [
@@ -12,7 +12,6 @@ export const SECTIONS = [
   'Types',
   'Errors',
   'Types that are not exported',
-  'Deprecated',
 ] as const;
 
 /** A function with its overloads, a class, a constant or a type. */
@@ -50,7 +49,6 @@ export class Api {
     this.#exported = new Set(this.#items.keys());
     // The loop also visits the items that it adds.
     for (const item of this.#items.values()) {
-      if (item.section === 'Deprecated') continue;
       for (const type of this.partsOf(item).flatMap(typesIn)) {
         if (this.#items.has(type)) continue;
         const section = 'Types that are not exported';
@@ -106,7 +104,7 @@ export class Api {
 
   /** The exports, their methods, and the options that have no docstring. */
   undocumented(): string[] {
-    const isBare = (node: Node) => docstringOf(node).text === '' && !isDeprecated(node);
+    const isBare = (node: Node) => docstringOf(node).text === '';
     return this.items.flatMap((item) => {
       const isExported = this.#exported.has(item.declarations[0]);
       const own = isExported && item.declarations.every(isBare) ? [item.name] : [];
@@ -129,7 +127,6 @@ export function nameOf(node: Node): string {
 
 function sectionOf(declarations: Item['declarations']): Item['section'] {
   const [first] = declarations;
-  if (declarations.every(isDeprecated)) return 'Deprecated';
   if (Node.isFunctionDeclaration(first)) return 'Functions';
   if (Node.isClassDeclaration(first)) return first.getType().getProperty('stack') ? 'Errors' : 'Classes';
   return Node.isVariableDeclaration(first) ? 'Constants' : 'Types';

@@ -3,7 +3,7 @@
 import { Node } from 'ts-morph';
 import { plain, textOf } from '../declarations.ts';
 import { type Api, hasMembers, type Item, nameOf, SECTIONS } from './api-items.ts';
-import { docstringOf, isDeprecated, splitDefault } from './docstring.ts';
+import { docstringOf, splitDefault } from './docstring.ts';
 import { anchorOf, code, outsideCode, paragraphs, table } from './markdown.ts';
 
 /** A longer signature gets one line for each parameter. */
@@ -11,7 +11,6 @@ const WIDTH = 100;
 const LABELS: Readonly<Record<string, string>> = {
   returns: 'Returns',
   throws: 'Throws',
-  deprecated: 'Deprecated.',
 };
 
 export function fileOf(entry: string): string {
@@ -81,9 +80,8 @@ export class ApiPage {
       this.#docstring(first),
       parameters.length === 0 ? '' : `Type parameters: ${parameters.map(code).join(', ')}.`,
       base === undefined ? '' : `Extends ${this.#link(base)}.`,
-      this.#properties(properties.filter((each) => !isDeprecated(each))),
+      this.#properties(properties),
       this.#types(properties),
-      ...properties.filter(isDeprecated).map((each) => `${code(nameOf(each))}: ${this.#docstring(each)}`),
       ...[...new Set(methods.map(nameOf))].flatMap((name) => [
         `#### ${item.name}${name.startsWith('[') ? '' : '.'}${name}`,
         this.#declarations(methods.filter((method) => nameOf(method) === name)),
@@ -91,10 +89,10 @@ export class ApiPage {
     ]);
   }
 
-  /** An overload without a docstring shares the code block of the previous one. Deprecated overloads come last. */
+  /** An overload without a docstring shares the code block of the previous one. */
   #declarations(nodes: readonly Node[]): string {
     const groups: [Node, ...Node[]][] = [];
-    for (const node of [...nodes.filter((each) => !isDeprecated(each)), ...nodes.filter(isDeprecated)]) {
+    for (const node of nodes) {
       const last = groups.at(-1);
       if (last !== undefined && this.#docstring(node) === '') last.push(node);
       else groups.push([node]);

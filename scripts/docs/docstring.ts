@@ -10,7 +10,7 @@ export function docstringOf(node: Node): Docstring {
   const commented = (Node.isVariableDeclaration(node) && node.getVariableStatement()) || node;
   const comment = commented.getLeadingCommentRanges().at(-1)?.getText() ?? '';
   const body = comment.startsWith('/**') ? comment.slice(3, -2).replace(/^ *\* ?/gm, '') : '';
-  const [text = '', ...tags] = body.split(/(?:^|\s)@(?=(?:param|returns|throws|deprecated)\b)/);
+  const [text = '', ...tags] = body.split(/(?:^|\s)@(?=(?:param|returns|throws)\b)/);
   return {
     text: text.trim(),
     tags: tags.map((tag) => {
@@ -18,10 +18,6 @@ export function docstringOf(node: Node): Docstring {
       return [name, words.join(' ')];
     }),
   };
-}
-
-export function isDeprecated(node: Node): boolean {
-  return docstringOf(node).tags.some(([name]) => name === 'deprecated');
 }
 
 /** Takes the sentence `Default: …` out of the description of an option. */

@@ -1,22 +1,19 @@
+import { type JSONPath, printParseErrorCode, visit } from 'jsonc-parser';
 import { decodeText, type ErrorFactory, placeOf } from './text.ts';
 
-/** How deeply objects and lists may be nested. */
+/** How deeply objects and lists may be nested. The parser is recursive. */
 const MAX_DEPTH = 64;
 
-const SPACE = /[ \t\r\n]*/y;
-const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/y;
-const LITERAL = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
-
-/** Usual mistakes, by the character at which the text stops being JSON. */
+/** Usual mistakes, by the text at which the parser stops. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^$/, 'the text ends there'],
-  [/[/#]/, 'JSON has no comments'],
-  [/['‘’“”]/, 'JSON needs straight double quotes'],
-  [/[\s\p{C}]/u, 'there is an invisible character'],
+  [/^[/#]/, 'JSON has no comments'],
+  [/^['‘’“”]/, 'JSON needs straight double quotes'],
+  [/^[\s\p{C}]/u, 'there is an invisible character'],
 ];
 
 /**
- * Reads handwritten JSON, in any encoding that {@link decodeText} supports.
+ * Reads handwritten JSON.
  *
  * `JSON.parse` alone silently keeps the last of two fields with the same name. Its errors often lack the position, and they
  * quote the text, which may contain a password.
@@ -25,95 +22,52 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
  */
 export function readJson(bytes: Uint8Array, createError: ErrorFactory): unknown {
   const text = decodeText(bytes, createError);
-  new JsonCheck(text, createError).document();
+  if (text.trim() === '') throw createError('it is not JSON: it is empty');
+  const notJson = (at: number, why: string): Error =>
+    createError(`it is not JSON at ${placeOf(text, at)}: ${why}`);
+  /** The names of the fields in each object or list that is still open. */
+  const open: Set<string>[] = [];
+  const begin = (at: number): void => {
+    if (open.push(new Set()) > MAX_DEPTH) throw notJson(at, `it is nested more than ${MAX_DEPTH} deep`);
+  };
+  const end = (): void => void open.pop();
+  visit(
+    text,
+    {
+      onObjectBegin: begin,
+      onArrayBegin: begin,
+      onObjectEnd: end,
+      onArrayEnd: end,
+      onObjectProperty(name, at, _length, _line, _column, path) {
+        const names = open.at(-1) as Set<string>;
+        if (names.has(name))
+          throw createError(
+            `the field ${fieldAt([...path(), name])} is given twice, again at ${placeOf(text, at)}`,
+          );
+        names.add(name);
+      },
+      onError(code, at) {
+        throw notJson(at, mistakeAt(text, at, printParseErrorCode(code)));
+      },
+    },
+    { disallowComments: true },
+  );
   return JSON.parse(text);
 }
 
-class JsonCheck {
-  readonly #text: string;
-  readonly #createError: ErrorFactory;
-  #at = 0;
+function fieldAt(path: JSONPath): string {
+  return path
+    .map((part, i) => (typeof part === 'number' ? `[${part}]` : i === 0 ? part : `.${part}`))
+    .join('');
+}
 
-  constructor(text: string, createError: ErrorFactory) {
-    this.#text = text;
-    this.#createError = createError;
-  }
-
-  document(): void {
-    if (this.#next() === '') throw this.#createError('it is not JSON: it is empty');
-    this.#value('', 0);
-    if (this.#next() !== '') throw this.#expected('the end');
-  }
-
-  #value(path: string, depth: number): void {
-    if (depth > MAX_DEPTH) throw this.#notJson(`it is nested more than ${MAX_DEPTH} deep`);
-    if (this.#skip('{')) this.#object(path, depth + 1);
-    else if (this.#skip('[')) this.#members(']', (i) => this.#value(`${path}[${i}]`, depth + 1));
-    else if (this.#next() === '"') this.#string();
-    else if (this.#take(LITERAL) === '') throw this.#expected('a value');
-  }
-
-  #object(path: string, depth: number): void {
-    const names = new Set<string>();
-    this.#members('}', () => {
-      if (this.#next() !== '"') throw this.#expected('the name of a field in double quotes');
-      const from = this.#at;
-      const name = this.#string();
-      const field = path === '' ? name : `${path}.${name}`;
-      if (names.has(name))
-        throw this.#createError(`the field ${field} is given twice, again at ${placeOf(this.#text, from)}`);
-      names.add(name);
-      if (!this.#skip(':')) throw this.#expected('a colon');
-      this.#value(field, depth);
-    });
-  }
-
-  #members(end: string, member: (index: number) => void): void {
-    for (let index = 0; !this.#skip(end); index += 1) {
-      if (index > 0 && !this.#skip(',')) throw this.#expected(`a comma or ${end}`);
-      if (this.#next() === end) throw this.#notJson(`remove the comma before ${end}`);
-      member(index);
-    }
-  }
-
-  #string(): string {
-    const from = this.#at;
-    try {
-      return JSON.parse(this.#take(STRING));
-    } catch {
-      this.#at = from;
-      throw this.#notJson(
-        'the string is not closed, or contains a line break or a single backslash (write \\\\)',
-      );
-    }
-  }
-
-  /** Skips white space, and returns the next character; `''` at the end. */
-  #next(): string {
-    this.#take(SPACE);
-    return this.#text.charAt(this.#at);
-  }
-
-  #skip(char: string): boolean {
-    const isNext = this.#next() === char;
-    if (isNext) this.#at += 1;
-    return isNext;
-  }
-
-  #take(pattern: RegExp): string {
-    pattern.lastIndex = this.#at;
-    const taken = pattern.exec(this.#text)?.[0] ?? '';
-    this.#at += taken.length;
-    return taken;
-  }
-
-  #expected(what: string): Error {
-    const next = this.#next();
-    const mistake = MISTAKES.find(([pattern]) => pattern.test(next))?.[1];
-    return this.#notJson(`expected ${what}${mistake === undefined ? '' : `, but ${mistake}`}`);
-  }
-
-  #notJson(why: string): Error {
-    return this.#createError(`it is not JSON at ${placeOf(this.#text, this.#at)}: ${why}`);
-  }
+/** @param code the parser's name for the error, such as `CommaExpected` */
+function mistakeAt(text: string, at: number, code: string): string {
+  const next = text.charAt(at);
+  if (/^(Invalid(Unicode|EscapeCharacter|Character)|UnexpectedEndOfString)$/.test(code))
+    return 'the string is not closed, or contains a line break or a single backslash (write \\\\)';
+  if (/[}\]]/.test(next) && text.slice(0, at).trimEnd().endsWith(','))
+    return `remove the comma before ${next}`;
+  const usual = MISTAKES.find(([pattern]) => pattern.test(next))?.[1];
+  return usual ?? code.replace(/\B[A-Z]/g, ' $&').toLowerCase();
 }

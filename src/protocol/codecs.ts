@@ -1,6 +1,8 @@
 import { isObject } from '../core/record-shapes.ts';
 import type { Owner } from '../core/records.ts';
 import { InvalidArgumentError } from '../errors/index.ts';
+import { UnknownOptionError } from '../errors/unknown-option.ts';
+import { unknownOption } from '../objects/option-names.ts';
 import { parseToken, type Token } from '../tokens/token.ts';
 import { checkDuration, checkName, checkOwner, isWhole, MAX_MS } from './arguments.ts';
 
@@ -21,7 +23,7 @@ export interface Codec<T> {
    */
   readonly missing?: { readonly is: T };
   /** Set for objects: the codecs of their fields. */
-  readonly fields?: Fields;
+  readonly fields?: Fields | undefined;
 }
 
 export type ValueOf<K> = K extends Codec<infer T> ? T : never;
@@ -254,6 +256,25 @@ export function object<const F extends Fields>(fields: F): Codec<Values<F>> {
     fields,
     schema: { type: 'object', required: names.filter((_, i) => !isOptional[i]), properties },
   };
+}
+
+/**
+ * Rejects fields that the object doesn't have, at any depth. Ignoring one would silently drop an option of the call.
+ *
+ * @param prefix the prefix for field names in errors
+ * @throws UnknownOptionError
+ */
+export function rejectUnknownFields(value: unknown, fields: Fields | undefined, prefix = ''): void {
+  if (fields === undefined || !isObject(value)) return;
+  const unknown = unknownOption(value, fields);
+  if (unknown !== undefined) {
+    const within = prefix === '' ? '' : `In ${prefix.slice(0, -1)}: `;
+    throw new UnknownOptionError(prefix + unknown.name, within + unknown.advice);
+  }
+  for (const field in value) {
+    const inner = fields[field]?.fields;
+    if (inner !== undefined) rejectUnknownFields(value[field], inner, `${prefix}${field}.`);
+  }
 }
 
 /** A codec for objects that can have different fields. The field whose name is `tag` says which fields the object has. */

@@ -5,8 +5,8 @@ tests:
     interval: 1m
     input_series:
       - { series: 'pawl_store_up{job="pawl", instance="a"}', values: 1x30 }
-      - { series: 'pawl_store_longest_hold_seconds{job="pawl", instance="a"}', values: 3500x30 }
-      - { series: 'pawl_store_longest_wait_seconds{job="pawl", instance="a"}', values: 290x30 }
+      - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}', values: 3500x30 }
+      - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}', values: 290x30 }
       - { series: 'pawl_store_lost_leases{job="pawl", instance="a"}', values: 0x30 }
       - { series: 'pawl_store_jobs_failed{job="pawl", instance="a"}', values: 0x30 }
       - { series: 'pawl_store_jobs_overdue{job="pawl", instance="a"}', values: 0x30 }
@@ -33,8 +33,8 @@ tests:
   - name: PawlLockHeldTooLong fires once, and ends
     interval: 1m
     input_series:
-      - { series: 'pawl_store_longest_hold_seconds{job="pawl", instance="a"}', values: 3700x10 3500x10 }
-      - { series: 'pawl_store_longest_hold_seconds{job="pawl", instance="b"}', values: 3700x10 3500x10 }
+      - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}', values: 3700x10 3500x10 }
+      - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="b"}', values: 3700x10 3500x10 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
@@ -47,8 +47,8 @@ tests:
   - name: PawlLockAwaitedTooLong fires once, and ends
     interval: 1m
     input_series:
-      - { series: 'pawl_store_longest_wait_seconds{job="pawl", instance="a"}', values: 310x10 290x10 }
-      - { series: 'pawl_store_longest_wait_seconds{job="pawl", instance="b"}', values: 310x10 290x10 }
+      - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}', values: 310x10 290x10 }
+      - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="b"}', values: 310x10 290x10 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m

@@ -1,8 +1,8 @@
-"""The errors of the `max_waiters` option."""
+"""The check of the `max_waiters` option."""
 
 from __future__ import annotations
 
-from .errors import InvalidArgumentError, PawlError
+from .errors import InvalidArgumentError
 
 #: The largest whole number that the server can read from JSON.
 MAX_SAFE_INTEGER = 2**53 - 1
@@ -19,11 +19,3 @@ def check_max_waiters(max_waiters: object, *, is_job: bool) -> None:
             "A job doesn't support max_waiters, because a full queue could make it miss its tick. "
             "Leave out max_waiters when you pass tick or every."
         )
-
-
-def explain_unsupported(error: PawlError) -> None:
-    """Raises a clearer error if `error` comes from a server that is too old to know the option."""
-    if error.code == "PAWL_UNKNOWN_OPTION" and error.answer.get("parameter") == "maxWaiters":
-        raise InvalidArgumentError(
-            "The lock server doesn't support max_waiters. Upgrade the server to 0.7.0 or newer, or leave the option out."
-        ) from error

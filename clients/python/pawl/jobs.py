@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import time
 import warnings
-from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
 
-from .errors import InvalidArgumentError, PawlError
+from .errors import InvalidArgumentError
 from .ticks import tick_ms
 
 #: The longest `every` and `overdue_after`, in seconds.
@@ -50,25 +49,6 @@ def result_of(error: BaseException | None, record_error: bool) -> dict[str, str]
         text += f": {error}"
     # One character too many makes the server mark the cut.
     return {"outcome": "failed", "error": text[: MOST_ERROR_LENGTH + 1]}
-
-
-def send_release(send: Callable[[dict[str, object]], None], body: dict[str, object], result: object) -> None:
-    """Sends a release, with the result of its run if there is one and the server takes it."""
-    if result is not None:
-        try:
-            return send({**body, "result": result})
-        except PawlError as error:
-            # A server of an earlier release records no runs, and refuses the field.
-            if error.code != "PAWL_UNKNOWN_OPTION":
-                raise
-    return send(body)
-
-
-def explain_earlier_server(error: InvalidArgumentError) -> None:
-    """Raises a clearer error if a server of an earlier release misses `atMs`, which a run with `every` does not have."""
-    if str(error.answer.get("parameter")).endswith("atMs"):
-        advice = "every must be left out until the Pawl server is upgraded. Pass the scheduled time as tick instead."
-        raise InvalidArgumentError(advice, error.answer) from error
 
 
 def _interval_ms(parameter: str, interval: object) -> int:

@@ -7,8 +7,6 @@ from collections.abc import Callable
 from typing import TypeVar
 from urllib.parse import quote
 
-from .errors import InvalidArgumentError
-
 T = TypeVar("T")
 
 #: Names that proxies rewrite in a path, also if they are percent-encoded.
@@ -18,10 +16,5 @@ _REWRITTEN = re.compile(r"^\.{0,2}$|[/\\;%]")
 def about_lock(name: str, action: str, body: dict[str, object], send: Callable[[str, dict[str, object]], T]) -> T:
     """Calls `send` with the path and the body of a request about a lock."""
     if _REWRITTEN.search(name):
-        try:
-            return send(f"/v1/lock/{action}", {**body, "name": name})
-        except InvalidArgumentError as error:
-            # A server of an earlier release takes the name only in the path.
-            if error.answer.get("status") != 404:
-                raise
+        return send(f"/v1/lock/{action}", {**body, "name": name})
     return send(f"/v1/locks/{quote(name, safe='')}/{action}", body)

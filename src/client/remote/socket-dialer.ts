@@ -11,7 +11,7 @@ import { withResolvers } from '../../runtime/builtins.ts';
 import { HANDSHAKE_TIMEOUT_MS, rejection, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 
-/** TLS settings. Each value is either PEM text or the path to a PEM or DER file. */
+/** TLS settings. Each value is either PEM text or the path to a PEM file. */
 export interface TlsSettings {
   /** The certificate authority that signed the server's certificate. You only need this if it isn't a public authority. */
   readonly ca?: string;

@@ -1,5 +1,5 @@
 import type { RedisHandle } from '../../adapters/redis.ts';
-import { legacyLayout } from './old-formats/layout.ts';
+import { firstLayout } from './old-formats/layout.ts';
 
 /** The prefix of the keys that store tokens. After the prefix comes the lock's name. */
 export const TOKEN_PREFIX = 'pawl:token:';
@@ -36,17 +36,8 @@ export interface LockKeys {
   readonly lock: string;
   readonly counter: string;
   readonly state: string;
-  /** Where earlier releases keep the same lock. */
-  readonly legacy: readonly LegacyKeys[];
-}
-
-interface LegacyKeys {
-  /** `undefined` if no earlier release would use this key with this client. In that case, we only read the counter. */
-  readonly lock: string | undefined;
-  readonly counter: string;
-  readonly state: string | undefined;
-  /** Whether to store a token although the counter does not exist. */
-  readonly creates: boolean;
+  /** Where other layouts keep this lock's tokens. The next token must be higher than those too. */
+  readonly older: readonly { readonly counter: string; readonly state: string | undefined }[];
 }
 
 /** Names the keys of all locks. */
@@ -54,27 +45,25 @@ export class Keys {
   readonly layout: Layout;
   readonly #older: readonly Layout[];
 
-  /** @param prefix the deprecated option from 0.1.0 (4c317ed), whose default was `redlock`. */
+  /** @param prefix the `prefix` option. `redlock` was the first layout's default, so it selects today's default. */
   constructor(prefix = 'redlock') {
-    this.layout = prefix === 'redlock' ? LAYOUT : legacyLayout(prefix);
-    this.#older = prefix === 'redlock' ? [legacyLayout(prefix)] : [];
+    this.layout = prefix === 'redlock' ? LAYOUT : firstLayout(prefix);
+    this.#older = prefix === 'redlock' ? [firstLayout(prefix)] : [];
   }
 
-  of({ keyPrefix, droppedKeyPrefix }: RedisHandle, name: string): LockKeys {
-    const keys = (prefix: string, layout: Layout, isTaken: boolean): LegacyKeys => ({
-      lock: isTaken ? prefix + layout.lock(name) : undefined,
+  of({ keyPrefix }: RedisHandle, name: string): LockKeys {
+    const tokensIn = (prefix: string, layout: Layout) => ({
       counter: prefix + layout.counter(name),
       state: layout === this.layout ? prefix + layout.state : undefined,
-      creates: layout === this.layout,
     });
     const unprefixed = keyPrefix === '' ? [] : [this.layout, ...this.#older];
     return {
       lock: keyPrefix + this.layout.lock(name),
       counter: keyPrefix + this.layout.counter(name),
       state: keyPrefix + this.layout.state,
-      legacy: [
-        ...this.#older.map((layout) => keys(keyPrefix, layout, true)),
-        ...unprefixed.map((layout) => keys('', layout, droppedKeyPrefix)),
+      older: [
+        ...this.#older.map((layout) => tokensIn(keyPrefix, layout)),
+        ...unprefixed.map((layout) => tokensIn('', layout)),
       ],
     };
   }

@@ -3,7 +3,7 @@
  * exact only up to 2^53.
  *
  * A lock's scripts get the KEYS 1 lock and 2 counter, and its `LockKeys` (see keys.ts) as JSON in ARGV[1]. The other keys are
- * not declared. Errors on legacy keys are ignored, because if an ACL or a cluster blocks them, it blocked earlier releases too.
+ * not declared. Errors on older keys are ignored, because if an ACL or a cluster blocks them, nothing was stored there.
  */
 
 const FORMAT = 1;
@@ -26,21 +26,11 @@ local function parse(key, state)
   return floor, format .. '.' .. revision
 end`;
 
-/**
- * We copy each lock to its legacy keys to block earlier releases. A copy names the real key, so that this release can ignore
- * it.
- */
 const LOCK = `
-local keys, value = cjson.decode(ARGV[1]), ARGV[2]
-local copy = value .. ' ' .. KEYS[1]
-local function each_legacy_lock(act)
-  for _, legacy in ipairs(keys.legacy) do
-    if legacy.lock and redis.pcall('GET', legacy.lock) == copy then act(legacy.lock) end
-  end
-end`;
+local value = ARGV[2]`;
 
 /**
- * Takes the lock on one server, and raises its counter to the floor and to the legacy counters.
+ * Takes the lock on one server, and raises its counter to the floor and to the older counters.
  *
  * ARGV: 2 the random value of this attempt; 3 the TTL in ms.
  *
@@ -48,6 +38,7 @@ end`;
  * the script also succeeds if the lock already has this value.
  */
 export const TAKE = `${STATE}${LOCK}
+local keys = cjson.decode(ARGV[1])
 local state = redis.pcall('GET', keys.state)
 if type(state) == 'table' then
   if not string.match(state.err, 'local key') and not string.match(state.err, 'slot') then return state end
@@ -55,19 +46,14 @@ if type(state) == 'table' then
 end
 local least, numbers = parse(keys.state, state)
 if state == false then redis.call('SET', keys.state, numbers .. ' 0') end
-for _, legacy in ipairs(keys.legacy) do
-  local holder = legacy.lock and redis.pcall('GET', legacy.lock)
-  if type(holder) == 'string' and string.match(holder, '^%x+ (.*)$') ~= KEYS[1] then return false end
-  local counter, other = redis.pcall('GET', legacy.counter), legacy.state and redis.pcall('GET', legacy.state)
+for _, older in ipairs(keys.older) do
+  local counter, other = redis.pcall('GET', older.counter), older.state and redis.pcall('GET', older.state)
   if is_counter(counter) and lower(least, counter) then least = counter end
   local floor = type(other) == 'string' and string.match(other, ' (%d+)$')
   if floor and lower(least, floor) then least = floor end
 end
 if not redis.call('SET', KEYS[1], value, 'NX', 'PX', ARGV[3]) and redis.call('GET', KEYS[1]) ~= value then
   return false
-end
-for _, legacy in ipairs(keys.legacy) do
-  if legacy.lock then redis.pcall('SET', legacy.lock, copy, 'PX', ARGV[3]) end
 end
 local counter = redis.call('GET', KEYS[2]) or '0'
 if (counter ~= '0' and not is_counter(counter)) or not lower(counter, least) then return counter end
@@ -87,11 +73,6 @@ export const CONFIRM = `${STATE}${LOCK}
 local token = ARGV[3]
 if redis.call('GET', KEYS[1]) ~= value or not lower(redis.call('GET', KEYS[2]) or '0', token) then return 0 end
 redis.call('SET', KEYS[2], token)
-for _, legacy in ipairs(keys.legacy) do
-  if legacy.lock and (legacy.creates or is_counter(redis.pcall('GET', legacy.counter))) then
-    redis.pcall('SET', legacy.counter, token)
-  end
-end
 return 1
 `;
 
@@ -102,7 +83,6 @@ return 1
  */
 export const EXTEND = `${LOCK}
 if redis.call('GET', KEYS[1]) ~= value then return 0 end
-each_legacy_lock(function(key) redis.call('PEXPIRE', key, ARGV[3]) end)
 return redis.call('PEXPIRE', KEYS[1], ARGV[3])
 `;
 
@@ -112,7 +92,6 @@ return redis.call('PEXPIRE', KEYS[1], ARGV[3])
  * ARGV: 2 the random value of the grant.
  */
 export const RELEASE = `${LOCK}
-each_legacy_lock(function(key) redis.call('DEL', key) end)
 if redis.call('GET', KEYS[1]) ~= value then return 0 end
 return redis.call('DEL', KEYS[1])
 `;

@@ -1,9 +1,6 @@
-import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { restate } from '../../errors/restate.ts';
-import { UnknownOptionError } from '../../errors/unknown-option.ts';
-import { unknownOption } from '../../objects/option-names.ts';
-import type { Fields, Values } from '../../protocol/codecs.ts';
+import { type Fields, rejectUnknownFields, type Values } from '../../protocol/codecs.ts';
 import type { Exchange } from './exchange.ts';
 import type { Route } from './routes.ts';
 
@@ -31,7 +28,7 @@ export async function fieldsOf(route: Route, exchange: Exchange, bodyBytes: numb
     input[field] = path[i];
   }
   try {
-    return readExactly(input, route.fields, '');
+    return readExactly(input, route.fields);
   } catch (error) {
     if (
       error instanceof InvalidArgumentError &&
@@ -49,22 +46,12 @@ function explainMissing({ method, path }: Route, field: string): string {
   return `${method} ${path} needs "${field}" in its ${place}.${advice}`;
 }
 
-/** Reads an object, and rejects unknown fields at any depth. @param prefix the prefix for field names in errors. */
-function readExactly(
-  input: Readonly<Record<string, unknown>>,
-  fields: Fields,
-  prefix: string,
-): Values<Fields> {
-  const unknown = unknownOption(input, fields);
-  if (unknown !== undefined) {
-    const within = prefix === '' ? '' : `In ${prefix.slice(0, -1)}: `;
-    throw new UnknownOptionError(prefix + unknown.name, within + unknown.advice);
-  }
+function readExactly(input: Readonly<Record<string, unknown>>, fields: Fields): Values<Fields> {
+  rejectUnknownFields(input, fields);
   const found: Record<string, unknown> = {};
   for (const [field, kind] of Object.entries(fields)) {
     const value = input[field];
-    if (kind.fields !== undefined && isObject(value)) readExactly(value, kind.fields, `${prefix}${field}.`);
-    const read = value === undefined && kind.missing ? kind.missing.is : kind.read(value, prefix + field);
+    const read = value === undefined && kind.missing ? kind.missing.is : kind.read(value, field);
     if (read !== undefined) found[field] = read;
   }
   return found;

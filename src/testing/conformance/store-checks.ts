@@ -5,6 +5,16 @@ import { type Check, commit, mustCommit, newId, put, valueAt, write } from './su
 /** Tests for reads and writes: conditions, batches, versions, and ranges of keys. */
 export const storeChecks: readonly Check[] = [
   [
+    'a write may have as many conditions as maxConditions says, or 512 if the engine states no limit',
+    async ({ open }) => {
+      const engine = await open();
+      const keys = Array.from({ length: Math.min(engine.maxConditions ?? 512, 512) }, (_, i) => `key/${i}`);
+      const conditions = keys.map((key) => ({ key, version: null }));
+      await mustCommit(engine, write({ conditions, puts: keys.map((key) => ({ key, value: key })) }));
+      for (const key of [keys[0], keys.at(-1)] as string[]) equal(await valueAt(engine, key), key);
+    },
+  ],
+  [
     'S2: a write with a false condition does not happen, and its result names the key',
     async ({ open }) => {
       const engine = await open();

@@ -2,8 +2,8 @@ import { encodeName } from '../../../core/names.ts';
 import { InvalidArgumentError } from '../../../errors/index.ts';
 import type { Layout } from '../keys.ts';
 
-/** The key layout of 0.1.0 (4c317ed). @throws InvalidArgumentError */
-export function legacyLayout(prefix: string): Layout {
+/** The first layout of the keys, which the `prefix` option still selects. @throws InvalidArgumentError */
+export function firstLayout(prefix: string): Layout {
   if (typeof prefix !== 'string' || !/^[\w.:-]{1,64}$/.test(prefix)) {
     throw new InvalidArgumentError('prefix', '1 to 64 letters, digits, "_", "-", "." or ":"', prefix);
   }
