@@ -33,10 +33,7 @@ export function searchOptions(pages: Iterable<Page>): DefaultTheme.LocalSearchOp
         boost: { title: 4, text: 2, titles: 0.5 },
         boostDocument: (id, _term, section) => {
           const weights: [RegExp, number][] = [
-            [
-              /\/(CHANGELOG|reference\/(deprecated|early-releases)|internals\/first-releases)\.html|\/internals\/decisions\//,
-              0.15,
-            ],
+            [/\/CHANGELOG\.html|\/internals\/decisions\//, 0.15],
             [/\/(ARCHITECTURE|CONTRIBUTING)\.html|\/(docs\/internals|test)\//, 0.2],
             [/\/docs\/reference\/api\//, 0.2],
             [/\/(examples|packages|docs\/lab)\/|\/docs\/#/, 0.4],

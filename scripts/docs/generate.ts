@@ -17,8 +17,7 @@ export const API_FOLDER = 'docs/reference/api';
 export async function generate(): Promise<{ pages: Map<string, string>; undocumented: string[] }> {
   const pages = new Map([['docs/reference/cli.md', helpText(undefined, true)]]);
   const undocumented = withEntryPoints((entryPoints) => {
-    // `pawl/lab` only re-exports the package `pawl-lab`.
-    const api = new Api(new Map([...entryPoints].filter(([entry]) => entry !== 'pawl/lab')));
+    const api = new Api(entryPoints);
     for (const entry of api.exports.keys())
       pages.set(`${API_FOLDER}/${fileOf(entry)}`, new ApiPage(api, entry).text());
     pages.set(`${API_FOLDER}/README.md`, apiIndex(api));

@@ -110,7 +110,7 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
     expect(warnings).toEqual([[], []]);
   });
 
-  it("doesn't repeat what a scheduler has paid for the same tick (docs/reference/early-releases.md)", async () => {
+  it("doesn't repeat what a scheduler has paid for the same tick (CHANGELOG.md)", async () => {
     const { pool, select, newClient, start, expectPaid } = await bank();
     const [tick] = await select('SELECT tick FROM next_tick');
     await newClient().oncePer('pay-interest', tick, async () => {

@@ -87,7 +87,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     expect(await select('SELECT price FROM item')).toEqual([500]);
   });
 
-  it('S2: instances with and without --tick take turns while it is being removed (docs/reference/early-releases.md)', async () => {
+  it('S2: instances with and without --tick take turns while it is being removed (CHANGELOG.md)', async () => {
     const { url, newClient } = await databaseFor(page);
     const older = startInstance(withFlag(`--tick ${MONDAY}`), url, `sh -c 'echo migrating; read done'`);
     await older.prints('migrating');

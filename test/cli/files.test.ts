@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { createPrivateKey, createSecretKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { createSecretKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { inspect, promisify } from 'node:util';
 import fc from 'fast-check';
@@ -11,9 +11,10 @@ import { zookeeperEngine } from '../../src/engines/zookeeper/index.ts';
 import { verifySequencer } from '../../src/fences/sequencer.ts';
 import { connect } from '../../src/index.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { SAVED } from '../input/encodings.ts';
+import { SAVED, SAVED_AS_UTF16 } from '../input/encodings.ts';
 import { client, running } from '../server/setup.ts';
 import { labelled } from '../support/labels.ts';
+import { havePackage, works } from '../support/servers/server-tools.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -67,29 +68,44 @@ describe.each(Object.entries(SAVED))('files saved as %s', (_, save) => {
 });
 
 describe('keys and certificates', () => {
-  it('can be DER', () => {
-    const der = { type: 'pkcs8', format: 'der' } as const;
-    expectSignsFor(ed25519.publicKey, ed25519.privateKey.export(der));
-    const [cert, ca] = ['server', 'ca'].map((name) => new X509Certificate(pem(name)).raw);
-    const { tls } = settings({
-      'tls-cert': cert,
-      'tls-key': createPrivateKey(pem('server-key')).export(der),
-      'client-ca': ca,
-    });
-    expect(tls).toEqual(settings({ ...TLS, 'client-ca': pem('ca') }).tls);
-  });
+  it.each(Object.entries(SAVED_AS_UTF16))(
+    'a signing key in %s is rejected, and never becomes another key',
+    (_, save) => {
+      for (const text of [
+        'a secret of 32 bytes or more, in ASCII',
+        ed25519.privateKey.export({ type: 'pkcs8', format: 'pem' }),
+      ])
+        expect(() => settings({ 'sequencer-key': save(text) })).toThrow('not UTF-8 text');
+    },
+  );
+
+  it.skipIf(!havePackage('openssl', () => works('openssl', ['version'])))(
+    'DER is rejected, and openssl converts it to the same key (CHANGELOG.md)',
+    async () => {
+      const convert = async (command: string, der: Uint8Array) =>
+        (await promisify(execFile)('openssl', [command, '-inform', 'der', '-in', file('der', der)])).stdout;
+      const [key, cert] = [
+        ed25519.privateKey.export({ type: 'pkcs8', format: 'der' }),
+        new X509Certificate(pem('server')).raw,
+      ];
+      expect(() => settings({ 'sequencer-key': key })).toThrow(/in PEM.* not UTF-8 text/);
+      expect(() => settings({ ...TLS, 'tls-cert': cert })).toThrow(/in PEM.* not PEM/);
+      expectSignsFor(ed25519.publicKey, await convert('pkey', key));
+      expect(settings({ ...TLS, 'tls-cert': await convert('x509', cert) }).tls).toEqual(settings(TLS).tls);
+    },
+  );
 
   it('can be joined in one file, with comments', () => {
     const both = Buffer.from(`# Grüße\n${pem('server-key').trim()}${pem('server')}${pem('ca')}`, 'latin1');
     expect(settings({ 'tls-cert': both, 'tls-key': both }).tls.cert).toBe(pem('server') + pem('ca'));
   });
 
-  it('a binary secret is used byte for byte', () => {
+  it('a binary secret is rejected', () => {
     const edge = fc.constantFrom([], [0x0a], [0x20, 0], [0xff, 0xfe]);
     fc.assert(
       fc.property(edge, fc.uint8Array({ minLength: 30, maxLength: 40 }), edge, (start, middle, end) => {
         const bytes = Buffer.from([...start, ...middle, 0x9f, 0xff, ...end]);
-        expectSignsFor(createSecretKey(bytes), bytes);
+        expect(() => settings({ 'sequencer-key': bytes })).toThrow('not UTF-8 text');
       }),
     );
   });
@@ -101,27 +117,21 @@ describe('keys and certificates', () => {
         `--${option} file (${typeof content === 'string' ? 'text' : 'binary'}, ${cause})`,
       [
         ['client-ca', '', 'empty'],
-        ['client-ca', 'see the wiki', 'neither PEM nor DER'],
+        ['client-ca', 'see the wiki', 'not PEM'],
         ['client-ca', pem('client-key'), 'PRIVATE KEY'],
         ['client-ca', pem('ca') + pem('ca').slice(0, 100), 'damaged in certificate 2'],
         ['tls-key', pem('client-key'), 'another key'],
         ['tls-key', pem('server'), 'CERTIFICATE'],
-        ['sequencer-key', Buffer.alloc(11, 0x81), '11 bytes'],
+        ['sequencer-key', 'eleven long', '11 bytes'],
         [
           'sequencer-key',
           ed25519.privateKey.export({ ...encrypted, format: 'pem' }),
           'a key with a passphrase',
         ],
-        [
-          'sequencer-key',
-          ed25519.privateKey.export({ ...encrypted, format: 'der' }),
-          'a key with a passphrase',
-        ],
-        ['sequencer-key', ed25519.publicKey.export({ type: 'spki', format: 'der' }), 'a public key'],
         ['sequencer-key', ed25519.publicKey.export({ type: 'spki', format: 'pem' }), 'PUBLIC KEY'],
         [
           'sequencer-key',
-          generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'der' }),
+          generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }),
           'x25519',
         ],
       ],

@@ -33,8 +33,14 @@ tests:
   - name: PawlLockHeldTooLong fires once, and ends
     interval: 1m
     input_series:
-      - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}', values: 3700x10 3500x10 }
-      - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="b"}', values: 3700x10 3500x10 }
+      - {
+          series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}',
+          values: 3700x10 3500x10,
+        }
+      - {
+          series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="b"}',
+          values: 3700x10 3500x10,
+        }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
@@ -47,8 +53,14 @@ tests:
   - name: PawlLockAwaitedTooLong fires once, and ends
     interval: 1m
     input_series:
-      - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}', values: 310x10 290x10 }
-      - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="b"}', values: 310x10 290x10 }
+      - {
+          series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}',
+          values: 310x10 290x10,
+        }
+      - {
+          series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="b"}',
+          values: 310x10 290x10,
+        }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m

@@ -120,7 +120,7 @@ describe('the documentation', { timeout: 180_000 }, () => {
   it('pages and messages name releases by their versions', () => {
     const commit =
       /\b(4c317ed|e9f8702|811f433|1562bbf|c519c6a|638dca6|736cbad|13f8cbd|1ae82f8|feae8e4|843559a|bfa14a0|0e5bfee|fa984ef|a7877c0|4ffb71a|da68ac7|e36ee85|ff838fc|70cffb2)/;
-    const mayNameCommits = ['docs/internals/formats.md', 'docs/internals/first-releases.md'];
+    const mayNameCommits = ['CHANGELOG.md'];
     const texts = [...pages, ...globSync(['{examples,packages}/*/README.md', 'src/**/*.ts'], { cwd: root })];
     const naming = texts.filter((path) => {
       const text = readFileSync(join(root, path), 'utf8');

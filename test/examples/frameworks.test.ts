@@ -142,18 +142,6 @@ describe.skipIf(!haveRedis())('the program of docs/tasks/conversations.md', () =
     },
   );
 
-  it.concurrent.for(CASES)(
-    'H2: in %s, holdUntilEnd frees the lock of a client that leaves %s',
-    async ([framework, moment]) => {
-      const play = async (interrupt) => {
-        const chat = await startAbandonedChat('holdUntilEnd', framework, moment);
-        await interrupt(chat);
-        await chat.next();
-      };
-      await Promise.all([play((chat) => chat.stop().then(chat.isFree)), play(() => {})]);
-    },
-  );
-
   // Each row has its own server, because the work of one would keep it alive for the others.
   it.concurrent.for([
     ['responds to an open request', 'order', 200],

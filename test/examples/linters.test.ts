@@ -25,8 +25,8 @@ describe('the packages to publish', () => {
     const attw = async (args: string) =>
       (await app.run(`node_modules/.bin/attw --no-definitely-typed --no-color --format ascii ${args}`))
         .stdout;
-    // The lab is only an ES module, and so is `pawl/lab`, which leads to it.
-    expect(await attw(`${inject('tarball')} --exclude-entrypoints lab`)).toContain('No problems found');
+    // The lab is only an ES module.
+    expect(await attw(inject('tarball'))).toContain('No problems found');
     expect(await attw(`${lab} --profile esm-only`)).toContain('node16 (from ESM): 🟢');
   });
 

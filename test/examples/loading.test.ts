@@ -42,14 +42,14 @@ console.log(JSON.stringify(files));`);
   const modules = files.flatMap(modulesIn);
   return {
     files,
-    engines: found(modules, /^src\/engines\/(?!legacy)(\w+)\//),
+    engines: found(modules, /^src\/engines\/(\w+)\//),
     fences: found(modules, /^src\/fences\/(\w+)\//),
     packages: found(all, /.*node_modules\/(?!pawl\/)([^/]+)\/(?!.*node_modules)/),
   };
 }
 
-/** `lease.fence` must note its call before it returns, so it cannot wait for a file. `singleUse` needs `once`. */
-const FENCES_OF_A_LEASE = ['mongodb', 'mysql', 'once', 'postgres', 'redis', 'sqlite'];
+/** `lease.fence` must note its call before it returns, so it cannot wait for a file. */
+const FENCES_OF_A_LEASE = ['mongodb', 'mysql', 'postgres', 'redis', 'sqlite'];
 
 const lockIn = (
   address: string,

@@ -223,7 +223,6 @@ describe.skipIf(CHROMIUM === undefined)('the site in a browser', () => {
       [...document.querySelectorAll('.VPSidebar a')].map((link) => link.href),
     );
     expect(links).toContain(`${url}docs/reference/limits.html`);
-    expect(links.filter((link) => link.includes('early-releases'))).toEqual([]);
   });
 
   it("adds a new page to the sidebar, and doesn't interpret its text as a Vue template", async () => {

@@ -2,7 +2,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { databaseError } from '../../src/adapters/errors.ts';
-import { rowsOf } from '../../src/adapters/legacy/plain-sql.ts';
+import { rowsOf } from '../../src/adapters/plain-sql.ts';
 import { checkText, literal, textValue } from '../../src/database/postgres.ts';
 import { identifier } from '../../src/database/sql.ts';
 import { httpResource, sqliteRunner, sqlRow } from '../../src/fences/conditional/index.ts';

@@ -189,7 +189,7 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
 });
 
 // These show that the faults of queues.long.test.ts are hard enough.
-describe('a worker from the manual of 0.9.7 (docs/reference/early-releases.md)', OPTIONS, () => {
+describe('a worker from the manual of 0.9.7 (CHANGELOG.md)', OPTIONS, () => {
   const inNest = () =>
     changed(nestWorker(OLDER_NEST_PACKAGES), {
       ', defaultJobOptions })': ' })',

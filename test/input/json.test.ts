@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJson } from '../../src/input/json.ts';
-import { SAVED } from './encodings.ts';
+import { SAVED, SAVED_AS_UTF16 } from './encodings.ts';
 
 class Refused extends Error {}
 const read = (input: string | Buffer) => readJson(Buffer.from(input), (problem) => new Refused(problem));
 
-test('reads the same JSON value from every supported encoding and line ending', () => {
+test('reads the same JSON value with or without a BOM, and with every line ending', () => {
   const saved = fc.constantFrom(...Object.values(SAVED));
   fc.assert(
     fc.property(fc.jsonValue({ stringUnit: 'binary' }), saved, fc.nat(2), (value, save, indent) => {
@@ -43,11 +43,15 @@ test.each([
   ['{"a":\u00a01}', 'invisible character'],
   ['{"key":"C:\\pawl"}', 'line 1, column 8: the string is not closed'],
   ['{"a":1', 'the text ends there'],
-  ['{}\n{}', 'line 2, column 1: expected the end'],
+  ['{}\n{}', 'line 2, column 1: end of file expected'],
   [' \n', 'it is empty'],
   [Buffer.from('{\n"a":"café"}', 'latin1'), 'not UTF-8 at line 2, column 9'],
 ])('%j is rejected with the cause', (text, cause) => {
   expect(() => read(text)).toThrow(cause);
+});
+
+test.each(Object.entries(SAVED_AS_UTF16))('JSON in %s is rejected, with the remedy', (_, save) => {
+  expect(() => read(save('{"a":1}'))).toThrow('save it as UTF-8');
 });
 
 test('deep nesting is rejected', () => {
@@ -55,5 +59,5 @@ test('deep nesting is rejected', () => {
 });
 
 test('a syntax error does not quote the input, which may contain secrets', () => {
-  expect(() => read('{"db": S3cret}')).toThrow(/^it is not JSON at line 1, column 8: expected a value$/);
+  expect(() => read('{"db": S3cret}')).toThrow(/^it is not JSON at line 1, column 8: invalid symbol$/);
 });

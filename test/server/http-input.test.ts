@@ -39,11 +39,17 @@ it.each([
   expect(answer).toContain(detail);
 });
 
-it.each(['utf8', 'utf16le'] as const)('reads a body in %s with a BOM', async (encoding) => {
+it('reads a body with a BOM', async () => {
   const { url } = (await running()).server;
-  const body = Buffer.from('\ufeff{"ttlMs":60000,"owner":{"host":"Müller"}}\r\n', encoding);
+  const body = Buffer.from('\ufeff{"ttlMs":60000,"owner":{"host":"Müller"}}\r\n');
   expect((await post(url, ACQUIRE, body)).status).toBe(200);
   expect((await ask(url, 'GET', '/v1/locks/x')).body.holders).toMatchObject([{ owner: { host: 'Müller' } }]);
+});
+
+it('rejects a body in UTF-16, and asks for UTF-8', async () => {
+  const { url } = (await running()).server;
+  const answer = await post(url, ACQUIRE, Buffer.from('\ufeff{"ttlMs":60000}', 'utf16le'));
+  expect(answer).toMatchObject({ status: 400, detail: expect.stringContaining('as UTF-8') });
 });
 
 it('rejects a compressed body with 415', async () => {

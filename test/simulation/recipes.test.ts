@@ -11,9 +11,7 @@ it('H1–H4, G1–G5, R1–R3, J1, J2, F3, C6–C9: the recipes keep their promi
     expect(violation, `npm run sim -- --only recipes --seed ${seed}`).toBeUndefined();
     for (const kind of counts.keys()) seen.add(kind);
   }
-  expect([...seen]).toEqual(
-    expect.arrayContaining(['work', 'promise', 'stream', 'committed', 'log', 'lost']),
-  );
+  expect([...seen]).toEqual(expect.arrayContaining(['work', 'promise', 'committed', 'log', 'lost']));
 }, 240_000);
 
 it('the recipe simulation is deterministic for a given seed', async () => {

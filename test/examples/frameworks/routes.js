@@ -1,8 +1,7 @@
 // What the routes of all frameworks do. The test writes chat.js, which is the program of docs/tasks/conversations.md.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { consumeStream, createUIMessageStreamResponse, streamText, toUIMessageStream } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
-import { pawl, redis, send, stop } from './chat.js';
+import { redis, send, stop } from './chat.js';
 
 /** A model that records each word in Redis, and goes on until the test has added its prompt to a set. */
 export function modelOf(id, prompt) {
@@ -23,15 +22,6 @@ export function modelOf(id, prompt) {
   });
 }
 
-/** The hard case for `holdUntilEnd`: the SDK reads a copy, so a cancel of the body does not stop the run. */
-function sendHeld(id, model, prompt) {
-  return pawl.withLock(`chat:${id}`, { preemptAfterMs: 10_000 }, (lease) => {
-    const abortSignal = AbortSignal.any([lease.signal, lease.finishRequested]);
-    const stream = toUIMessageStream({ stream: streamText({ model, prompt, abortSignal }).stream });
-    return lease.holdUntilEnd(createUIMessageStreamResponse({ stream, consumeSseStream: consumeStream }));
-  });
-}
-
 /** @param closed resolves when the framework knows that the client has left */
 export async function route(url, closed) {
   const { pathname, searchParams } = new URL(url, 'http://127.0.0.1');
@@ -40,7 +30,7 @@ export async function route(url, closed) {
   const prompt = searchParams.get('prompt');
   const note = (step) => redis.sadd(`steps:${id}`, `${prompt} ${step}`);
   void closed.then(() => note('left'));
-  const response = await (action === 'waitUntil' ? send : sendHeld)(id, modelOf(id, prompt), prompt);
+  const response = await send(id, modelOf(id, prompt), prompt);
   await note('granted');
   if (searchParams.has('late')) await closed;
   return response;

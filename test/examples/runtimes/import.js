@@ -29,8 +29,7 @@ for (const [owner, ...names] of WATCHED) {
 }
 syncBuiltinESMExports();
 
-// `pawl/lab` only leads to another package.
-for (const path of Object.keys(exports)) if (path !== './lab') await import(`pawl${path.slice(1)}`);
+for (const path of Object.keys(exports)) await import(`pawl${path.slice(1)}`);
 const atImport = calls.splice(0);
 
 const pawl = await (await import('pawl')).connect((await import('pawl/engines/memory')).memoryEngine());

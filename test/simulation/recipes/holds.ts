@@ -21,9 +21,7 @@ export interface Call {
 
 export interface Part {
   readonly call: Call;
-  readonly kind: 'work' | 'promise' | 'stream';
-  /** Whether the promises let this step of a stream run beside another nested call. */
-  readonly isExcused?: () => boolean;
+  readonly kind: 'work' | 'promise';
 }
 
 /** The calls that code in `call` is nested in now, the innermost first. */
@@ -63,12 +61,12 @@ export class HoldWatcher {
     this.#stage.timeline.note(kind, `${call.replica.name} ${call.what}`);
     for (const other of this.#parts) this.#compare(part, other);
     this.#parts.add(part);
-    call.running += Number(kind !== 'stream');
+    call.running += 1;
     try {
       return await code();
     } finally {
       this.#checkLease(part);
-      call.running -= Number(kind !== 'stream');
+      call.running -= 1;
       this.#parts.delete(part);
     }
   }
@@ -79,10 +77,10 @@ export class HoldWatcher {
 
   #checkLease({ call: { replica, lease, what }, kind }: Part): void {
     if (!replica.alive || lease === undefined) return;
-    if (lease.signal.reason?.code === 'PAWL_CLOSED' && replica.mustServe && kind !== 'stream')
+    if (lease.signal.reason?.code === 'PAWL_CLOSED' && replica.mustServe)
       this.#stage.fail(`C8: the drain of ${replica.name} has not waited for the ${kind} of ${what}`);
     if (!['releasing', 'released'].includes(lease.state) || replica.stopped || wasCutOff(lease)) return;
-    const isTold = kind === 'stream' ? lease.signal.aborted : lease.signal.reason?.code === 'PAWL_CLOSED';
+    const isTold = lease.signal.reason?.code === 'PAWL_CLOSED';
     if (!isTold && replica.mustServe)
       this.#stage.fail(`H2: ${replica.name} released ${what} while its ${kind} runs`);
   }
@@ -98,7 +96,6 @@ export class HoldWatcher {
       // The message of a break may still be on its way.
       if (!this.#stage.mayLoseWrites && !this.broken.has(tokenOf(a)) && !this.broken.has(tokenOf(b)))
         this.#stage.fail(`S2: ${both}`);
-    } else if (!isNestedIn(a, b) && !isNestedIn(b, a) && !one.isExcused?.() && !other.isExcused?.())
-      this.#stage.fail(`H1: ${both}`);
+    } else if (!isNestedIn(a, b) && !isNestedIn(b, a)) this.#stage.fail(`H1: ${both}`);
   }
 }

@@ -13,30 +13,6 @@ export const OF_THE_RECIPES = [
     to: 'NEVER_MS, read(call)',
   },
   {
-    defect: 'a stream that was cancelled loses its lock, and its signals stay silent',
-    file: 'leases/legacy/hold-until-end.ts',
-    from: 'this.#hasStoppedStream = true;',
-    to: '',
-  },
-  {
-    defect: 'a body that nobody reads keeps its lock after a request to finish',
-    file: 'leases/legacy/hold-until-end.ts',
-    from: '!root.isCalled && request.finishRequested.aborted',
-    to: 'false',
-  },
-  {
-    defect: 'an error goes into a body that nobody reads',
-    file: 'leases/legacy/held-stream.ts',
-    from: 'if (this.#isAwaited) this.#body?.error(error);',
-    to: 'this.#body?.error(error);',
-  },
-  {
-    defect: 'the stream of a nested call runs beside the next nested call',
-    file: 'leases/legacy/hold-until-end.ts',
-    from: '    return stream.body;',
-    to: '    return giveUpTurn() ?? stream.body;',
-  },
-  {
     defect: 'a promise of waitUntil does not keep the lock',
     file: 'leases/holds/extend-hold.ts',
     from: 'holdOf(request).keepFor(promise);',

@@ -22,8 +22,6 @@ export class Replica extends SimulatedProcess {
   stalledAtMs = 0;
   reachedAtMs = 0;
   userTimers = 0;
-  /** How many nested calls had too short a `waitMs` to wait for an unread stream. */
-  hastyCalls = 0;
   readonly #stage: Stage;
   readonly #calls = new Set<{ what: string }>();
 

@@ -5,7 +5,6 @@ import { fencedTransaction } from '../../../src/fences/transaction.ts';
 import { type Call, chainOf, type HoldWatcher, wasCutOff } from './holds.ts';
 import { PLANNED, type Replica } from './replica.ts';
 import type { Stage } from './stage.ts';
-import { heldStream } from './streams.ts';
 
 export const LOCKS = ['a', 'b', 'c'];
 const DEEPEST = 3;
@@ -54,7 +53,6 @@ export class Works {
     const isRefused = replica.drainUntilMs !== undefined && outer === undefined;
     const askedAtMs = this.stage.time.nowMs;
     let hasBegun = false;
-    if (settings.reentrant && settings.waitMs <= 2000) replica.hastyCalls += 1;
     const { error } = await replica.call(what, () =>
       replica.pawl.withLock(names.length === 1 ? first : names, settings, (lease) => {
         hasBegun = true;
@@ -72,7 +70,7 @@ export class Works {
       this.stage.fail(`C8: the drain of ${replica.name} refused ${what}`);
   }
 
-  /** Runs a callback of a few random steps, which may leave a `waitUntil` promise or a stream behind. */
+  /** Runs a callback of a few random steps, which may leave a `waitUntil` promise behind. */
   work(call: Call, mayProlong = true): Promise<void> {
     const { chance } = this.stage;
     return this.holds.run({ call, kind: 'work' }, async () => {
@@ -80,8 +78,7 @@ export class Works {
       for (let steps = chance.from(1, 4); steps > 0; steps -= 1) {
         const prolongs = mayProlong && call.lease !== undefined && chance.happens(0.3);
         if (!prolongs) await this.step(call);
-        else if (chance.happens(0.5)) this.waitUntil(call, () => this.step(call));
-        else heldStream(this, call);
+        else this.waitUntil(call, () => this.step(call));
       }
     });
   }

@@ -13,14 +13,8 @@ export async function calls(pawl: Pawl, pool: Pool, ids: string[]): Promise<unkn
     async (tx) => (await tx.query('')).rowCount,
     { schema: 'mine' },
   );
-  const response: Response = await pawl.withLock('a', { preemptAfterMs: 0 }, (lease) =>
-    lease.holdUntilEnd(new Response('')),
-  );
-  const stream: ReadableStream<string> = await pawl.withLock(ids, (leases) =>
-    leases.holdUntilEnd(new ReadableStream<string>()),
-  );
   return [
-    [token, names, value, count, response, stream],
+    [token, names, value, count],
     // @ts-expect-error
     tried.value,
     // @ts-expect-error

@@ -6,7 +6,6 @@ import { Bench } from './cli.ts';
 const bench = new Bench();
 afterEach(() => {
   vi.unstubAllEnvs();
-  vi.restoreAllMocks();
 });
 
 describe('a duration without a unit', () => {
@@ -16,16 +15,10 @@ describe('a duration without a unit', () => {
     ['top', 'every', ['--every=5000']],
     ['token', 'expires-in', ['ci', '--expires-in', '5000']],
     ['advise', 'for', ['--for', '5000']],
-  ])('is read as milliseconds, with a warning: pawl %s --%s', (command, option, args) => {
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    expect(parseCommand(command, args).options[option]).toBe(5000);
-    expect(write.mock.calls).toEqual([[expect.stringContaining(`--${option} 5000 means 5000 milliseconds`)]]);
-  });
-
-  it('prints no warning with --json', () => {
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    expect(parseCommand('advise', ['--for', '200', '--json']).options.for).toBe(200);
-    expect(write).not.toHaveBeenCalled();
+  ])('is rejected, with examples of units: pawl %s --%s', (command, option, args) => {
+    expect(() => parseCommand(command, args)).toThrow(
+      `--${option} must be a time with its unit, such as 500ms`,
+    );
   });
 });
 
@@ -36,21 +29,16 @@ describe('an empty environment variable', () => {
   };
 
   it.each([
-    [{ PAWL_SERVER: '', PAWL_DB: 'a.db' }, ['ls'], 'server'],
-    [{ PAWL_DB: '', PAWL_SERVER: 'http://127.0.0.1:1' }, ['ls'], 'db'],
-    [{ PAWL_HOST: '' }, ['serve'], 'host'],
-    [{ PAWL_AUTH: '' }, ['serve', '--insecure'], 'auth'],
-  ])('counts as unset where that is safe: %j', (env, args, option) => {
-    expect(parse(env, args)).toHaveProperty(option, undefined);
-  });
-
-  it.each([
+    [{ PAWL_SERVER: '', PAWL_DB: 'a.db' }, ['ls']],
+    [{ PAWL_DB: '', PAWL_SERVER: 'http://127.0.0.1:1' }, ['ls']],
+    [{ PAWL_HOST: '' }, ['serve']],
+    [{ PAWL_AUTH: '' }, ['serve', '--insecure']],
     [{ PAWL_SERVER: '', PAWL_DB: undefined }, ['ls']],
     [{ PAWL_SERVER: '', PAWL_DB: '' }, ['ls']],
     [{ PAWL_DB: '', PAWL_SERVER: 'http://127.0.0.1:1' }, ['serve']],
     [{ PAWL_AUTH: '' }, ['serve']],
     [{ PAWL_TLS_CERT: '' }, ['serve']],
-  ])('is rejected if ignoring it would select the default store or disable auth or TLS: %j', (env, args) => {
+  ])('is rejected: %j', (env, args) => {
     expect(() => parse(env, args)).toThrow(/is empty/);
   });
 });
