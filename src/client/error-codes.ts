@@ -1,9 +1,11 @@
 import type * as fenceErrors from '../errors/fence-errors.ts';
 import type * as errors from '../errors/index.ts';
 import { isPawlError as isAnyPawlError, type PawlError } from '../errors/index.ts';
+import type * as onceErrors from '../errors/once-errors.ts';
 import type { UnknownOptionError } from '../errors/unknown-option.ts';
 
-type Exported = (typeof errors)[keyof typeof errors] | (typeof fenceErrors)[keyof typeof fenceErrors];
+type Classes = typeof errors & typeof fenceErrors & typeof onceErrors;
+type Exported = Classes[keyof Classes];
 type WithCode<Class> = Class extends (new (...given: never) => infer E extends { code: string }) ? E : never;
 type KnownError = WithCode<Exported> | UnknownOptionError;
 

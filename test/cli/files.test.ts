@@ -88,8 +88,8 @@ describe('keys and certificates', () => {
         ed25519.privateKey.export({ type: 'pkcs8', format: 'der' }),
         new X509Certificate(pem('server')).raw,
       ];
-      expect(() => settings({ 'sequencer-key': key })).toThrow(/in PEM.* not UTF-8 text/);
-      expect(() => settings({ ...TLS, 'tls-cert': cert })).toThrow(/in PEM.* not PEM/);
+      expect(() => settings({ 'sequencer-key': key })).toThrow(/in PEM.*not UTF-8 text/);
+      expect(() => settings({ ...TLS, 'tls-cert': cert })).toThrow(/in PEM.*not PEM/);
       expectSignsFor(ed25519.publicKey, await convert('pkey', key));
       expect(settings({ ...TLS, 'tls-cert': await convert('x509', cert) }).tls).toEqual(settings(TLS).tls);
     },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import * as fenceErrors from '../../src/errors/fence-errors.ts';
+import * as fenceErrors from '../../src/fences/index.ts';
 import * as pawlExports from '../../src/index.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { World } from './world.ts';
@@ -50,5 +50,7 @@ describe('input that has no effect, or not the intended one', () => {
 });
 
 it('`pawl` exports the errors of the fences', () => {
-  expect({ ...pawlExports }).toMatchObject({ ...fenceErrors });
+  const classes = Object.entries(fenceErrors).filter(([name]) => name.endsWith('Error'));
+  expect({ ...pawlExports }).toMatchObject(Object.fromEntries(classes));
+  for (const [, each] of classes) expect(each.prototype).toBeInstanceOf(pawlExports.PawlError);
 });

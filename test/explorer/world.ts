@@ -56,11 +56,10 @@ export class World {
   /** Adds a process with a Pawl client. */
   user(name: string, options: UserOptions, program: (user: User) => Promise<unknown>): void {
     this.#add(name, options, program, async (process, listeners) => {
-      const { open, connect } = await pawlOf(name === 'A' ? this.#setup.clientA : undefined);
+      const { connect } = await pawlOf(name === 'A' ? this.#setup.clientA : undefined);
       const settings = { clock: process.clock, defaults: { ttlMs: TTL_MS }, log() {} };
       const urls = listeners.map((listener) => urlOf(listener, process));
-      const pawl =
-        urls.length === 0 ? open(this.#newEngine(process), settings) : await connect(urls, settings);
+      const pawl = await connect(urls.length === 0 ? this.#newEngine(process) : urls, settings);
       const user = new User(this.scheduler, this.checks, process, pawl);
       this.#users.push(user);
       return user;

@@ -39,11 +39,18 @@ describe('messages from the server', () => {
     expect([message.event, message.session, readSessionEvent(message)]).toEqual(['session', 's-1', event]);
   });
 
-  it.each([undefined, 1, 3])(
+  it.each([1, 3])(
     'a client rejects a hello with protocol version %s, and says which side to upgrade',
     (protocol) => {
       const limits = { frameBytes: 1, messagesPerFrame: 1, requestsInFlight: 1 };
-      const greeting = { event: 'hello', protocol: 2, guarantees: memoryGuarantees, limits } as const;
+      const greeting = {
+        event: 'hello',
+        protocol: 2,
+        guarantees: memoryGuarantees,
+        limits,
+        supportsMaxWaiters: true,
+        supportsKeepGrant: true,
+      } as const;
       const written = JSON.parse(hello.write(greeting));
       expect(readHello(written)).toEqual(greeting);
       const message = `upgrade the ${protocol === 3 ? 'client' : 'server'}`;

@@ -106,7 +106,18 @@ it('a process exits after close(), even if the server never completes the close 
   });
   const limits = { frameBytes: 1024, messagesPerFrame: 10, requestsInFlight: 10 };
   deaf.on('connection', (each) => {
-    each.send(JSON.stringify([{ event: 'hello', protocol: 2, guarantees: memoryGuarantees, limits }]));
+    each.send(
+      JSON.stringify([
+        {
+          event: 'hello',
+          protocol: 2,
+          guarantees: memoryGuarantees,
+          limits,
+          supportsMaxWaiters: true,
+          supportsKeepGrant: true,
+        },
+      ]),
+    );
     each.pause();
   });
   await new Promise((resolve) => deaf.once('listening', resolve));

@@ -53,7 +53,7 @@ describe('a hostile client', () => {
     ['a method of the prototype', { method: 'constructor' }],
     ['no fields', { method: 'acquire' }],
     ['a list for fields', { method: 'acquire', params: [] }],
-    ['a session that is a path', { method: 'keepAlive', params: { session: '../../x', holds: [] } }],
+    ['a session that is a path', { method: 'keepAlive', params: { session: '../../x' } }],
     ['a session that is too long', { method: 'keepAlive', params: { session: 'x'.repeat(65) } }],
     [
       'a token that is a number',
@@ -162,6 +162,21 @@ describe('a hostile client', () => {
     expect((await ask(server.url, 'GET', '/v1/locks?prefix=flood')).body.locks).toEqual([]);
   });
 
+  it.each([
+    ['keepAlive', { session: 's', holds: [] }, 'holds'],
+    [
+      'acquire',
+      { session: 's', request: 'r', locks: [{ name: 'x' }], tick: { atMs: 1, takeover: true } },
+      'tick.takeover',
+    ],
+  ])('that sends %s with an unknown field is told so', async (method, params, parameter) => {
+    const raw = await greeted((await running()).server.url);
+    raw.send({ id: 1, method, params });
+    expect(await raw.answer(1)).toMatchObject({
+      error: { code: 'PAWL_UNKNOWN_OPTION', message: expect.stringContaining(parameter.split('.').at(-1)) },
+    });
+  });
+
   it('that invents session IDs is disconnected at the unknownSessions limit', async () => {
     const { server } = await running({ limits: { unknownSessions: 5 } });
     const expectUndisturbed = await bystander(server.url);
@@ -171,7 +186,7 @@ describe('a hostile client', () => {
       error: { code: 'PAWL_LIMIT', limitName: 'unknownSessions' },
     });
     expect(await raw.answer(1)).toMatchObject({ result: { kind: 'sessionEnded' } });
-    raw.send({ id: 20, method: 'keepAlive', params: { session: 'madeup9', holds: [] } });
+    raw.send({ id: 20, method: 'keepAlive', params: { session: 'madeup9' } });
     expect(await raw.closed).toMatchObject({ code: 4429 });
     await expectUndisturbed();
   });

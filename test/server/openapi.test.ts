@@ -58,7 +58,7 @@ describe("the server's API", () => {
     const { server } = await running();
     const raw = await greeted(server.url);
     raw.socket.send('[{"id":1,"method":"acquire","params":{"__proto__":{"session":"s","request":"r"}}}]');
-    expect(await raw.answer(1)).toMatchObject({ error: { code: 'PAWL_INVALID_ARGUMENT' } });
+    expect(await raw.answer(1)).toMatchObject({ error: { code: 'PAWL_UNKNOWN_OPTION' } });
     raw.send(acquireMessage(2, 'nobody', 'x'));
     expect(await raw.answer(2)).toMatchObject({ result: { kind: 'sessionEnded' } });
   });

@@ -204,7 +204,7 @@ describe('traces of a server over WebSocket', () => {
     const { tracer, url } = await traced();
     const raw = await greeted(url);
     const id = await raw.session();
-    raw.send({ id: 1, method: 'keepAlive', params: { session: id, holds: [] } });
+    raw.send({ id: 1, method: 'keepAlive', params: { session: id } });
     raw.send({ id: 2, method: 'inspect', params: { name: 'x' } });
     raw.send({ id: 3, method: 'list', params: {} });
     raw.send({ id: 4, method: 'ping' });

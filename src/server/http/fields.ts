@@ -1,3 +1,4 @@
+import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { restate } from '../../errors/restate.ts';
 import { type Fields, rejectUnknownFields, type Values } from '../../protocol/codecs.ts';
@@ -27,8 +28,9 @@ export async function fieldsOf(route: Route, exchange: Exchange, bodyBytes: numb
       throw new InvalidArgumentError(field, `the same in the ${expected} as in the path`, input[field]);
     input[field] = path[i];
   }
+  rejectUnknownFields(input, route.fields);
   try {
-    return readExactly(input, route.fields);
+    return readValues(input, route.fields);
   } catch (error) {
     if (
       error instanceof InvalidArgumentError &&
@@ -46,12 +48,13 @@ function explainMissing({ method, path }: Route, field: string): string {
   return `${method} ${path} needs "${field}" in its ${place}.${advice}`;
 }
 
-function readExactly(input: Readonly<Record<string, unknown>>, fields: Fields): Values<Fields> {
-  rejectUnknownFields(input, fields);
+/** @param prefix the prefix for field names in errors */
+function readValues(input: Readonly<Record<string, unknown>>, fields: Fields, prefix = ''): Values<Fields> {
   const found: Record<string, unknown> = {};
   for (const [field, kind] of Object.entries(fields)) {
     const value = input[field];
-    const read = value === undefined && kind.missing ? kind.missing.is : kind.read(value, field);
+    if (kind.fields !== undefined && isObject(value)) readValues(value, kind.fields, `${prefix}${field}.`);
+    const read = value === undefined && kind.missing ? kind.missing.is : kind.read(value, prefix + field);
     if (read !== undefined) found[field] = read;
   }
   return found;

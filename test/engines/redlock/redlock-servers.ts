@@ -87,12 +87,14 @@ export async function setCounters(name: string, value: string): Promise<void> {
 
 /** Clients for all servers. Before each call, they wait for `before`. */
 export function through(before: (instance: number) => unknown): RedlockClient[] {
-  return redis.map((client, i) => ({
-    call: async (command, ...args) => {
-      await before(i);
-      return client.call(command, ...args);
-    },
-  }));
+  return redis.map((client, i) =>
+    Object.assign(Object.create(client), {
+      async call(command, ...args) {
+        await before(i);
+        return client.call(command, ...args);
+      },
+    }),
+  );
 }
 
 export async function startAll(): Promise<void> {

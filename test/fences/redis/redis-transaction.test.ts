@@ -252,7 +252,11 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
     'S7: throws instead of assuming success on the unexpected response %j',
     async (answer) => {
       let isBroken = false;
-      const fence = redisFence({ call: async (name, args) => (isBroken ? answer : redis.call(name, args)) });
+      const fence = redisFence(
+        Object.assign(Object.create(redis), {
+          call: async (name, args) => (isBroken ? answer : redis.call(name, args)),
+        }),
+      );
       await fence.raise('total', 1n);
       isBroken = true;
       await expect(fence.raise('total', 1n)).rejects.toThrow(usage);
