@@ -164,16 +164,12 @@ describe('a hostile client', () => {
 
   it.each([
     ['keepAlive', { session: 's', holds: [] }, 'holds'],
-    [
-      'acquire',
-      { session: 's', request: 'r', locks: [{ name: 'x' }], tick: { atMs: 1, takeover: true } },
-      'tick.takeover',
-    ],
+    ['transfer', { session: 's', request: 'r', to: { session: 't', requst: 'r' } }, 'requst'],
   ])('that sends %s with an unknown field is told so', async (method, params, parameter) => {
     const raw = await greeted((await running()).server.url);
     raw.send({ id: 1, method, params });
     expect(await raw.answer(1)).toMatchObject({
-      error: { code: 'PAWL_UNKNOWN_OPTION', message: expect.stringContaining(parameter.split('.').at(-1)) },
+      error: { code: 'PAWL_UNKNOWN_OPTION', message: expect.stringContaining(parameter) },
     });
   });
 

@@ -254,7 +254,7 @@ describe.skipIf(!haveRedis())('the transaction of a lease in Redis', () => {
       let isBroken = false;
       const fence = redisFence(
         Object.assign(Object.create(redis), {
-          call: async (name, args) => (isBroken ? answer : redis.call(name, args)),
+          sendCommand: (command) => (isBroken ? Promise.resolve(answer) : redis.sendCommand(command)),
         }),
       );
       await fence.raise('total', 1n);
