@@ -4,6 +4,7 @@ tests:
   - name: a healthy store, also if one server cannot read it
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_up{job="pawl", instance="a"}', values: 1x30 }
       - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}', values: 3500x30 }
       - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}', values: 290x30 }
@@ -19,6 +20,7 @@ tests:
   - name: PawlStoreUnreadable fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_up{job="pawl", instance="a"}', values: 0x10 1x10 }
       - { series: 'pawl_store_up{job="pawl", instance="b"}', values: 0x10 1x10 }
     promql_expr_test:
@@ -33,6 +35,7 @@ tests:
   - name: PawlLockHeldTooLong fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - {
           series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}',
           values: 3700x10 3500x10,
@@ -53,6 +56,7 @@ tests:
   - name: PawlLockAwaitedTooLong fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - {
           series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}',
           values: 310x10 290x10,
@@ -73,6 +77,7 @@ tests:
   - name: PawlLeasesLost fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_lost_leases{job="pawl", instance="a"}', values: 2x10 0x10 }
       - { series: 'pawl_store_lost_leases{job="pawl", instance="b"}', values: 2x10 0x10 }
     promql_expr_test:
@@ -87,6 +92,7 @@ tests:
   - name: PawlJobFailed fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_jobs_failed{job="pawl", instance="a"}', values: 2x10 0x10 }
       - { series: 'pawl_store_jobs_failed{job="pawl", instance="b"}', values: 2x10 0x10 }
     promql_expr_test:
@@ -101,6 +107,7 @@ tests:
   - name: PawlJobOverdue fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_jobs_overdue{job="pawl", instance="a"}', values: 2x10 0x10 }
       - { series: 'pawl_store_jobs_overdue{job="pawl", instance="b"}', values: 2x10 0x10 }
     promql_expr_test:
@@ -115,6 +122,7 @@ tests:
   - name: PawlStoreRefusesWrites fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_writable{job="pawl", instance="a"}', values: 0x10 1x10 }
       - { series: 'pawl_store_writable{job="pawl", instance="b"}', values: 0x10 1x10 }
       - { series: 'pawl_store_up{job="pawl", instance="a"}', values: 1x21 }
@@ -131,6 +139,7 @@ tests:
   - name: PawlStoreBehindFence fires once, and ends
     interval: 1m
     input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
       - { series: 'pawl_store_behind_locks{job="pawl", instance="a"}', values: 2x10 0x10 }
       - { series: 'pawl_store_behind_locks{job="pawl", instance="b"}', values: 2x10 0x10 }
     promql_expr_test:
@@ -141,3 +150,62 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+
+  - name: PawlServerDown fires if a server stops responding
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x10 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="PawlServerDown"}', value: 1 }
+
+  - name: PawlServerDown fires if the last server leaves service discovery
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x10 stale }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="PawlServerDown"}', value: 1 }
+
+  - name: a single rejected request fires nothing
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - {
+          series: 'pawl_refused_total{job="pawl", instance="a", code="PAWL_ENGINE_UNAVAILABLE"}',
+          values: 0x20 1x40,
+        }
+      - { series: 'pawl_refused_total{job="pawl", instance="a", code="PAWL_LIMIT"}', values: 0x20 1x40 }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples: []
+
+  - name: PawlStoreUnavailable fires if the rejections last
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - {
+          series: 'pawl_refused_total{job="pawl", instance="a", code="PAWL_ENGINE_UNAVAILABLE"}',
+          values: 0x20 1+1x40,
+        }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="PawlStoreUnavailable"}', value: 1 }
+
+  - name: PawlClientsRefused fires if the rejections last
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - { series: 'pawl_refused_total{job="pawl", instance="a", code="PAWL_LIMIT"}', values: 0x20 1+1x40 }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="PawlClientsRefused"}', value: 1 }

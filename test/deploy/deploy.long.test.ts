@@ -15,7 +15,7 @@ it.skipIf(!havePromtool)('Prometheus accepts alerts.yaml', () => {
 });
 
 it.skipIf(!havePromtool)(
-  'the alerts about the store fire once for all servers, and not for a healthy store',
+  'each alert fires when it should, once for all servers of a store, and never for a healthy one',
   () => {
     execFileSync('promtool', [
       'test',

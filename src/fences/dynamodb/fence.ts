@@ -1,4 +1,5 @@
 import { failureOf, isResponse } from '../../adapters/aws-failure.ts';
+import { hadUnansweredAttempt, isRejection, watchAttempts } from '../../adapters/aws-retries.ts';
 import {
   type DynamodbDocumentLike,
   type DynamodbInput,
@@ -10,12 +11,7 @@ import {
 } from '../../adapters/dynamodb.ts';
 import { checkLayout, FORMAT as KNOWN_FORMAT, unreadableState } from '../../database/layout.ts';
 import { checkResource } from '../../database/resource-name.ts';
-import {
-  FenceUsageError,
-  StaleTokenError,
-  TokenJumpError,
-  WriteUnknownError,
-} from '../../errors/fence-errors.ts';
+import { FenceUsageError, TokenJumpError, WriteUnknownError } from '../../errors/fence-errors.ts';
 import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, type Claim, checkRules, claimOf, rejection } from '../bearer.ts';
 import { unconfirmedResponse } from '../proof.ts';
@@ -45,7 +41,7 @@ export interface DynamodbFence {
    * @throws StaleTokenError if the fence has already accepted a higher token.
    * @throws MissingTokenError, InvalidTokenError, InvalidSequencerError or TokenJumpError if the token is missing or fails
    *   validation.
-   * @throws WriteUnknownError if a response was lost and another holder has written since.
+   * @throws WriteUnknownError if a response was lost, and DynamoDB rejected the SDK's retry.
    * @throws any error from the driver, in which case the token may or may not have been stored.
    */
   raise(resource: string, bearer: Bearer, key: Item): Promise<void>;
@@ -54,6 +50,9 @@ export interface DynamodbFence {
    * stored.
    *
    * @throws the same errors as {@link raise}.
+   * @throws WriteUnknownError if the SDK has retried the write after a lost response, even with success. The first attempt may
+   *   have been saved too, or may still arrive.
+   * @throws FenceUsageError if `input` names another table.
    * @throws the driver's `ConditionalCheckFailedException` if your own `ConditionExpression` fails.
    */
   update(resource: string, bearer: Bearer, input: DynamodbUpdate): Promise<DynamodbWritten>;
@@ -103,6 +102,8 @@ export function dynamodbFence(
     );
   }
 
+  watchAttempts(client);
+
   // The current layout never writes the layout attribute, so that the user's items only gain one attribute.
   const names = { [ATTRIBUTE]: attribute, [LAYOUT]: `${attribute}_layout` };
 
@@ -139,19 +140,26 @@ export function dynamodbFence(
   };
 
   /** Adds the check of the token to a write. */
-  const fenced = (claim: Claim, input: DynamodbInput): DynamodbInput => ({
-    ...input,
-    TableName: table,
-    ConditionExpression: conditionOf(claim, input.ConditionExpression),
-    ExpressionAttributeNames: { ...input.ExpressionAttributeNames, ...names },
-    ExpressionAttributeValues: {
-      ...input.ExpressionAttributeValues,
-      [TOKEN]: driver.text(sortable(claim.token)),
-      [MIN_HIGHEST]: driver.text(sortable(claim.minHighest > 0n ? claim.minHighest : 1n)),
-      [LENGTH]: driver.number(DIGITS),
-      [FORMAT]: driver.text(`${KNOWN_FORMAT}.`),
-    },
-  });
+  const fenced = (resource: string, claim: Claim, input: DynamodbInput): DynamodbInput => {
+    if ((input.TableName ?? table) !== table)
+      throw new FenceUsageError(
+        resource,
+        `This fence protects the table "${table}", but the write to "${resource}" names another. Create a fence for each table.`,
+      );
+    return {
+      ...input,
+      TableName: table,
+      ConditionExpression: conditionOf(claim, input.ConditionExpression),
+      ExpressionAttributeNames: { ...input.ExpressionAttributeNames, ...names },
+      ExpressionAttributeValues: {
+        ...input.ExpressionAttributeValues,
+        [TOKEN]: driver.text(sortable(claim.token)),
+        [MIN_HIGHEST]: driver.text(sortable(claim.minHighest > 0n ? claim.minHighest : 1n)),
+        [LENGTH]: driver.number(DIGITS),
+        [FORMAT]: driver.text(`${KNOWN_FORMAT}.`),
+      },
+    };
+  };
 
   /**
    * Awaits a write. If its condition failed, rereads the item's token to find out why, which works because that token only
@@ -162,19 +170,18 @@ export function dynamodbFence(
     claim: Claim,
     key: Item,
     write: DynamodbInput,
+    request: DynamodbInput,
     done: Promise<T>,
   ): Promise<T> => {
     let response: T;
     try {
       response = await done;
     } catch (error) {
-      const { name, attempts } = failureOf(error);
-      if (name !== 'ConditionalCheckFailedException') throw error;
+      if (isRejection(error) && hadUnansweredAttempt(request, error))
+        throw new WriteUnknownError(resource, error);
+      if (failureOf(error).name !== 'ConditionalCheckFailedException') throw error;
       const storedToken = await highest(key);
       const rejected = rejection(resource, claim, storedToken);
-      // The driver retries a write if the response is lost, so the first attempt may have succeeded before another holder
-      // wrote.
-      if (rejected instanceof StaleTokenError && attempts > 1) throw new WriteUnknownError(resource, error);
       if (rejected !== undefined) throw rejected;
       // The write had no condition of its own, so `maxJump` was the reason. Since then, another holder has raised the stored
       // token.
@@ -183,6 +190,13 @@ export function dynamodbFence(
       }
       throw error;
     }
+    // Storing only the token is harmless, however often and however late it happens.
+    const changesData = write.Item !== undefined || write.UpdateExpression !== undefined;
+    if (changesData && isResponse(response) && hadUnansweredAttempt(request, response))
+      throw new WriteUnknownError(
+        resource,
+        new Error('the AWS SDK then sent it again, so it may be saved twice'),
+      );
     // A wrapper may drop the response. In that case, we verify that the item has our token.
     if (isResponse(response) || (await highest(key)) === claim.token) return response;
     throw unconfirmedResponse(resource, 'DynamoDB', 'indefinite');
@@ -193,8 +207,12 @@ export function dynamodbFence(
     const claim = claimOf(resource, bearer, rules);
     const { Key, UpdateExpression } = input;
     const key = keyIn(resource, Key);
-    const request = { ...fenced(claim, input), Key: key, UpdateExpression: settingToken(UpdateExpression) };
-    return awaitWrite(resource, claim, key, input, driver.update(request));
+    const request = {
+      ...fenced(resource, claim, input),
+      Key: key,
+      UpdateExpression: settingToken(UpdateExpression),
+    };
+    return awaitWrite(resource, claim, key, input, request, driver.update(request));
   };
 
   const put: DynamodbFence['put'] = async (resource, bearer, input) => {
@@ -203,7 +221,8 @@ export function dynamodbFence(
     const { Item: item } = input;
     const key = keyIn(resource, item);
     const written = { ...item, [attribute]: driver.text(sortable(claim.token)) };
-    return awaitWrite(resource, claim, key, input, driver.put({ ...fenced(claim, input), Item: written }));
+    const request = { ...fenced(resource, claim, input), Item: written };
+    return awaitWrite(resource, claim, key, input, request, driver.put(request));
   };
 
   return {

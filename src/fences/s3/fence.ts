@@ -1,6 +1,7 @@
 import { failureOf, isResponse } from '../../adapters/aws-failure.ts';
 import { checkResource } from '../../database/resource-name.ts';
 import { ContentionError, FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import type { Token } from '../../tokens/token.ts';
 import { type Bearer, type BearerRules, checkRules, claimOf, rejection } from '../bearer.ts';
 import { unconfirmedResponse } from '../proof.ts';
@@ -168,6 +169,11 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
       const { found, content } = await next(attempt === 1 ? ignoreForbidden : rethrow);
       const rejected = rejection(key, claim, found?.token);
       if (rejected !== undefined) throw rejected;
+      if (found?.etag.startsWith('W/'))
+        throw new FenceUsageError(
+          key,
+          `"${key}" only has the weak ETag ${found.etag}, but a conditional write needs a strong one. Check for a proxy that compresses responses.`,
+        );
       if (found !== undefined && found.etag === rejectedEtag) usesUnquotedEtags = !usesUnquotedEtags;
       const write = newWriteId();
       const { Body = new Uint8Array(), Metadata, ...more } = content;
@@ -225,7 +231,8 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
 
   const highest = async (key: string): Promise<Token | undefined> => {
     checkResource(key);
-    return (await readHead(key))?.token;
+    // The response to a HEAD has no body, so only a GET tells a missing object from a missing bucket.
+    return ((await readHead(key)) ?? (await load(key))?.found)?.token;
   };
 
   return { raise, write, read, highest };
@@ -265,14 +272,21 @@ const PRESERVED_PARAMETERS = [
   'ContentLanguage',
   'ContentType',
   'Expires',
+  'ObjectLockLegalHoldStatus',
   'SSEKMSKeyId',
   'ServerSideEncryption',
   'StorageClass',
   'WebsiteRedirectLocation',
 ];
 
+const RETENTION_PARAMETERS = ['ObjectLockMode', 'ObjectLockRetainUntilDate'];
+
 export function keptOf(head: S3Head): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(head).filter(([name]) => PRESERVED_PARAMETERS.includes(name)));
+  // S3 rejects a retention that has already ended.
+  const isRetained =
+    'ObjectLockRetainUntilDate' in head && Number(head.ObjectLockRetainUntilDate) > systemClock.wallMs();
+  const names = isRetained ? [...PRESERVED_PARAMETERS, ...RETENTION_PARAMETERS] : PRESERVED_PARAMETERS;
+  return Object.fromEntries(Object.entries(head).filter(([name]) => names.includes(name)));
 }
 
 /** @throws FenceUsageError if `body` has a wrong type, or `options` has a parameter that the fence sets itself */
@@ -287,6 +301,11 @@ export function checkWriteOptions(key: string, body: unknown, options: S3WriteOp
     if (options[name] === undefined) continue;
     throw new FenceUsageError(key, `The fence sets ${name} itself. Remove it from the options.`);
   }
+  if (options.SSECustomerKey !== undefined)
+    throw new FenceUsageError(
+      key,
+      `The fence couldn't read the token of "${key}" if it were encrypted with SSECustomerKey. Use ServerSideEncryption instead.`,
+    );
   const taken = Object.keys(options.Metadata ?? {}).find(isFenceMetadata);
   if (taken === undefined) return;
   throw new FenceUsageError(key, `The fence itself uses the metadata ${taken}. Use another name.`);
