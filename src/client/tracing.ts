@@ -2,9 +2,9 @@ import type { AskedLock } from '../core/commands.ts';
 import type { Owner } from '../core/records.ts';
 import { isPawlError } from '../errors/index.ts';
 import type { CheckedSettings } from '../leases/options.ts';
+import type { HolderSamples } from '../leases/requests/holder-samples.ts';
 import type { LockRequest } from '../leases/requests/request.ts';
 import { MAX_OWNER_BYTES } from '../protocol/arguments.ts';
-import type { LockService } from '../protocol/service.ts';
 import {
   ERROR_STATUS,
   type PawlSpan,
@@ -20,11 +20,11 @@ export type { PawlSpan, PawlTracer } from '../protocol/tracer.ts';
 /** Makes a trace span for each acquire. If the acquire must wait, the span links to the traces of the lock's holders. */
 export class Tracing {
   readonly #tracer: PawlTracer;
-  readonly #service: LockService;
+  readonly #holders: HolderSamples;
 
-  constructor(tracer: PawlTracer, service: LockService) {
+  constructor(tracer: PawlTracer, holders: HolderSamples) {
     this.#tracer = tracer;
-    this.#service = service;
+    this.#holders = holders;
   }
 
   /** Runs an acquire within a span. An error of the tracer does not make the acquire fail. */
@@ -67,9 +67,7 @@ export class Tracing {
 
   async #linkHolders(span: PawlSpan, name: string): Promise<void> {
     try {
-      const call = { method: 'inspect', name, sharesRead: true } as const;
-      const { holders } = await this.#service.ask(call);
-      for (const { owner } of holders) {
+      for (const { owner } of await this.#holders.of(name)) {
         const context = readTraceparent(owner[TRACEPARENT]);
         if (context !== undefined) span.addLink?.({ context });
       }

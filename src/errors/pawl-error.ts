@@ -1,5 +1,6 @@
 import { errorAsJson } from '../objects/as-json.ts';
 import { shareAcrossCopies } from '../objects/same-class.ts';
+import { shortened } from '../runtime/printable.ts';
 
 /**
  * Tells you whether a failed operation may have happened anyway. `definite` means that it didn't happen, and `indefinite` means
@@ -7,6 +8,9 @@ import { shareAcrossCopies } from '../objects/same-class.ts';
  * you repeat it, release the lock, take it again, and read your data through the fence.
  */
 export type ErrorOutcome = 'definite' | 'indefinite';
+
+/** Longer than any of Pawl's own texts. A message only reaches this by quoting an input, and its advice is at the end. */
+const MAX_MESSAGE_LENGTH = 4000;
 
 const brand = Symbol.for('pawl.error');
 
@@ -27,7 +31,7 @@ export abstract class PawlError extends Error {
   readonly [brand] = true;
 
   constructor(message: string, options?: ErrorOptions) {
-    super(message, options);
+    super(shortened(message, MAX_MESSAGE_LENGTH), options);
     this.name = new.target.name;
   }
 

@@ -3,6 +3,8 @@ import { decodeText, type ErrorFactory, placeOf } from './text.ts';
 
 /** How deeply objects and lists may be nested. The parser is recursive. */
 const MAX_DEPTH = 64;
+/** An empty object takes 3 bytes in a file, but 20 times as much in memory. An auth file for 100,000 clients has fewer. */
+const MAX_OBJECTS = 1_000_000;
 
 /** Usual mistakes, by the text at which the parser stops. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
@@ -27,7 +29,9 @@ export function readJson(bytes: Uint8Array, createError: ErrorFactory): unknown 
     createError(`it is not JSON at ${placeOf(text, at)}: ${why}`);
   /** The names of the fields in each object or list that is still open. */
   const open: Set<string>[] = [];
+  let objects = 0;
   const begin = (at: number): void => {
+    if (++objects > MAX_OBJECTS) throw createError(`it has more than ${MAX_OBJECTS} objects and lists`);
     if (open.push(new Set()) > MAX_DEPTH) throw notJson(at, `it is nested more than ${MAX_DEPTH} deep`);
   };
   const end = (): void => void open.pop();

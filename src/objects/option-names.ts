@@ -1,3 +1,5 @@
+import { shortened } from '../runtime/printable.ts';
+
 /** Hints for names that come from another library or belong to another call. Each applies where the option `besides` exists. */
 const HINTS = [
   {
@@ -76,7 +78,7 @@ export function unknownOption(
       similar === undefined ? `use one of these: ${names.join(', ')}` : `did you mean ${similar}?`;
     const match = HINTS.find(({ pattern, besides }) => names.includes(besides) && pattern.test(name));
     const hint = similar === undefined && match !== undefined ? `. ${match.hint}` : '';
-    return { name, advice: `There is no option "${name}"; ${advice}${hint}` };
+    return { name: shortened(name), advice: `There is no option "${shortened(name)}"; ${advice}${hint}` };
   }
   return undefined;
 }

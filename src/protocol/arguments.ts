@@ -21,6 +21,8 @@ export const LAST_DATE_MS = 8.64e15;
 export const MAX_LOCKS = 64;
 /** The maximum number of locks in one response to `list`. */
 export const MAX_PAGE_SIZE = 100;
+/** The longest page of a list of locks, in characters of JSON. */
+export const MAX_PAGE_LENGTH = 512 * 1024;
 /** The maximum size of `owner` as JSON, in bytes. The store keeps the owner together with each lock. */
 export const MAX_OWNER_BYTES = 1024;
 

@@ -1,5 +1,5 @@
 import { dropOldest } from '../collections/caches.ts';
-import { printable } from './printable.ts';
+import { printable, UNPRINTABLE } from './printable.ts';
 
 const MAX_REMEMBERED = 1000;
 
@@ -62,9 +62,6 @@ export function copyWarnings(to: Warnings): () => void {
 export function resetWarnings(): void {
   for (const each of listeners) each.reset();
 }
-
-/** Characters that `JSON.stringify` leaves alone, although they can control a terminal, or break or reorder a line of a log. */
-const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
 
 /** Quotes a user's name for a warning, which is printed as plain text. */
 export function quoted(name: string): string {

@@ -39,6 +39,8 @@ export class ServerCall implements Reply<CallResponse> {
   wasQueued = false;
   /** For a renewal over HTTP that looks late to this server: whether the store agrees. */
   wasOverdue: Promise<boolean> | undefined;
+  /** For a call that opens a session: stops counting it toward the limit as one that is being opened. */
+  endReservation: (() => void) | undefined;
   span: CallSpan | undefined;
 
   constructor(

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { escaped, unescaped } from '../../src/cli/once/escapes.ts';
+import { escaped, unescaped } from '../../src/cli/output/escapes.ts';
 import { sqliteOnceStore } from '../../src/once/index.ts';
 import { Bench } from './cli.ts';
 

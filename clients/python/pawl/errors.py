@@ -40,8 +40,13 @@ class NotGrantedError(PawlError):
 
     @property
     def holders(self) -> list[dict]:
-        """The lock's current holders. The list is empty if you don't have permission to read them."""
+        """The lock's first 10 holders. The list is empty if you don't have permission to read them."""
         return self.answer.get("holders", [])
+
+    @property
+    def more_holders(self) -> int:
+        """How many further holders `holders` leaves out."""
+        return int(self.answer.get("moreHolders", 0))
 
 
 class HeldError(NotGrantedError):

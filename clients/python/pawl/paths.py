@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 T = TypeVar("T")
 
-#: Names that proxies rewrite in a path, also if they are percent-encoded.
-_REWRITTEN = re.compile(r"^\.{0,2}$|[/\\;%]")
+#: Names that proxies rewrite in a path, also if they are percent-encoded. A lone surrogate can't be encoded at all.
+_REWRITTEN = re.compile(r"^\.{0,2}$|[/\\;%\ud800-\udfff]")
 
 
 def about_lock(name: str, action: str, body: dict[str, object], send: Callable[[str, dict[str, object]], T]) -> T:

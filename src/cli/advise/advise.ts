@@ -15,8 +15,8 @@ import { priceTtls } from './price.ts';
 import { repeatableRandom } from './repeatable-random.ts';
 import { type AdviceReport, adviceText } from './report.ts';
 
-/** A file of measured pauses can be large, but its text has to fit into one string. */
-const MAX_PAUSES_BYTES = 500 * 2 ** 20;
+/** Enough for a million pauses. Ten times as many would exhaust a small heap. */
+const MAX_PAUSES_BYTES = 5 * 2 ** 20;
 
 /** Runs `pawl advise`: measures the pauses of this machine, and advises a TTL. @returns the exit code. */
 export async function adviseTtl({ options }: Parsed<'advise'>): Promise<number> {

@@ -1,7 +1,7 @@
 import { systemClock } from '../../runtime/clock.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { lockTable } from '../output/lock-table.ts';
+import { isInUse, lockTable } from '../output/lock-table.ts';
 import { print, widthOf } from '../output/terminal.ts';
 import { printable, toJson } from '../output/text.ts';
 import { withLockReader } from '../stores/lock-reader.ts';
@@ -11,7 +11,7 @@ import { printStoreName, storeName } from '../stores/store.ts';
 export async function ls({ options, positionals }: Parsed<'ls'>): Promise<number> {
   const [prefix = ''] = positionals;
   return withLockReader(options, async (reader) => {
-    const states = await reader.locks(prefix);
+    const states = (await reader.locks(prefix)).filter(isInUse);
     if (options.json) process.stdout.write(toJson(states));
     else if (states.length === 0) print(`${noLock(prefix, storeName(options))}\n`);
     else {

@@ -2,7 +2,7 @@ import type { LockState } from '../../protocol/service.ts';
 import { type Clock, sleep, systemClock } from '../../runtime/clock.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { type LockTableOptions, lockTable } from '../output/lock-table.ts';
+import { isInUse, type LockTableOptions, lockTable } from '../output/lock-table.ts';
 import { cut, widthOf } from '../output/terminal.ts';
 import { printable } from '../output/text.ts';
 import { withLockReader } from '../stores/lock-reader.ts';
@@ -121,11 +121,6 @@ function busiestOf(states: readonly LockState[], limit: number): LockState[] {
     .filter(isInUse)
     .sort((a, b) => b.waiting - a.waiting || (a.name < b.name ? -1 : 1))
     .slice(0, limit);
-}
-
-/** Filters out idle jobs, which the store lists even while nobody runs them. */
-function isInUse({ holders, waiting }: LockState): boolean {
-  return holders.length + waiting > 0;
 }
 
 /** The lines of one screen of `pawl top`. The locks with the longest queues come first. */

@@ -1,7 +1,7 @@
 import { OnceRunningError } from '../../errors/once-errors.ts';
 import type { UnfinishedRun } from '../../once/store.ts';
 import { UsageError } from '../arguments/usage-error.ts';
-import { escaped, unescaped } from './escapes.ts';
+import { escaped, unescaped } from '../output/escapes.ts';
 import type { OnceTable } from './records.ts';
 
 /**

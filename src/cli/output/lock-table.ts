@@ -51,3 +51,8 @@ function holdersCell([first, ...others]: LockState['holders'], troubles: readonl
     ? { text: `not renewed in time: ${text}`, style: 'yellow' }
     : text;
 }
+
+/** Filters out idle jobs, which the store lists even while nobody runs them. */
+export function isInUse({ holders, waiting }: LockState): boolean {
+  return holders.length + waiting > 0;
+}

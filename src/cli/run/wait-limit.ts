@@ -74,7 +74,7 @@ export async function withinWait<T>(
         if (error instanceof EngineUnavailableError && error.outcome === 'definite') reject(error);
         // Report the --wait that the user passed, rather than what was left of it after connecting.
         if (!(waitMs && error instanceof AcquireTimeoutError)) throw error;
-        throw new AcquireTimeoutError(error.lock, waitMs, error.holders);
+        throw new AcquireTimeoutError(error.lock, waitMs, error.holders, error.moreHolders);
       })
       .finally(() => {
         respondedResult = result;

@@ -2,6 +2,7 @@ import { isObject } from '../../core/record-shapes.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { restate } from '../../errors/restate.ts';
 import { type Fields, rejectUnknownFields, type Values } from '../../protocol/codecs.ts';
+import { shortened } from '../../runtime/printable.ts';
 import type { Exchange } from './exchange.ts';
 import type { Route } from './routes.ts';
 
@@ -19,7 +20,11 @@ export async function fieldsOf(route: Route, exchange: Exchange, bodyBytes: numb
       ? [body, query, 'JSON body', 'query']
       : [withTypes(query, route.fields), body, 'query', 'body'];
   for (const field of Object.keys(stray))
-    throw new InvalidArgumentError(field, `in the ${expected} of a ${route.method}`, `in its ${found}`);
+    throw new InvalidArgumentError(
+      shortened(field),
+      `in the ${expected} of a ${route.method}`,
+      `in its ${found}`,
+    );
   const path = exchange.path();
   for (const [i, part] of route.parts.entries()) {
     if (part[0] !== '{') continue;
