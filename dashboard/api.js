@@ -68,6 +68,7 @@
  * @property {number} inUse
  * @property {number} waiting
  * @property {boolean} complete
+ * @property {boolean} readsAll false if the access token only covers some locks
  * @property {string} [storeProblem] why the store grants no lock
  * @property {readonly Warning[]} warnings
  * @property {readonly { id: string, job: Job }[]} jobWarnings

@@ -1,7 +1,8 @@
 /** A dialog in which a user takes a lock away from its holder. It shows a warning, and asks for the user's name and a reason. */
 
 import { byId, setText } from './dom.js';
-import { printable, shortened } from './text.js';
+import { lockText, shortened } from './text.js';
+import { actionFailureText, Trouble } from './trouble.js';
 
 /** The dialog truncates names after this many characters. */
 const MAX_NAME_LENGTH = 80;
@@ -11,28 +12,51 @@ export class BreakDialog {
   #by = byId('break-by', HTMLInputElement);
   #reason = byId('break-reason', HTMLInputElement);
   #problem = byId('break-problem', HTMLElement);
+  #submit = byId('break-submit', HTMLButtonElement);
   /** @type {{ name: string, token: string, slot: number } | undefined} */
   #grant;
 
   /**
    * @param {(name: string, grant: { token: string, slot: number, by: string, reason: string }) => Promise<void>} breakLock
-   * @param {() => void} onDone
+   * @param {(name: string, outcome: string) => void} onDone
    */
   constructor(breakLock, onDone) {
     byId('break-not', HTMLButtonElement).addEventListener('click', () => this.#dialog.close());
     byId('break-form', HTMLFormElement).addEventListener('submit', async (event) => {
       event.preventDefault();
-      if (this.#grant === undefined) return;
+      if (this.#grant === undefined || this.#submit.ariaDisabled === 'true') return;
       const { name, ...grant } = this.#grant;
       const [by, reason] = [this.#by.value.trim(), this.#reason.value.trim()];
+      const asked = this.#grant;
+      /** @param {string} outcome */
+      const finish = (outcome) => {
+        if (this.#grant === asked) this.#dialog.close();
+        onDone(name, outcome);
+      };
+      this.#setBusy(true);
       try {
         await breakLock(name, { ...grant, by, reason });
-        this.#dialog.close();
-        onDone();
+        finish(`The holder with token ${grant.token} has lost the lock. Its process may still be running.`);
       } catch (error) {
-        setText(this.#problem, error instanceof Error ? error.message : String(error));
+        // An earlier attempt may have worked although its response was lost.
+        if (error instanceof Trouble && error.code === 'PAWL_NOT_HELD')
+          finish(`The holder with token ${grant.token} no longer has the lock.`);
+        else if (this.#grant === asked) setText(this.#problem, actionFailureText(error));
+      } finally {
+        if (this.#grant === asked) this.#setBusy(false);
       }
     });
+  }
+
+  /**
+   * The button isn't really disabled, because it would then lose the focus.
+   *
+   * @param {boolean} isBusy
+   */
+  #setBusy(isBusy) {
+    this.#submit.ariaDisabled = String(isBusy);
+    setText(this.#submit, isBusy ? 'Breaking …' : 'Break the lock');
+    if (isBusy) setText(this.#problem, '');
   }
 
   /**
@@ -42,7 +66,7 @@ export class BreakDialog {
   open(name, { dataset }) {
     const { token = '', slot, holder = '', process = 'it', you = '' } = dataset;
     this.#grant = { name, token, slot: Number(slot) };
-    setText(byId('break-lock', HTMLElement), shortened(printable(name), MAX_NAME_LENGTH));
+    setText(byId('break-lock', HTMLElement), shortened(lockText(name), MAX_NAME_LENGTH));
     setText(byId('break-holder', HTMLElement), shortened(holder, MAX_NAME_LENGTH));
     setText(byId('break-token', HTMLElement), `token ${token}`);
     setText(byId('break-process', HTMLElement), process);
@@ -50,6 +74,7 @@ export class BreakDialog {
     if (you !== '' || this.#by.readOnly) this.#by.value = you;
     this.#by.readOnly = you !== '';
     this.#reason.value = '';
+    this.#setBusy(false);
     setText(this.#problem, '');
     this.#dialog.showModal();
     (this.#by.value === '' ? this.#by : this.#reason).focus();

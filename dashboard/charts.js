@@ -1,7 +1,7 @@
 import { element, setText } from './dom.js';
 import { countText, measuredText, NOTHING } from './text.js';
 
-/** @import { Activity } from './api.js' */
+/** @import { Activity, Overview } from './api.js' */
 
 const WINDOW_MS = 15 * 60_000;
 /** The time that one bar of a graph covers, in ms. Rare events are shown as bars. */
@@ -22,17 +22,16 @@ class Figure {
   /** @type {uPlot | undefined} */
   #plot;
   #kind;
-  #text;
+  /** @type {(value: number) => string} */
+  #text = String;
 
   /**
    * @param {HTMLElement} parent
    * @param {string} title
    * @param {'line' | 'bars' | 'bad'} kind
-   * @param {(value: number) => string} text of a point
    */
-  constructor(parent, title, kind, text) {
+  constructor(parent, title, kind) {
     this.#kind = kind;
-    this.#text = text;
     const heading = element('h2', {}, title);
     this.card = element(
       'article',
@@ -47,12 +46,14 @@ class Figure {
   }
 
   /**
+   * @param {(value: number) => string} text formats a value of the graph, with its unit
    * @param {string} value
    * @param {string} note
    * @param {number[]} times in seconds since the epoch
    * @param {(number | null)[]} values
    */
-  show(value, note, times, values) {
+  show(text, value, note, times, values) {
+    this.#text = text;
     setText(this.#value, value);
     this.#value.classList.toggle('some', this.#kind === 'bad' && values.some((each) => (each ?? 0) > 0));
     this.#defaultNote = note;
@@ -111,12 +112,12 @@ class Figure {
           },
           {
             ...axis,
-            size: 34,
+            size: isLine ? 54 : 34,
             gap: 4,
             space: 26,
             incrs: isLine ? [0.1, 0.2, 0.5, ...GRID_STEPS] : GRID_STEPS,
             grid: { stroke: line, width: 1 },
-            values: (_, at) => at.map((value) => shortNumber(value)),
+            values: (_, at) => at.map(isLine ? this.#text : shortNumber),
           },
         ],
         series: [
@@ -152,17 +153,17 @@ export class Figures {
 
   /** @param {HTMLElement} parent */
   constructor(parent) {
-    this.#grants = new Figure(parent, 'Grants', 'line', (each) => `${rateText(each)}`);
-    this.#waits = new Figure(parent, 'Acquire p99', 'line', measuredText);
-    this.#lost = new Figure(parent, 'Lost leases', 'bad', (each) => countText(each, 'lost', 'lost'));
-    this.#errors = new Figure(parent, 'Store errors', 'bad', (each) => countText(each, 'error'));
+    this.#grants = new Figure(parent, 'Grants', 'line');
+    this.#waits = new Figure(parent, 'Acquire p99', 'line');
+    this.#lost = new Figure(parent, 'Lost leases', 'bad');
+    this.#errors = new Figure(parent, 'Store errors', 'bad');
   }
 
   /**
    * @param {Activity} activity what happened on this server
-   * @param {readonly number[]} lostAtMs when locks were lost, in the whole store
+   * @param {Pick<Overview, 'lostAtMs' | 'readsAll'> | undefined} overview `undefined` until the store has been read
    */
-  show({ everyMs, endedAtMs, grants, waitP99Ms, storeErrors }, lostAtMs) {
+  show({ everyMs, endedAtMs, grants, waitP99Ms, storeErrors }, overview) {
     const times = grants.map((_, i) => (endedAtMs - (grants.length - i - 0.5) * everyMs) / 1000);
     const recentPoints = RECENT_MS / everyMs;
     const perSecond = grants.map((each) => (each === null ? null : (each * 1000) / everyMs));
@@ -171,21 +172,36 @@ export class Figures {
     const here = 'this server';
     // If all programs use Pawl as a library, the server grants nothing.
     for (const { card } of [this.#grants, this.#waits]) card.hidden = !grants.some(Boolean);
-    this.#grants.show(rateText(rate), here, times, perSecond);
+    // The graph must have the unit of the number above it.
+    const [unit, seconds] = rate > 0 && rate < 1 ? ['/min', 60] : ['/s', 1];
+    /** @param {number} value */
+    const rateText = (value) => `${shortNumber(value)} ${unit}`;
+    const rates = perSecond.map((each) => (each === null ? null : each * seconds));
+    this.#grants.show(rateText, rateText(rate * seconds), here, times, rates);
     const wait = waitP99Ms.slice(-recentPoints).findLast((each) => each !== null) ?? null;
-    this.#waits.show(measuredText(wait), wait === null ? 'none in the last minute' : here, times, [
-      ...waitP99Ms,
-    ]);
+    this.#waits.show(
+      measuredText,
+      measuredText(wait),
+      wait === null ? 'none in the last minute' : here,
+      times,
+      [...waitP99Ms],
+    );
 
     const errors = storeErrors.map((each, i) => ({ atMs: (times[i] ?? 0) * 1000, count: each ?? 0 }));
-    const losses = lostAtMs.map((atMs) => ({ atMs, count: 1 }));
+    const losses = (overview?.lostAtMs ?? []).map((atMs) => ({ atMs, count: 1 }));
     this.#lost.show(
-      countText(losses.length),
-      'expired or force-released, whole store, 15 min',
+      (each) => countText(each, 'lost', 'lost'),
+      overview === undefined ? NOTHING : countText(losses.length),
+      `expired or force-released, ${overview?.readsAll === false ? 'your locks' : 'whole store'}, 15 min`,
       ...bars(losses, endedAtMs),
     );
     const failed = errors.reduce((sum, { count }) => sum + count, 0);
-    this.#errors.show(countText(failed), `${here}, 15 min`, ...bars(errors, endedAtMs));
+    this.#errors.show(
+      (each) => countText(each, 'error'),
+      countText(failed),
+      `${here}, 15 min`,
+      ...bars(errors, endedAtMs),
+    );
   }
 }
 
@@ -204,13 +220,6 @@ function bars(events, nowMs) {
     if (i >= 0) counts[i] += count;
   }
   return [counts.map((_, i) => ((first + i + 0.5) * BAR_MS) / 1000), counts];
-}
-
-/** @param {number} perSecond */
-function rateText(perSecond) {
-  if (perSecond === 0) return '0 /s';
-  if (perSecond < 1) return `${(perSecond * 60).toFixed(perSecond < 0.1 ? 1 : 0)} /min`;
-  return `${perSecond < 10 ? perSecond.toFixed(1) : countText(Math.round(perSecond))} /s`;
 }
 
 /** @param {number} seconds since the epoch */

@@ -29,9 +29,10 @@ export function hasFailed({ lastRun }) {
  * Explains why a job needs attention.
  *
  * @param {Job} job
+ * @param {number} [maxErrorLength]
  * @returns {HTMLElement[]}
  */
-export function explainJob(job) {
+export function explainJob(job, maxErrorLength = MAX_ERROR_LENGTH) {
   const { lastRun, running, overdue, overdueAfterMs, lastSuccessMs } = job;
   const parts = [];
   if (lastRun !== null && hasFailed(job)) {
@@ -42,7 +43,7 @@ export function explainJob(job) {
       danger(what, overdue ? ', and the job is overdue.' : '.'),
       element('p', {}, who(owner), ' started it ', age(startMs), ' ago.'),
     );
-    if (error !== undefined) parts.push(errorPart(shortened(error, MAX_ERROR_LENGTH)));
+    if (error !== undefined) parts.push(errorPart(shortened(error, maxErrorLength)));
   } else parts.push(danger('This job is overdue.'));
   if (overdue) {
     const last =
@@ -56,6 +57,34 @@ export function explainJob(job) {
   if (running !== null)
     parts.push(element('p', {}, who(running.owner), ' has been running it for ', age(running.startMs), '.'));
   return parts;
+}
+
+/**
+ * Describes a job on the page of its lock, which is otherwise empty between two runs.
+ *
+ * @param {Job} job
+ */
+export function jobPart(job) {
+  const { lastRun, overdue } = job;
+  const lastRunPart =
+    lastRun === null
+      ? element('p', {}, 'No run has finished yet.')
+      : element(
+          'p',
+          {},
+          `Last run: ${OUTCOMES[lastRun.outcome]}. `,
+          who(lastRun.owner),
+          ' started it ',
+          ago(lastRun.startMs),
+          '.',
+        );
+  const parts = overdue || hasFailed(job) ? explainJob(job, Number.POSITIVE_INFINITY) : [lastRunPart];
+  return element(
+    'section',
+    { id: 'job', class: 'card', 'data-key': 'job' },
+    element('h2', {}, 'Job'),
+    ...parts,
+  );
 }
 
 /** @param {string} error */

@@ -2,19 +2,21 @@
 
 import { kindOf } from './api.js';
 import { element } from './dom.js';
+import { jobPart } from './jobs.js';
 import { isRenewed, leaseOf } from './lock-table.js';
 import { age } from './running.js';
 import { describeForcedRelease, explain, explainKnownLoss, WARNING_EXPIRY_NOTE, who } from './sentences.js';
 import { countText, leftText, nameText, ownerText, processText, timeText } from './text.js';
 
-/** @import { Lease, LockEvent, LockPage } from './api.js' */
+/** @import { Job, Lease, LockEvent, LockPage } from './api.js' */
 
 /**
  * @param {LockPage} page
+ * @param {Job | undefined} job if the lock is a job
  * @returns {HTMLElement[]}
  */
-export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you, events, nowMs }) {
-  const { name, holders, waiting } = lock;
+export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you, events, nowMs }, job) {
+  const { holders, waiting } = lock;
   const kind = kindOf(lock, holders.length);
   const behind = waiting - waiters.length;
   const warnings = troubles.map((incident) =>
@@ -28,19 +30,18 @@ export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you,
   );
   if (troubles.some(({ kind }) => kind === 'lost'))
     warnings.push(element('li', { class: 'quiet' }, WARNING_EXPIRY_NOTE));
-  // Browsers remove `.` and `..` from a URL. So the page cannot send a request for a lock with such a name.
-  const canBreak = mayBreak && !/^\.{1,2}$/.test(name);
   return [
     element('ul', { id: 'warnings', class: 'warnings' }, ...warnings),
     element(
       'div',
       { class: 'column' },
+      ...(job === undefined ? [] : [jobPart(job)]),
       element(
         'section',
         { id: 'holders', class: 'card' },
         element('h2', {}, holders.length === 0 ? 'No holder' : 'Held by'),
         element('p', { class: 'quiet' }, kind),
-        ...holders.map((holder) => holderPart(holder, canBreak ? (you ?? '') : undefined, nowMs)),
+        ...holders.map((holder) => holderPart(holder, mayBreak ? (you ?? '') : undefined, nowMs)),
       ),
       element(
         'section',
@@ -96,9 +97,13 @@ function holderPart(holder, you, nowMs) {
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
   const process = processText(owner);
   if (process !== undefined) button.dataset.process = process;
-  if (!lockDelay && !finishRequested)
-    part.append(element('button', { type: 'button', class: 'finish', ...grant }, 'Ask to finish'), ' ');
-  part.append(button);
+  // This button stays after a click, or the one that breaks the lock would move under the mouse.
+  const finish = element(
+    'button',
+    { type: 'button', class: 'finish', 'aria-disabled': String(finishRequested === true), ...grant },
+    'Ask to finish',
+  );
+  part.append(element('div', { class: 'actions' }, ...(lockDelay ? [] : [finish]), button));
   return part;
 }
 

@@ -5,7 +5,7 @@ import { kindOf } from './api.js';
 import { element, show } from './dom.js';
 import { age, bar, left } from './running.js';
 import { summarizeIncident } from './sentences.js';
-import { countText, NOTHING, ownerText, printable } from './text.js';
+import { countText, lockText, NOTHING, ownerText } from './text.js';
 
 /** @import { Lease, Row } from './api.js' */
 
@@ -45,7 +45,7 @@ function rowOf(row, nowMs) {
 
 /** @param {string} name */
 export function lockLink(name) {
-  const text = printable(name);
+  const text = lockText(name);
   return element(
     'a',
     { class: 'lock-name', href: linkTo({ lock: name }), title: text },

@@ -18,12 +18,12 @@ export const ROWS = 50;
  * @param {View} view
  */
 export function showOverview(overview, view) {
-  const { nowMs, inUse, waiting, found, locks, complete } = overview;
+  const { nowMs, inUse, waiting, found, locks, complete, readsAll } = overview;
   showWarnings(overview);
   showGroups(overview.groups);
   setText(
     byId('summary', HTMLElement),
-    `${countText(inUse, 'lock')} in use, ${countText(waiting, 'waiter')}`,
+    `${countText(inUse, 'lock')} in use, ${countText(waiting, 'waiter')}${readsAll ? '' : '. Your access token only covers some of the store’s locks.'}`,
   );
 
   showRows(byId('rows', HTMLElement), locks, nowMs);
@@ -34,7 +34,7 @@ export function showOverview(overview, view) {
   const empty = byId('empty', HTMLElement);
   empty.hidden = locks.length > 0;
   if (locks.length === 0)
-    show(empty, ...(isAll && view.from === 0 ? firstLockHint() : nothingFound(view.find)));
+    show(empty, ...(isAll && view.from === 0 && readsAll ? firstLockHint() : nothingFound(view.find)));
   showPagination(byId('pages', HTMLElement), found, complete, view);
 }
 
@@ -89,6 +89,8 @@ function firstLockHint() {
 /** @param {string} search */
 function nothingFound(search) {
   const text =
-    search === '' ? 'There are no more locks.' : `No lock or holder matches “${printable(search)}”.`;
+    search === ''
+      ? 'There are no locks to show.'
+      : `No lock, holder or waiter matches “${printable(search)}”.`;
   return [element('p', {}, text), element('a', { href: linkTo({}) }, 'Show all locks')];
 }

@@ -9,11 +9,11 @@ import { lockParts } from './lock-page.js';
 import { ROWS, showOverview, showPagination } from './overview.js';
 import { setClock, updateTimes } from './running.js';
 import { Server } from './server.js';
-import { printable } from './text.js';
-import { Trouble, troubleText } from './trouble.js';
+import { lockText } from './text.js';
+import { actionFailureText, Trouble, troubleText } from './trouble.js';
 import { onWarningClick } from './warnings.js';
 
-/** @import { LockPage } from './api.js' */
+/** @import { Job, LockPage, Overview } from './api.js' */
 
 /** Time between two updates, in ms: for the overview, for the page of a lock, and for ages and countdowns. */
 const OVERVIEW_MS = 2000;
@@ -33,17 +33,14 @@ const find = byId('find', HTMLInputElement);
 
 const server = new Server();
 const figures = new Figures(byId('figures', HTMLElement));
-const dialog = new BreakDialog(
-  (name, grant) => server.breakLock(name, grant),
-  () => void refresh(),
-);
+const dialog = new BreakDialog((name, grant) => server.breakLock(name, grant), report);
 
 let view = viewAt(location.hash);
 /** A link to the overview that the user saw last. The page of a lock shows this link. */
 let overviewLink = linkTo({ ...view, lock: undefined });
 let overviewScrollY = 0;
-/** When locks were lost in the last 15 minutes. @type {readonly number[]} */
-let lostAtMs = [];
+/** @type {Overview | undefined} */
+let lastOverview;
 /** The number of the latest refresh. Responses to earlier ones are ignored. */
 let latestRefresh = 0;
 /** @type {number | undefined} */
@@ -84,13 +81,19 @@ async function fetchAndRender(isLatest) {
   if (!knowsGuarantees) showGuarantees(await server.json('v1/guarantees'));
   const { lock, find: search, from } = view;
   if (lock !== undefined) {
-    const response = await server.json(`v1/timeline?${new URLSearchParams({ lock })}`);
-    if (isLatest()) showLock(response);
+    const page = await server.json(`v1/timeline?${new URLSearchParams({ lock })}`);
+    const { job } = await server.json(`v1/lock?${new URLSearchParams({ name: lock })}`);
+    if (isLatest()) showLock(page, job);
     return;
   }
   if (view.jobs) {
     const page = await server.json(`v1/overview/jobs?from=${from}&limit=${ROWS}`);
     if (!isLatest()) return;
+    if (from > 0 && from >= page.found) {
+      // The link is from a time when there were more jobs.
+      location.replace(linkTo({ jobs: true, from: Math.max(0, Math.ceil(page.found / ROWS) - 1) * ROWS }));
+      return;
+    }
     setClock(page.nowMs);
     jobs.hidden = false;
     showJobs(page);
@@ -102,24 +105,28 @@ async function fetchAndRender(isLatest) {
     server.json(`v1/overview?${query}`),
     server.json('v1/activity'),
   ]);
+  if (summary.status === 'rejected' && summary.reason.status === 403) throw summary.reason;
   if (isLatest() && summary.status === 'fulfilled') {
     setClock(summary.value.nowMs);
     overview.hidden = false;
     showOverview(summary.value, view);
-    lostAtMs = summary.value.lostAtMs;
+    lastOverview = summary.value;
   }
   // The server can report its activity even if it cannot reach its store.
   if (isLatest() && activity.status === 'fulfilled') {
     overview.hidden = false;
-    figures.show(activity.value, lostAtMs);
+    figures.show(activity.value, lastOverview);
   }
   for (const each of [summary, activity]) if (each.status === 'rejected') throw each.reason;
 }
 
-/** @param {LockPage} page */
-function showLock(page) {
+/**
+ * @param {LockPage} page
+ * @param {Job | undefined} job
+ */
+function showLock(page, job) {
   setClock(page.nowMs);
-  show(byId('lock-parts', HTMLElement), ...lockParts(page));
+  show(byId('lock-parts', HTMLElement), ...lockParts(page, job));
 }
 
 /** Shows the empty page for the current URL. The server's next response fills in the data. */
@@ -135,7 +142,7 @@ function showView() {
     lockSection.replaceChildren();
     return;
   }
-  document.title = `${printable(lock)} – Pawl`;
+  document.title = `${lockText(lock)} – Pawl`;
   lockSection.replaceChildren(
     element(
       'a',
@@ -145,8 +152,9 @@ function showView() {
     element(
       'h1',
       { id: 'lock-title', class: 'lock-title', tabindex: '-1' },
-      element('bdi', {}, ...breakable(printable(lock))),
+      element('bdi', {}, ...breakable(lockText(lock))),
     ),
+    element('p', { id: 'outcome', class: 'outcome', role: 'status', tabindex: '-1' }),
     element('div', { id: 'lock-parts', class: 'lock-parts' }),
   );
 }
@@ -201,13 +209,17 @@ function showError(error) {
   document.body.classList.toggle('old', isShown && (error.status <= 0 || error.status >= 500));
   forget.hidden = !server.hasToken || wantsToken;
   byId('footer', HTMLElement).hidden = !knowsGuarantees;
-  if (wantsToken) {
-    // The next access token may have fewer permissions, so remove everything that the last one could see.
-    setText(byId('server', HTMLElement), '');
+  if (wantsToken || error?.status === 403) {
+    // Remove everything that an earlier access token could see.
+    lastOverview = undefined;
+    if (view.lock === undefined) document.title = 'Pawl';
     overview.hidden = true;
     jobs.hidden = true;
     for (const id of ['lock-parts', 'reasons', 'rows', 'job-rows'])
       document.getElementById(id)?.replaceChildren();
+  }
+  if (wantsToken) {
+    setText(byId('server', HTMLElement), '');
     setText(byId('why', HTMLElement), troubleText(error, server.hasToken));
     if (authentication.hidden) queueMicrotask(() => token.focus());
   }
@@ -291,13 +303,28 @@ document.addEventListener('keydown', (event) => {
  * @param {HTMLElement} button
  */
 async function askToFinish(name, button) {
-  const { token = '', slot } = button.dataset;
+  const { token = '', slot, holder } = button.dataset;
   try {
-    await server.requestFinish(name, { token, slot: Number(slot) });
-    void refresh();
-  } catch {
-    setText(button, 'That failed. Ask again');
+    const asked = await server.requestFinish(name, { token, slot: Number(slot) });
+    report(name, asked > 0 ? `You have asked ${holder} to finish.` : `${holder} no longer has the lock.`);
+  } catch (error) {
+    report(name, `Asking ${holder} to finish has failed. ${actionFailureText(error)}`);
   }
+}
+
+/**
+ * Says what came of a click. The text stays until the user leaves the page, because the holder may be gone by the next poll. It
+ * also takes the focus, which must not pass to the next holder's buttons.
+ *
+ * @param {string} name of the lock
+ * @param {string} text
+ */
+function report(name, text) {
+  if (view.lock !== name) return;
+  const outcome = byId('outcome', HTMLElement);
+  setText(outcome, text);
+  outcome.focus({ preventScroll: true });
+  void refresh();
 }
 
 document.addEventListener('click', async ({ target }) => {
@@ -305,7 +332,8 @@ document.addEventListener('click', async ({ target }) => {
   onWarningClick(target);
   updateTimes();
   if (target.matches('.break') && view.lock !== undefined) dialog.open(view.lock, target);
-  if (target.matches('.finish') && view.lock !== undefined) await askToFinish(view.lock, target);
+  if (target.matches('.finish[aria-disabled="false"]') && view.lock !== undefined)
+    await askToFinish(view.lock, target);
   if (target.id !== 'copy') return;
   const command = byId('command', HTMLElement);
   getSelection()?.selectAllChildren(command);

@@ -6,7 +6,7 @@ import { authorText, countText, nameText, ownerText, printable, processText, sho
 
 /** @import { Lock, Owner, Trouble, Warning } from './api.js' */
 
-/** A sentence truncates a name or a reason after this many characters. */
+/** A sentence truncates a name after this many characters. */
 const MAX_TEXT_LENGTH = 60;
 /** The maximum number of processes that a sentence names. */
 const MAX_NAMED = 5;
@@ -33,7 +33,7 @@ export function who(owner) {
  */
 export function describeForcedRelease({ owner, by, reason }, ...when) {
   const author = element('bdi', {}, shortened(authorText(by ?? ''), MAX_TEXT_LENGTH + 40));
-  const quoted = `“${shortened(printable(reason ?? ''), MAX_TEXT_LENGTH)}”`;
+  const quoted = `“${printable(reason ?? '')}”`;
   return [author, ' took the lock away from ', who(owner), ' by force', ...when, `: ${quoted}.`];
 }
 
@@ -131,7 +131,7 @@ function explainLoss(loss, { name, permits, holders }, locks) {
   // A process can lose a lock and get it again. Then the user must not stop the process.
   const isSame = process !== undefined && next !== undefined && process === processText(next.owner);
   const step = isSame
-    ? `Both are ${process}. Check in its log that the earlier callback has stopped.`
+    ? `Both are ${process}. Unless it was restarted, check in its log that the earlier callback has stopped.`
     : `${process === undefined ? '' : `Check ${process}. `}If it is still doing this work, stop it.`;
   return [
     danger(
@@ -145,7 +145,7 @@ function explainLoss(loss, { name, permits, holders }, locks) {
 }
 
 /**
- * Explains an expired lease of a process that has run since.
+ * Explains an expired lease whose host and pid have been active since. In a container, a restarted process has the same ones.
  *
  * @param {Trouble} loss
  * @param {number} [locks]
@@ -153,8 +153,12 @@ function explainLoss(loss, { name, permits, holders }, locks) {
 export function explainKnownLoss({ owner, atMs }, locks = 1) {
   const lost = ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')} `;
   return [
-    element('p', { class: 'safe' }, 'The process is active again, and knows that its lease expired.'),
-    element('p', {}, who(processOf(owner)), lost, age(atMs), ' ago. Its log names the cause.'),
+    element(
+      'p',
+      { class: 'safe' },
+      'This host and pid are active again, so the holder has either noticed the loss or been restarted.',
+    ),
+    element('p', {}, who(processOf(owner)), lost, age(atMs), ' ago. Check its log for the cause.'),
   ];
 }
 
@@ -168,7 +172,11 @@ export function explainLosses({ trouble, locks, processes, unheard }) {
   const observed = element('p', {}, `${lost}, one of them `, age(trouble.atMs), ' ago.');
   if (unheard.length === 0)
     return [
-      element('p', { class: 'safe' }, 'The holders are running again, and know that they lost their locks.'),
+      element(
+        'p',
+        { class: 'safe' },
+        'Their hosts and pids are active again, so the holders have either noticed the loss or been restarted.',
+      ),
       observed,
     ];
   const names = unheard.slice(0, MAX_NAMED).map((name) => shortened(printable(name), MAX_TEXT_LENGTH));

@@ -63,10 +63,11 @@ export class Server {
    *
    * @param {string} name
    * @param {{ token: string, slot: number }} grant
+   * @returns {Promise<number>} how many holders were asked
    * @throws {Trouble}
    */
-  requestFinish(name, grant) {
-    return this.#post('v1/lock/request-finish', { ...grant, name });
+  async requestFinish(name, grant) {
+    return (await this.#post('v1/lock/request-finish', { ...grant, name })).asked;
   }
 
   /**
@@ -80,6 +81,7 @@ export class Server {
       body: JSON.stringify(fields),
     });
     if (status !== 200) throw troubleIn(status, body);
+    return JSON.parse(body);
   }
 
   /** @returns {Record<string, string>} */

@@ -11,9 +11,22 @@ export const NOTHING = '–';
  * @returns {string}
  */
 export function printable(text) {
-  return text.replace(/[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu, (each) => {
-    return `\\u{${each.codePointAt(0)?.toString(16)}}`;
-  });
+  return text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, codeOf);
+}
+
+/**
+ * Like {@link printable}, but also shows the spaces at either end of a lock's name, which a browser would hide.
+ *
+ * @param {string} name
+ * @returns {string}
+ */
+export function lockText(name) {
+  return printable(name).replace(/^\s|\s$/g, codeOf);
+}
+
+/** @param {string} character */
+function codeOf(character) {
+  return `\\u{${character.codePointAt(0)?.toString(16)}}`;
 }
 
 /**

@@ -5,9 +5,11 @@ export class Trouble extends Error {
   /**
    * @param {number} status
    * @param {string} detail what the server said
+   * @param {string} [code] Pawl's error code
    */
-  constructor(status, detail) {
+  constructor(status, detail, code) {
     super(detail);
+    this.code = code;
     this.status = status;
   }
 }
@@ -21,8 +23,8 @@ export class Trouble extends Error {
  */
 export function troubleIn(status, body) {
   try {
-    const { detail } = JSON.parse(body);
-    if (typeof detail === 'string') return new Trouble(status, detail);
+    const { detail, code } = JSON.parse(body);
+    if (typeof detail === 'string') return new Trouble(status, detail, code);
   } catch {
     // The response is not JSON, so it came from a proxy and not from the server.
   }
@@ -43,10 +45,23 @@ export function troubleText({ status, message }, hasToken) {
         ? `The server does not accept this access token. ${message}`
         : 'This server requires authentication. Enter an access token with the read permission.';
     case 403:
-      return `${message} You can enter another access token here.`;
+      return `${message} To use another access token, sign out.`;
     case 503:
       return `The server responded with an error: ${message} The data is stale. Retrying …`;
     default:
       return message;
   }
+}
+
+/**
+ * Explains why a button's request has failed. Such a request names one token, so repeating it can't reach a later holder.
+ *
+ * @param {unknown} error
+ * @returns {string}
+ */
+export function actionFailureText(error) {
+  const isRejected = error instanceof Trouble && error.status >= 400 && error.status < 500;
+  return isRejected
+    ? error.message
+    : 'The server didn’t confirm this, so it may or may not have happened. It is safe to try again.';
 }

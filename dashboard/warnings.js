@@ -19,6 +19,7 @@ const KEY_PREFIX = 'pawl-dismissed-';
 
 /** @type {Overview | undefined} */
 let lastOverview;
+let showsAll = false;
 
 /** @param {Overview} overview */
 export function showWarnings(overview) {
@@ -37,25 +38,32 @@ export function showWarnings(overview) {
   if (overview.storeProblem !== undefined) open.unshift(storeWarning(overview.storeProblem));
   const count = open.length + overview.moreWarnings;
   byId('attention', HTMLElement).classList.toggle('calm', count === 0);
-  const calm = dismissed === 0 ? 'Nothing needs attention' : 'No new warnings';
+  const scope = overview.readsAll ? '' : ' among the locks that you may read';
+  const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scope}`;
   setText(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
   document.title = count === 0 ? 'Pawl' : `(${count}) Pawl`;
 
-  const items = open.slice(0, MAX_SHOWN);
+  const items = showsAll ? [...open] : open.slice(0, MAX_SHOWN);
   /** @type {(Node | string)[]} */
   const notes = [];
-  if (count > items.length) notes.push(`And ${countText(count - items.length)} more. `);
-  if (items.some((each) => each.matches('.lost, .refused, .known'))) notes.push(`${WARNING_EXPIRY_NOTE} `);
-  if (dismissed > 0)
+  if (open.length > items.length)
+    notes.push(plainButton('expand', `Show ${countText(open.length - items.length)} more`), ' ');
+  else if (count > items.length)
     notes.push(
-      element(
-        'button',
-        { type: 'button', id: 'restore', class: 'plain' },
-        `Show ${countText(dismissed)} dismissed`,
-      ),
+      `The table below has the locks of ${countText(count - items.length, 'more warning')}, and the list of jobs has their jobs. `,
     );
+  if (items.some((each) => each.matches('.lost, .refused, .known'))) notes.push(`${WARNING_EXPIRY_NOTE} `);
+  if (dismissed > 0) notes.push(plainButton('restore', `Show ${countText(dismissed)} dismissed`));
   if (notes.length > 0) items.push(element('li', { class: 'quiet' }, ...notes));
   show(byId('reasons', HTMLElement), ...items);
+}
+
+/**
+ * @param {string} id
+ * @param {string} label
+ */
+function plainButton(id, label) {
+  return element('button', { type: 'button', id, class: 'plain', 'data-key': id }, label);
 }
 
 /**
@@ -65,12 +73,14 @@ export function showWarnings(overview) {
  */
 export function onWarningClick(target) {
   const isRestore = target.id === 'restore';
-  if (lastOverview === undefined || !(isRestore || target.matches('.dismiss'))) return;
+  if (lastOverview === undefined || !target.matches('#restore, #expand, .dismiss')) return;
+  showsAll ||= target.id === 'expand';
   for (const key of Object.keys(localStorage))
     if (key.startsWith(KEY_PREFIX) && (isRestore || Number(localStorage.getItem(key)) < Date.now()))
       localStorage.removeItem(key);
-  if (!isRestore)
-    localStorage.setItem(KEY_PREFIX + target.closest('li')?.dataset.key, String(Date.now() + DISMISSED_MS));
+  const { key, dismissMs = DISMISSED_MS } = target.closest('li')?.dataset ?? {};
+  if (target.matches('.dismiss'))
+    localStorage.setItem(KEY_PREFIX + key, String(Date.now() + Number(dismissMs)));
   showWarnings(lastOverview);
   // The button is gone, and a keyboard user must not lose their place.
   byId('attention-title', HTMLElement).focus({ preventScroll: true });
@@ -116,18 +126,26 @@ function groupWarning(group) {
 function lockWarning(warning, nowMs) {
   const { id, trouble, lock, locks, search, processes, unheard } = warning;
   const others = `and ${countText(locks - 1, 'more lock')}`;
-  const more = locks > 1 ? [element('a', { class: 'kind', href: linkTo({ find: search }) }, others)] : [];
+  // No single search finds the locks of several holders.
+  const link =
+    search === ''
+      ? element('span', { class: 'kind' }, others)
+      : element('a', { class: 'kind', href: linkTo({ find: search }) }, others);
+  const more = locks > 1 ? [link] : [];
   const isKnown = trouble.kind === 'lost' && trouble.by === null && unheard.length === 0;
   if (processes > 1) return item(id, isKnown ? 'known' : 'lost', lock.name, more, explainLosses(warning));
   if (isKnown && !trouble.refusedAtMs)
     return item(id, 'known', lock.name, more, explainKnownLoss(trouble, locks));
-  return item(
+  const shown = item(
     id,
     trouble.refusedAtMs ? 'refused' : trouble.kind,
     lock.name,
     more,
     explain(trouble, lock, nowMs, locks),
   );
+  // A lease that is late again later has the same token, and so the same id.
+  if (trouble.kind === 'late') shown.dataset.dismissMs = String(trouble.leftMs);
+  return shown;
 }
 
 /**

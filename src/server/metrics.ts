@@ -143,7 +143,7 @@ export class ServerMetrics {
   }
 
   granted(locks: number, fromMs: number, nowMs: number): void {
-    this.activity.before(nowMs);
+    this.activity.beforeGrant(nowMs, nowMs - fromMs);
     this.grants.add(locks);
     this.acquireSeconds.observe((nowMs - fromMs) / 1000);
   }

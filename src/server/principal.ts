@@ -92,6 +92,12 @@ export class Principal {
       throw new ForbiddenError('use', 'any lock');
   }
 
+  /** @throws ForbiddenError if the client may read no lock. An empty overview would look like a healthy store. */
+  requireSomeRead(): void {
+    if (!this.#rights.permissions.some(({ prefix }) => this.may('read', prefix)))
+      throw new ForbiddenError('read', 'any lock');
+  }
+
   /** @throws ForbiddenError if the client may acquire no lock. A session has no other use. */
   requireSessions(): void {
     if (!this.#rights.permissions.some(({ prefix }) => this.may('acquire', prefix)))

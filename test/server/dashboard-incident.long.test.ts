@@ -163,7 +163,7 @@ describe.skipIf(CHROMIUM === undefined)(
 
       for (const host of hosts) await pawl.acquire(`next:${host}`, { ttlMs: 60_000, ...on(host, '1') });
       expect(
-        await waitForText(page, '#attention', '1 warning', 'know that they lost their locks'),
+        await waitForText(page, '#attention', '1 warning', 'either noticed the loss or been restarted'),
       ).not.toMatch(/may|Check/);
       expect(await waitForText(page, '#figures', 'Lost leases', 'Store errors')).not.toMatch(
         /Grants|Acquire/,
@@ -172,7 +172,9 @@ describe.skipIf(CHROMIUM === undefined)(
       await (await client(server.url)).withLock('here', () => {});
       await waitForText(page, '#figures', 'Grants', 'Acquire p99');
       await page.evaluate("location.hash = 'lock=api-1'");
-      expect(await waitForText(page, '#warnings', 'knows that its lease expired')).not.toContain('stop it');
+      expect(await waitForText(page, '#warnings', 'either noticed the loss or been restarted')).not.toContain(
+        'stop it',
+      );
     }, 120_000);
 
     it('counts store errors, even if the store was down before the page opened', async () => {

@@ -83,7 +83,7 @@ describe("the dashboard's text formatting", () => {
   it('explains each kind of failed request', () => {
     const detail = troubleIn(403, '{"detail":"This token has no right."}');
     expect(troubleText(detail, true)).toMatch(
-      /^This token has no right\. You can enter another access token/,
+      /^This token has no right\. To use another access token, sign out/,
     );
     expect(troubleText(new Trouble(401, 'no token came'), false)).toMatch(/Enter an access token/);
     expect(troubleText(new Trouble(401, 'It has expired.'), true)).toContain('It has expired.');

@@ -235,7 +235,7 @@ describe('the activity of a server', () => {
     let [grants, waits] = [0, [0, 0, 0]];
     const activity = new Activity(() => ({ grants, waits }), bounds, startMs);
     const grant = (atMs: number, seconds: number) => {
-      activity.before(atMs);
+      activity.beforeGrant(atMs, seconds * 1000);
       grants += 1;
       waits = waits.map((count, i) =>
         i === bounds.findIndex((bound) => seconds <= bound) ? count + 1 : count,
@@ -249,7 +249,7 @@ describe('the activity of a server', () => {
     expect(everyMs).toBe(5000);
     expect(granted.slice(-5)).toEqual([null, 1, 2, 0, 0]);
     expect(storeErrors.slice(-5)).toEqual([null, 0, 0, 0, 1]);
-    expect(waitP99Ms.slice(-5).map((each) => each && Math.round(each))).toEqual([null, 99, 991, null, null]);
+    expect(waitP99Ms.slice(-5).map((each) => each && Math.round(each))).toEqual([null, 50, 500, null, null]);
     // The view covers the last 15 minutes, and all events are older now.
     const later = activity.view(startMs + 16 * 60_000, 0);
     expect([new Set(later.grants), later.grants.length]).toEqual([new Set([0]), 180]);

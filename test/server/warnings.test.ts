@@ -10,6 +10,17 @@ function lost(name, owner, more = {}) {
   return { lock: { name, holders: [] }, troubles: [{ kind: 'lost', owner, ...loss, ...more }] };
 }
 
+it('gives the next long wait on a lock a new id, so that dismissing one hides no other', () => {
+  const idOf = (trouble) => warningsOf([{ lock: { name: 'x', holders: [] }, troubles: [trouble] }])[0].id;
+  const queue = (waiting, sinceMs) => idOf({ kind: 'queue', waiting, sinceMs });
+  expect(queue(2, 1000)).toBe(queue(1, 1000));
+  expect(queue(1, 500_000)).not.toBe(queue(1, 1000));
+  // A long queue that moves stays dismissed for a while.
+  expect(queue(200, 3000)).toBe(queue(200, 1000));
+  expect(queue(200, 3_600_000)).not.toBe(queue(200, 1000));
+  expect(idOf({ kind: 'behind', highest: 9n })).not.toBe(idOf({ kind: 'behind', highest: 5n }));
+});
+
 it('groups lost leases into one warning per process, but keeps holders without labels separate', () => {
   const judged = [
     lost('x', { ...A, shard: '1' }),

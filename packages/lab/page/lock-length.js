@@ -16,8 +16,6 @@ export function showLockLength() {
   const slider = find(place, 'input', HTMLInputElement);
   const holders = drawHolders();
   const prices = spread(0.1, 60).map((ttlS) => priceLease(holders, ttlS));
-  /** @type {{ x: number, label: string }[]} */
-  const machine = [];
 
   const { draw } = scene(place, {
     questions: [
@@ -35,7 +33,7 @@ export function showLockLength() {
       const price = priceLease(holders, ttlS);
       const late = `${(price.late * 100).toFixed(2)}%`;
       const common = { xUnit: ' s', xTicks: [0.1, 1, 10, 60], logX: true };
-      const marks = [{ x: ttlS, label: '' }, ...machine];
+      const marks = [{ x: ttlS, label: '' }];
       drawCurves(place, [
         {
           ...common,
@@ -50,7 +48,7 @@ export function showLockLength() {
           title: known ? `After a crash, all others wait up to ${seconds(ttlS)}` : 'Waiting after a crash',
           yUnit: ' s',
           curves: [{ label: '', points: prices.map((each) => [each.ttlS, each.ttlS]) }],
-          marks: marks.map(({ x }) => ({ x, label: '' })),
+          marks,
           dots: [[ttlS, ttlS]],
         },
       ]);
@@ -66,10 +64,7 @@ export function showLockLength() {
     },
   });
   addEventListener('resize', draw);
-  markMachine(find(place, '.machine', HTMLElement), (ttlS) => {
-    machine.push({ x: ttlS, label: 'your machine' });
-    draw();
-  });
+  void measureMachine(find(place, '.machine', HTMLElement));
 }
 
 /**
@@ -78,7 +73,7 @@ export function showLockLength() {
  */
 function verdict({ ttlS, late, waitS }, percent) {
   if (late > 0.02)
-    return `This TTL is too short: ${percent} of clients are still working when their lock expires.`;
+    return `For a lock that is never renewed, this TTL is too short: ${percent} of clients are still working when their lock expires.`;
   if (waitS > 0.03) return `This TTL is too long: after each crash, all others wait up to ${seconds(ttlS)}.`;
   return `This TTL is a good compromise, but ${percent} of clients still outlive their lock, so you need a fence.`;
 }
@@ -88,9 +83,8 @@ function verdict({ ttlS, late, waitS }, percent) {
  * page shows that command instead.
  *
  * @param {HTMLElement} place
- * @param {(ttlS: number) => void} show gets the best TTL for the machine, in s
  */
-async function markMachine(place, show) {
+async function measureMachine(place) {
   const { url } = place.dataset;
   if (url === undefined) {
     place.replaceChildren(
@@ -107,9 +101,8 @@ async function markMachine(place, show) {
     const pause = `${longestPauseMs.toFixed(0)} ms`;
     say(
       place,
-      `pawl advise has measured your machine, and saw pauses of up to ${pause}. With a fence, it recommends a TTL of ${seconds(bestTtlS)}.`,
+      `pawl advise has measured your machine, and saw pauses of up to ${pause}. Unlike the locks in this experiment, Pawl renews its leases, so they only have to outlast a pause and not the work. For such a lease with a fence, it recommends a TTL of ${seconds(bestTtlS)}.`,
     );
-    show(bestTtlS);
   } catch (error) {
     say(
       place,

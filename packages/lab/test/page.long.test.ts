@@ -150,7 +150,9 @@ describe.skipIf(CHROMIUM === undefined)('the page, as one file in a browser', ()
     const page = await BrowserPage.open(String(line).match(/http:[^ ]+\//)?.[0] ?? '');
     await until(async () => /has measured your machine/.test(await page.text('.machine')));
     expect(await page.text('.machine')).toMatch(/up to \d+ ms.* recommends a TTL of [\d.]+ s/);
-    expect(await page.text('#length .plots')).toContain('your machine');
+    // The advice is for another kind of lock than the verdict next to it, and both must say so.
+    expect(await page.text('.machine')).toContain('Pawl renews its leases');
+    expect(await page.text('#length .plots')).not.toContain('your machine');
   });
 
   it('on the site, links back to the home page and explains how to measure your machine', async () => {

@@ -15,6 +15,8 @@ interface Snapshot extends Totals {
   /** The number of the interval that began right after these totals were saved. */
   readonly step: number;
   readonly storeErrors: number;
+  /** The longest wait in that interval. A bucket of the histogram can reach far beyond it. */
+  longestWaitMs: number;
 }
 
 /**
@@ -42,7 +44,7 @@ export class Activity {
   }
 
   /** Saves the totals if a new interval has begun. Call this before each event is counted. */
-  before(nowMs: number): void {
+  #before(nowMs: number): void {
     const step = stepAt(nowMs);
     if (step === this.#step) return;
     this.#step = step;
@@ -50,8 +52,15 @@ export class Activity {
     if (this.#totals.length > 2 * POINTS) this.#totals = this.#totals.slice(-POINTS - 1);
   }
 
+  /** Call this before a grant is counted. */
+  beforeGrant(nowMs: number, waitedMs: number): void {
+    this.#before(nowMs);
+    const current = this.#totals.at(-1) as Snapshot;
+    current.longestWaitMs = Math.max(current.longestWaitMs, waitedMs);
+  }
+
   storeFailed(nowMs: number): void {
-    this.before(nowMs);
+    this.#before(nowMs);
     this.#storeErrors += 1;
   }
 
@@ -78,7 +87,8 @@ export class Activity {
       const waits = to.waits.map((count, i) => count - (from.waits[i] ?? 0));
       grants.push(wasRunning ? to.grants - from.grants : null);
       storeErrors.push(wasRunning ? to.storeErrors - from.storeErrors : null);
-      waitP99Ms.push(quantileMs(this.#bounds, waits, 0.99));
+      const estimateMs = quantileMs(this.#bounds, waits, 0.99);
+      waitP99Ms.push(estimateMs === null ? null : Math.min(estimateMs, from.longestWaitMs));
       from = to;
     }
     const endedAtMs = Math.round(wallMs - (nowMs - current * EVERY_MS));
@@ -86,7 +96,7 @@ export class Activity {
   }
 
   #snapshot(step: number): Snapshot {
-    return { step, ...this.#count(), storeErrors: this.#storeErrors };
+    return { step, ...this.#count(), storeErrors: this.#storeErrors, longestWaitMs: 0 };
   }
 }
 

@@ -30,8 +30,9 @@ export class SignsOfLife {
   }
 
   /**
-   * Whether the holder knows that its lease expired, because its process has been active since. Forced releases don't count,
-   * because they often target a hung callback in a live process.
+   * Whether a process with the holder's host and pid has been active since its lease expired. That is either the holder, which
+   * then knows, or its successor after a restart. Forced releases don't count, because they often target a hung callback in a
+   * live process.
    */
   isKnown(incident: Incident): boolean {
     if (incident.kind !== 'lost' || incident.by !== null) return false;
