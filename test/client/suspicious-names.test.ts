@@ -1,62 +1,80 @@
+import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
-import { memoryOnceStore, once } from '../../src/once/index.ts';
-import { warningsOf } from '../support/warnings.ts';
+import { memoryOnceStore, once, patientOnce } from '../../src/once/index.ts';
+import { missingValueIn } from '../../src/runtime/suspicious-names.ts';
 
-const CODE = 'PAWL_SUSPICIOUS_NAME';
 const REPEAT = { onCrash: 'repeat' };
+const REFUSED = { code: 'PAWL_INVALID_ARGUMENT', message: expect.stringContaining('allowAnyName: true') };
 const run = () => 'ran';
 
 describe('a name that was built from a missing value', () => {
-  it('is quoted with its control characters escaped', async () => {
-    const warnings = warningsOf(CODE);
-    await using pawl = await connect(memoryEngine());
-    await pawl.withLock('é:undefined\u009b\u202e\u2028\u061c', run);
-    expect(warnings).toEqual([expect.stringContaining(String.raw`"é:undefined\u009b\u202e\u2028\u061c"`)]);
+  it.each([
+    'undefined',
+    'charge_undefined',
+    'undefined:7',
+    'charge-[object Promise]',
+    'report:Invalid Date',
+    'null',
+    'charge-NaN',
+    'orders/null',
+    'user:null:profile',
+    'tenant:7:charge-null',
+  ])('O3: once and patientOnce reject the key %s, unless any key is allowed', async (key) => {
+    const store = memoryOnceStore();
+    for (const [call, more] of [[once], [patientOnce, { onUnrecorded() {} }]]) {
+      await expect(call(store, key, expect.unreachable, { ...REPEAT, ...more })).rejects.toThrow(
+        'allowAnyKey: true',
+      );
+      expect(await call(store, key, run, { ...REPEAT, ...more, allowAnyKey: true })).toBe('ran');
+    }
   });
-
-  it.each(['undefined', 'charge_undefined', 'undefined:7', 'charge-[object Object]'])(
-    'once warns a single time about keys with %s, runs the operations, and quotes no key',
-    async (part) => {
-      const [warnings, store] = [warningsOf(CODE), memoryOnceStore()];
-      const calls = [1, 2].map((n) => once(store, `${part} secret${n}`, () => n, REPEAT));
-      expect(await Promise.all(calls)).toEqual([1, 2]);
-      expect(warnings).toEqual([expect.stringMatching(/^A key of once (?!.*secret)/)]);
-    },
-  );
 
   it.each([
     ['withLock', (pawl, name) => pawl.withLock(name, run)],
     ['a list of locks', (pawl, name) => pawl.withLock(['other', name], run)],
     ['acquire', (pawl, name) => pawl.acquire(name).then(run)],
     ['a semaphore', (pawl, name) => pawl.semaphore(name, 2).withPermit(run)],
-    ['oncePer', async (pawl, name) => (await pawl.oncePer(name, 1, run)).value],
-    ['singleFlight', (pawl, name) => pawl.singleFlight(name, { read() {}, compute: run })],
-  ])('%s warns about the first such lock name, and still takes the locks', async (_call, call) => {
-    const warnings = warningsOf(CODE);
+    ['elect', (pawl, name) => pawl.elect(name, {}, run)],
+    ['oncePer', async (pawl, name) => (await pawl.oncePer(name, { exactly: 1 }, run)).value],
+    ['singleFlight', (pawl, name) => pawl.singleFlight(name, { read: run, compute: run })],
+    ['spread', (pawl, name) => pawl.spread(name, { shards: [], signal: AbortSignal.abort() }, run).then(run)],
+  ])('%s rejects it, unless the client allows any name', async (_call, call) => {
+    await using strict = await connect(memoryEngine());
+    await expect(call(strict, 'a:undefined')).rejects.toMatchObject(REFUSED);
+    await using lenient = await connect(memoryEngine(), { allowAnyName: true });
+    expect(await call(lenient, 'a:undefined')).toBe('ran');
+  });
+
+  it('can be inspected and force-released by any client', async () => {
+    const engine = memoryEngine();
+    await using holder = await connect(engine, { allowAnyName: true });
+    await using operator = await connect(engine);
+    await holder.acquire('a:undefined');
+    const [{ token }] = (await operator.inspect('a:undefined')).holders;
+    await operator.breakLock('a:undefined', { token, reason: 'stuck' });
+    expect((await operator.inspect('a:undefined')).holders).toEqual([]);
+  });
+
+  it('is quoted with its control characters escaped', async () => {
     await using pawl = await connect(memoryEngine());
-    const calls = ['a:undefined', 'b:[object Object]'].map((name) => call(pawl, name));
-    expect(await Promise.all(calls)).toEqual(['ran', 'ran']);
-    expect(warnings).toEqual([expect.stringContaining('"a:undefined"')]);
+    await expect(pawl.withLock('é:undefined\u009b\u202e\u2028\u061c', run)).rejects.toThrow(
+      String.raw`"é:undefined\u009b\u202e\u2028\u061c"`,
+    );
   });
 
-  it("a lock name's warning goes to the client's log, and doesn't silence the one about a key", async () => {
-    const [warnings, entries] = [warningsOf(CODE), []];
-    await using pawl = await connect(memoryEngine(), { log: (entry) => entries.push(entry) });
-    for (const name of ['a:undefined', 'b:undefined'])
-      await pawl.withLock(name, () => once(memoryOnceStore(), name, run, REPEAT));
-    expect(entries).toMatchObject([{ code: CODE }, { code: CODE }]);
-    expect(warnings).toEqual([expect.stringMatching(/^A key of once/)]);
+  it("isn't found in ordinary names or random IDs", () => {
+    const names = [
+      'undefinedness',
+      'Undefined',
+      'object',
+      'annull',
+      'null-hypothesis',
+      'mail:7:/dev/null',
+      'job-V1St_NaN',
+    ];
+    const ids = Array.from({ length: 10_000 }, () => `charge:${randomBytes(16).toString('base64url')}`);
+    expect([...names, ...ids].filter(missingValueIn)).toEqual([]);
   });
-
-  it.each(['undefinedness', 'isundefined', 'Undefined', 'object', 'null'])(
-    "doesn't warn about %s",
-    async (name) => {
-      const warnings = warningsOf(CODE);
-      await using pawl = await connect(memoryEngine());
-      await pawl.withLock(name, () => once(memoryOnceStore(), name, run, REPEAT));
-      expect(warnings).toEqual([]);
-    },
-  );
 });
