@@ -2,11 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { quoted } from '../support/shell.ts';
-import { quote } from './database-setup.ts';
 
 const bench = new Bench();
-const PAUSE = quote('databases/sqlite', /also (await `.+?`) from/).replaceAll('`', '');
-const MODULE = quote('databases/sqlite', /also await `.+?` from `(.+?)`/);
 
 const STEPS = {
   'lease.transaction': "lease.transaction(db, (tx) => tx.exec('UPDATE account SET balance = balance + 1'))",
@@ -16,7 +13,6 @@ const STEPS = {
 /** Repeats a step under a lock for longer than the default TTL, and prints whether it has kept the lock. */
 const programWith = (step: string) => `
   import { DatabaseSync } from 'node:sqlite';
-  import { setImmediate } from '${MODULE}';
   import { connect } from 'pawl';
   import { once, sqliteOnceStore } from 'pawl/fences/once';
 
@@ -32,18 +28,15 @@ const programWith = (step: string) => `
   console.log(outcome);
   await pawl.close();`;
 
-describe.each(Object.entries(STEPS))('a long loop of %s on SQLite (docs/databases/sqlite.md)', (_, step) => {
-  it.each([
-    ['C2: keeps its lease if each step also awaits setImmediate', PAUSE, 'kept'],
-    ['loses its lease if it awaits nothing else', '', 'PAWL_LEASE_LOST'],
-  ])('%s', async (_, pause, outcome) => {
-    const program = quoted(programWith(`await ${step}; ${pause}`));
+describe.each(Object.entries(STEPS))('a long loop of %s on SQLite', (_, step) => {
+  it('C2: keeps its lease', async () => {
+    const program = quoted(programWith(`await ${step};`));
     const loop = bench.shell(
       `${process.execPath} --conditions=pawl-source --input-type=module -e ${program}`,
     );
     await loop.prints('started');
     await using rival = await connect(bench.db);
     await rival.acquire('interest', { waitMs: 60_000 });
-    expect(await loop.ended).toMatchObject({ code: 0, stdout: `started\n${outcome}\n` });
+    expect(await loop.ended).toMatchObject({ code: 0, stdout: 'started\nkept\n' });
   });
 });
