@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
-import { updateIfUnchanged } from '../../src/fences/conditional/index.ts';
 import { fencedFetch, nodeFence } from '../../src/fences/http/index.ts';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
@@ -15,24 +14,6 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 const PAGE = CHECKOUT.read('docs/reference/fences-by-hand.md');
 const STALE = expect.objectContaining({ code: 'PAWL_STALE_TOKEN' });
 const bench = new Bench();
-
-it.each([
-  ['whether it has written', 150, (result) => result.changes > 0],
-  ["the driver's result", 50, (result) => result],
-])(
-  'if writeIf returns %s, three deposits of 50 give %i (docs/reference/fences-by-hand.md)',
-  async (_, total, report) => {
-    using db = new DatabaseSync(':memory:');
-    db.exec('CREATE TABLE account AS SELECT 0 AS value, 0 AS version');
-    const update = db.prepare('UPDATE account SET value = ?, version = version + 1 WHERE version = ?');
-    const account = {
-      read: async () => db.prepare('SELECT * FROM account').get(),
-      writeIf: async (value, version) => report(update.run(value, version)),
-    };
-    await Promise.all([1, 2, 3].map(() => updateIfUnchanged(account, (value) => value + 50)));
-    expect((await account.read()).value).toBe(total);
-  },
-);
 
 it('S7: a token column rejects an earlier holder (docs/reference/fences-by-hand.md)', () => {
   using db = new DatabaseSync(':memory:');

@@ -181,3 +181,39 @@ describe('httpResource', () => {
     }
   });
 });
+
+describe('a value of the wrong shape', () => {
+  const USAGE = { code: 'PAWL_FENCE_USAGE' };
+
+  it.each([[undefined], [{ changes: 0 }]])('fails the call if writeIf returns %j', async (result) => {
+    const versioned = { read: async () => ({ value: 1, version: 1 }), writeIf: async () => result };
+    await expect(updateIfUnchanged(versioned, () => 2)).rejects.toMatchObject({
+      ...USAGE,
+      outcome: 'indefinite',
+    });
+  });
+
+  it.each([
+    { n: undefined },
+    { n: Number.NaN },
+    { n: Promise.resolve(1) },
+    { n: new Date('x') },
+    new Map([['n', 1]]),
+  ])("isn't written by sqlRow: %o", async (change) => {
+    const { versioned, present } = row();
+    await expect(updateIfUnchanged(versioned, () => change)).rejects.toMatchObject(USAGE);
+    expect(present()).toEqual({ version: 1, n: 10 });
+  });
+
+  it.each([
+    { body: { n: 1 } },
+    { body: [1] },
+    { body: undefined },
+    { body: Promise.resolve('') },
+    { n: 1 },
+    new Map(),
+  ])("isn't sent by httpResource: %o", async (change) => {
+    const resource = httpResource('http://127.0.0.1/a', { fetch: () => expect.unreachable() });
+    await expect(resource.writeIf(change, undefined)).rejects.toMatchObject(USAGE);
+  });
+});
