@@ -2,8 +2,7 @@ import { has } from '../adapters/adapter.ts';
 import { describeArgument } from '../errors/describe.ts';
 import { FenceUsageError } from '../errors/fence-errors.ts';
 import { checkFenceOptions } from '../errors/unknown-option.ts';
-import { systemClock } from '../runtime/clock.ts';
-import { warnOfSuspiciousKey } from '../runtime/suspicious-names.ts';
+import { systemClock, turnIfBlocked } from '../runtime/clock.ts';
 import {
   checkArguments,
   DEFAULT_RUN_MS,
@@ -14,12 +13,22 @@ import {
   sharedUnusedRuns,
 } from './once.ts';
 import { finishPatiently } from './patient-finish.ts';
+import type { Recorded } from './recorded.ts';
 import type { OnceStore } from './store.ts';
 
 const DEFAULT_WAIT_MS = 120_000;
 /** Allows for a slow start, and for attempts that hang until the pool's timeouts end them. */
 const RUN_MARGIN_MS = 300_000;
-const OPTIONS = { onCrash: 1, runMs: 1, keepMs: 1, didNothing: 1, waitMs: 1, signal: 1, onUnrecorded: 1 };
+const OPTIONS = {
+  onCrash: 1,
+  runMs: 1,
+  keepMs: 1,
+  didNothing: 1,
+  allowAnyKey: 1,
+  waitMs: 1,
+  signal: 1,
+  onUnrecorded: 1,
+};
 
 /** Options for `patientOnce`. */
 export interface PatientOnceOptions extends OnceOptions {
@@ -51,9 +60,9 @@ export interface PatientOnceOptions extends OnceOptions {
  * idempotency keys. It never retries the start or the operation. After a crash, the key counts as running for eight minutes by
  * default, instead of one.
  *
- * Give the store a separate pool with timeouts, as in docs/tasks/once.md. If the store is on a single connection or joins your
- * transaction, this function warns and doesn't wait, because a retry could hide the rollback of your transaction. If a MySQL pool
- * stays connected to an old primary that is now read-only, every attempt fails.
+ * Give the store a separate pool with timeouts, as in docs/tasks/once.md. If the store is on a single connection, this
+ * function warns and doesn't wait, because a retry could hide the rollback of your transaction. If a MySQL pool stays connected
+ * to an old primary that is now read-only, every attempt fails.
  *
  * @throws the errors of `once`; OnceUnrecordedError also if the key got a different result in the meantime, in which case the
  *   operation may have happened twice
@@ -63,19 +72,18 @@ export async function patientOnce<T>(
   key: string,
   operation: (run: OnceRun) => T | Promise<T>,
   options: PatientOnceOptions,
-): Promise<T> {
-  warnOfSuspiciousKey(key);
+): Promise<Recorded<T>> {
   checkArguments('patientOnce', store, key, operation);
   checkPatientOptions(key, options ?? {});
-  const { onCrash, runMs = DEFAULT_RUN_MS, keepMs, didNothing } = options;
+  const { onCrash, runMs = DEFAULT_RUN_MS, keepMs, didNothing, allowAnyKey } = options;
   const { waitMs = DEFAULT_WAIT_MS, signal, onUnrecorded } = options;
   const onceOptions = {
-    ...readOnceOptions('patientOnce', key, { onCrash, runMs, keepMs, didNothing }),
+    ...readOnceOptions('patientOnce', key, { onCrash, runMs, keepMs, didNothing, allowAnyKey }),
     runMs: Math.min(runMs + waitMs + RUN_MARGIN_MS, Number.MAX_SAFE_INTEGER),
   };
   return runOnce(sharedUnusedRuns(), store, key, operation, onceOptions, (text) =>
     finishPatiently(systemClock, store, key, text, { keepMs, waitMs, signal, onUnrecorded }),
-  );
+  ).finally(turnIfBlocked);
 }
 
 function checkPatientOptions(key: string, options: PatientOnceOptions): void {

@@ -25,12 +25,16 @@ export const USE_SEPARATE_POOL = `Give the store a separate pool or connection, 
 
 /** Reads the options of a store. @throws FenceUsageError */
 export function tableOf(options: { readonly table?: string }): string {
-  const { table = DEFAULT_TABLE } = options;
-  const unknown = typeof options === 'object' ? unknownOption(options, { table: 1 }) : undefined;
-  if (unknown !== undefined || typeof options !== 'object') {
-    const advice = unknown?.advice ?? 'The options must be an object, such as { table }';
-    warnOnce('PAWL_IGNORED_OPTION', `The store of once uses the table ${table}. ${advice}`);
-  }
+  const isObject = typeof options === 'object' && options !== null;
+  const { table = DEFAULT_TABLE } = isObject ? options : {};
+  const problem = isObject
+    ? unknownOption(options, { table: 1 })?.advice
+    : 'The options of a once store must be an object, such as { table }';
+  if (problem !== undefined)
+    throw new FenceUsageError(
+      String(table),
+      `${problem.replace(/\w$/, '$&.')} If this store has run before, its records are in ${table}, so just remove the option. With another table, old operations run again.`,
+    );
   if (typeof table === 'string' && QUALIFIED_NAME.test(table)) return table;
   throw new FenceUsageError(
     String(table),
@@ -44,6 +48,14 @@ export function checkOutsideTransaction(table: string, client: SqlHandle): void 
   throw new FenceUsageError(
     table,
     `A once store needs a client without a transaction, because a rollback would lose its records. Pass a separate pool instead of tx. ${KEEP_THE_TABLE}`,
+  );
+}
+
+/** Only a start is refused. A result must be recorded wherever the connection is by then, and may be settled in a transaction. */
+export function startInTransaction(table: string): FenceUsageError {
+  return new FenceUsageError(
+    table,
+    `once has not run your operation, because its store would join a transaction that your program has open, whose rollback would remove the record. ${USE_SEPARATE_POOL}`,
   );
 }
 

@@ -213,9 +213,9 @@ describe.skipIf(!havePostgres())(
   },
 );
 
-describe.skipIf(!havePostgres())('a warning that recommends another pool or table', () => {
+describe.skipIf(!havePostgres())('a message that recommends another pool or table', () => {
   it.each([
-    ['PAWL_ONCE_IN_TRANSACTION', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],
+    ['PAWL_FENCE_USAGE', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],
     ['PAWL_ONCE_RECORDS_GONE', 'SET search_path = other', 'docs/reference/once.md'],
   ])('O3: %s, after "%s", leads to the existing records (%s)', async (code, mistake, page) => {
     resetWarnings();
@@ -226,7 +226,7 @@ describe.skipIf(!havePostgres())('a warning that recommends another pool or tabl
     await once(store, 'charge-1', () => 'first', REFUSE);
     const { rows } = await old.query(quote('upgrading', /^(SELECT relnamespace.+)/m));
     await old.query(mistake);
-    await once(store, 'charge-2', () => {}, REFUSE);
+    await once(store, 'charge-2', () => {}, REFUSE).catch(({ message }) => warnings.push(message));
     await old.query('COMMIT');
     await expect.poll(() => warnings.join()).toContain(page);
 

@@ -48,12 +48,12 @@ describe.skipIf(!haveMongodb())('locks and once through Mongoose and the oldest 
     await store.begin('$crashed', '$run', { runMs: 1, takeOver: false });
     await store.begin('running', 'run', { runMs: 3_600_000, takeOver: false });
     await once(store, 'short', () => 1, { onCrash: 'refuse', keepMs: 1 });
-    expect(await store.finish('kept', '$run', undefined)).toBe('$run');
+    expect(await store.finish('$kept', '"$run"', undefined)).toBe('"$run"');
     await sleep(5);
     expect(await store.unfinished()).toEqual([{ key: '$crashed', run: '$run' }]);
     await store.deleteExpired();
     const records = mongoose.connection.db.collection('pawl_once');
-    expect(await records.distinct('_id')).toEqual([0, '$crashed', 'kept', 'running']);
+    expect(await records.distinct('_id')).toEqual([0, '$crashed', '$kept', 'running']);
     await records.updateOne({ _id: 0 }, { $set: { layout: '2.0' } });
     await expect(mongodbOnceStore(mongoose).unfinished()).rejects.toMatchObject({
       code: 'PAWL_FENCE_VERSION',

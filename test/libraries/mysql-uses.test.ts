@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { MikroORM } from '@mikro-orm/mysql';
 import { PrismaMariaDb } from '@prisma/adapter-mariadb';
 import { drizzle } from 'drizzle-orm/mysql2';
@@ -85,7 +86,8 @@ describe.skipIf(!haveMysql())('connect and once with MySQL libraries', () => {
 
       await store.begin('crashed', 'run', { runMs: 60_000, takeOver: false });
       await store.giveUp('crashed', 'run');
-      await store.finish('expired', '1', -1);
+      await store.finish('expired', '1', 1);
+      await delay(5);
       await store.deleteExpired();
       expect(await store.finish('expired', '2', undefined)).toBe('2');
       expect(await store.unfinished()).toEqual([{ key: 'crashed', run: 'run' }]);

@@ -20,12 +20,13 @@ import { inBun } from './run-in-bun.ts';
 
 /*
  * The application creates its store at startup, and later calls `once` in a `@Transactional` method. With some tools, the store
- * joins that transaction. It has to stay there, because a second connection could hang a full pool, so it must warn.
+ * would join that transaction. A second connection could hang a full pool, so it must refuse to start the operation.
  */
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const PATIENT = { ...REFUSE, onUnrecorded() {} };
 const WARNING = 'PAWL_ONCE_IN_TRANSACTION';
+const REFUSED = { code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('a separate pool') };
 const [BOTH, MYSQL, POSTGRES] = [['mysql', 'postgres'], ['mysql'], ['postgres']];
 
 const proxyOf = (open, adapter?) => async (address) =>
@@ -79,16 +80,14 @@ function payDespiteOneFailure(store): Promise<string> {
   return patientOnce({ ...store, finish }, newName(), () => 'paid', PATIENT).catch(({ code }) => code);
 }
 
-function itWarnsOrCommits(dialect: string, urlOf: () => string): void {
+function itRefusesOrCommits(dialect: string, urlOf: () => string): void {
   for (const { name, open } of joining(dialect)) {
-    it(`O1: with ${name}, once stays in the transaction, and only warns there`, async () => {
+    it(`O1: with ${name}, once only refuses to start inside the transaction`, async () => {
       const app = await start(open, dialect, urlOf());
       await app.pay('outside');
-      expect(app.warnings).toEqual([]);
-      app.charge.mockClear();
-      await rollBackAndRepeat(app);
-      expect(app.warnings).toEqual([expect.stringMatching(` ${app.table} .* a separate pool`)]);
-      expect(app.charge).toHaveBeenCalledTimes(2);
+      await expect(app.inside(() => app.pay('order'))).rejects.toMatchObject(REFUSED);
+      expect(app.charge).toHaveBeenCalledTimes(1);
+      expect([await app.pay('order'), app.warnings]).toEqual(['paid', []]);
     });
   }
 
@@ -103,20 +102,19 @@ function itWarnsOrCommits(dialect: string, urlOf: () => string): void {
 
   for (const { name, open, joinsOn } of [...joining(dialect), ...separate(dialect)]) {
     const joins = joinsOn.includes(dialect);
-    it(`O6: with ${name}, patientOnce ${joins ? 'only waits outside' : 'also waits inside'} the transaction`, async () => {
+    it(`O6: with ${name}, patientOnce ${joins ? 'only runs outside' : 'also waits inside'} the transaction`, async () => {
       const [app, ignored] = [await start(open, dialect, urlOf()), warningsOf('PAWL_IGNORED_OPTION')];
       expect(await payDespiteOneFailure(app.store)).toBe('paid');
       await app.inside(async () =>
-        expect(await payDespiteOneFailure(app.store)).toBe(joins ? 'PAWL_ONCE_UNRECORDED' : 'paid'),
+        expect(await payDespiteOneFailure(app.store)).toBe(joins ? REFUSED.code : 'paid'),
       );
-      expect(ignored).toHaveLength(joins ? 1 : 0);
+      expect(ignored).toEqual([]);
     });
   }
 
-  it('O1: once warns if its first use, which creates the table, is in the transaction', async () => {
+  it('O1: once refuses if its first use, which would create the table, is in the transaction', async () => {
     const app = await start(proxyOf(knex), dialect, urlOf());
-    await app.inside(() => app.pay('order')).catch(() => {});
-    expect(app.warnings).toHaveLength(1);
+    await expect(app.inside(() => app.pay('order'))).rejects.toMatchObject(REFUSED);
   });
 }
 
@@ -124,23 +122,21 @@ describe.skipIf(!havePostgres())('in an ambient transaction on Postgres', () => 
   const database = havePostgres() ? new PostgresDatabase() : undefined;
   beforeAll(() => database.create());
 
-  itWarnsOrCommits('postgres', () => database.url);
+  itRefusesOrCommits('postgres', () => database.url);
 
-  it("O1: with Nest's proxy of Bun.SQL, once only warns in the transaction", async () => {
+  it("O1: with Nest's proxy of Bun.SQL, once only refuses in the transaction", async () => {
     const { stdout } = await inBun('once-ambient-in-bun.ts', database.url);
-    expect(JSON.parse(stdout)).toEqual({ outside: [], inside: [WARNING] });
+    expect(JSON.parse(stdout)).toEqual({ outside: 'paid', inside: REFUSED.code });
   });
 
-  it("O1: once warns if the application begins a transaction on the store's QueryRunner", async () => {
+  it("O1: once refuses if the application begins a transaction on the store's QueryRunner", async () => {
     const { db, close } = await typeorm({ dialect: 'postgres', url: database.url });
     onTestFinished(close);
-    const [runner, warnings] = [db.createQueryRunner(), warningsOf(WARNING)];
+    const runner = db.createQueryRunner();
     const store = postgresOnceStore(runner, { table: newName() });
     await once(store, 'outside', () => 'paid', REFUSE);
-    expect(warnings).toEqual([]);
     await runner.startTransaction();
-    await once(store, 'inside', () => 'paid', REFUSE);
-    expect(warnings).toHaveLength(1);
+    await expect(once(store, 'inside', expect.unreachable, REFUSE)).rejects.toMatchObject(REFUSED);
   });
 });
 
@@ -150,75 +146,7 @@ describe.skipIf(!haveMysql())('in an ambient transaction on MySQL', () => {
   afterAll(() => server.stop());
   const urlOf = () => server.address;
 
-  itWarnsOrCommits('mysql', urlOf);
-
-  for (const { name, open } of joining('mysql')) {
-    it(`O6: with ${name}, once reports a deadlock, and the whole transaction can be repeated (docs/reference/known-issues.md)`, async () => {
-      const app = await start(open, 'mysql', urlOf());
-      const [rival, entry] = [await createConnection(server.address), newName()];
-      onTestFinished(() => rival.end());
-      await rival.query(`CREATE TABLE ${entry} (id int PRIMARY KEY)`);
-      await app.pay('outside');
-      const entries = async () => (await rival.query(`SELECT id FROM ${entry}`))[0].map(({ id }) => id);
-      const transfer = (afterDebit = async () => {}) =>
-        app.inside(async () => {
-          await app.run(`INSERT INTO ${entry} VALUES (1)`);
-          await afterDebit();
-          await app.pay('order');
-          await app.run(`INSERT INTO ${entry} VALUES (2)`);
-        });
-
-      let rivalHasEnded: Promise<unknown>;
-      async function prepareDeadlock() {
-        await rival.query('BEGIN');
-        // InnoDB ends a deadlock by rolling back the transaction that has written less.
-        await rival.query(`INSERT INTO ${entry} VALUES ?`, [Array.from({ length: 50 }, (_, i) => [i + 10])]);
-        await rival.query(`INSERT INTO ${app.table} SET id = 'order', run = 'rival', done = 0, value = ''`);
-        rivalHasEnded = rival
-          .query(`SELECT 1 FROM ${entry} WHERE id = 1 FOR UPDATE`)
-          .then(() => rival.query('ROLLBACK'));
-      }
-      await expect(transfer(prepareDeadlock)).rejects.toMatchObject({
-        code: 'PAWL_ENGINE_UNAVAILABLE',
-        retryable: true,
-        message: expect.stringContaining('Deadlock'),
-      });
-      await rivalHasEnded;
-      expect(await entries()).toEqual([]);
-
-      await transfer();
-      expect(await entries()).toEqual([1, 2]);
-    });
-  }
-
-  for (const { name, open } of joining('mysql')) {
-    it(`O6: with ${name}, patientOnce commits no half of a transaction that its result deadlocks`, async () => {
-      const app = await start(open, 'mysql', urlOf());
-      warningsOf('PAWL_IGNORED_OPTION');
-      const [rival, entry] = [await createConnection(server.address), newName()];
-      onTestFinished(() => rival.end());
-      await app.pay('outside');
-      await rival.query(`CREATE TABLE ${entry} (id int PRIMARY KEY)`);
-      // Recording the result needs row 10, which the rival holds while it waits for row 1.
-      await rival.query(
-        `CREATE TRIGGER ${entry} AFTER UPDATE ON ${app.table} FOR EACH ROW DELETE FROM ${entry} WHERE id = 10`,
-      );
-      let rivalHasEnded: Promise<unknown>;
-      async function charge() {
-        await rival.query('BEGIN');
-        await rival.query(`INSERT INTO ${entry} VALUES ?`, [Array.from({ length: 50 }, (_, i) => [i + 10])]);
-        rivalHasEnded = rival.query(`DELETE FROM ${entry} WHERE id = 1`).then(() => rival.query('ROLLBACK'));
-      }
-      const transfer = app.inside(async () => {
-        await app.run(`INSERT INTO ${entry} VALUES (1)`);
-        await patientOnce(app.store, 'order', charge, PATIENT);
-        await app.run(`INSERT INTO ${entry} VALUES (2)`);
-      });
-      await expect(transfer).rejects.toMatchObject({ code: 'PAWL_ONCE_UNRECORDED' });
-      await rivalHasEnded;
-      expect((await rival.query(`SELECT id FROM ${entry}`))[0]).toEqual([]);
-    });
-  }
+  itRefusesOrCommits('mysql', urlOf);
 
   it("O6: patientOnce warns and doesn't wait on a single connection", async () => {
     const [connection, ignored] = [await createConnection(server.address), warningsOf('PAWL_IGNORED_OPTION')];

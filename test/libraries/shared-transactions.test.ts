@@ -2,7 +2,7 @@ import { createConnection } from 'mysql2/promise';
 import { mysqlFence } from 'pawl/fences/mysql';
 import { mysqlOnceStore, once, postgresOnceStore } from 'pawl/fences/once';
 import { Client } from 'pg';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
@@ -75,19 +75,14 @@ describe.each(SERVERS)("inside the application's transaction on $name", ({ Serve
       });
     });
 
-    it('O6: once reports a deadlock while it records the start, and sends nothing more', async () => {
-      const { app, deadlock } = await setUp();
+    it('O1: once refuses to start, and leaves the transaction open', async () => {
+      const { app, block } = await setUp();
       const store = mysqlOnceStore(wrap(app));
       await store.unfinished();
-      const forget = vi.spyOn(store, 'forget');
-      await deadlock("INSERT INTO pawl_once SET id = 'k', run = 'rival', done = 0, value = ''");
-      await expect(once(store, 'k', expect.unreachable, REFUSE)).rejects.toMatchObject({
-        ...DEADLOCK,
-        code: 'PAWL_FENCE_USAGE',
-        retryable: false,
-        message: expect.stringContaining('rolled back the transaction'),
-      });
-      expect(forget).not.toHaveBeenCalled();
+      await block('SELECT 1');
+      await expect(once(store, 'k', expect.unreachable, REFUSE)).rejects.toThrow('a separate pool');
+      await app.query('ROLLBACK');
+      expect((await app.query('SELECT id FROM entry'))[0]).toEqual([]);
       expect(await once(store, 'k', () => 'paid', REFUSE)).toBe('paid');
     });
 

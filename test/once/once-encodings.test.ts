@@ -79,11 +79,10 @@ describe.skipIf(!havePostgres())('once on Postgres', () => {
   });
 
   it("names the encoding if the result has aborted the application's transaction", async () => {
-    expectWarning('PAWL_ONCE_IN_TRANSACTION', 'inside a transaction');
     const client = await (await inEncoding('LATIN1')).pool.connect();
     const store = postgresOnceStore(client);
-    await client.query('BEGIN');
-    const call = once(store, 'k', () => RECEIPT, REFUSE).finally(() => client.release(true));
+    const operation = () => client.query('BEGIN').then(() => RECEIPT);
+    const call = once(store, 'k', operation, REFUSE).finally(() => client.release(true));
     await expect(call).rejects.toThrow('LATIN1');
   });
 

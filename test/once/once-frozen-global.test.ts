@@ -9,7 +9,7 @@ it("U1, O6: a store works after globalThis is frozen, and patientOnce still does
     const db = new DatabaseSync(':memory:');
     const store = sqliteOnceStore(db);
     for (const result of ['paid', 'paid again']) console.log(await once(store, 'a', () => result, { onCrash: 'refuse' }));
-    db.exec("BEGIN; CREATE TRIGGER t BEFORE UPDATE ON pawl_once BEGIN SELECT RAISE(ROLLBACK, 'no'); END");
-    await patientOnce(store, 'b', () => 1, { onCrash: 'refuse', onUnrecorded() {} }).catch(({ code }) => console.log(code));`;
+    const operation = () => db.exec("BEGIN; CREATE TRIGGER t BEFORE UPDATE ON pawl_once BEGIN SELECT RAISE(ROLLBACK, 'no'); END");
+    await patientOnce(store, 'b', operation, { onCrash: 'refuse', onUnrecorded() {} }).catch(({ code }) => console.log(code));`;
   expect(runProgram(program, { NODE_NO_WARNINGS: '1' })).toBe('paid\npaid\nPAWL_ONCE_UNRECORDED\n');
 });

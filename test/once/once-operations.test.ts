@@ -1,4 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { memoryOnceStore, type OnceOptions, once, sqliteOnceStore } from '../../src/once/index.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
@@ -84,7 +85,9 @@ describe('once', () => {
       list: [1, { a: 2 }],
     }))
       for (const operation of [() => value, () => 'not again'])
-        expect(await once<unknown>(store, key, operation, { onCrash: 'refuse' })).toEqual(value);
+        expect(await once<unknown>(store, `result-${key}-1`, operation, { onCrash: 'refuse' })).toEqual(
+          value,
+        );
   });
 
   it('rejects an invalid key or option without creating a record', async () => {
@@ -139,7 +142,8 @@ describe('sqliteOnceStore', () => {
       await store.begin(key, `run of ${key}`, hour);
     await store.giveUp('given up', 'run of given up');
     await store.finish('kept', '1', undefined);
-    await store.finish('expired', '1', -1);
+    await store.finish('expired', '1', 1);
+    await delay(5);
     expect(store.unfinished()).toEqual([{ key: 'given up', run: 'run of given up' }]);
     store.deleteExpired();
     const keys = db.prepare('SELECT key FROM pawl_once WHERE runs > 0 ORDER BY key').all();

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as delay } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
@@ -165,7 +166,8 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     const [store, keys] = [open(), ['finished', 'running', 'expired']];
     await pay(store, 'first', 'finished');
     await store.begin('running', 'one', { runMs: 7_200_000, takeOver: false });
-    await store.finish('expired', '"first"', 0);
+    await store.finish('expired', '"first"', 1);
+    await delay(5);
     await pool.query('DROP VIEW pawl_once');
     for (const key of keys) await open(previous).finish(key, '"second"', 3_600_000);
     const merging = open();
@@ -285,19 +287,33 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     expect((await Promise.all(runs)).filter(({ state }) => state === 'begun')).toHaveLength(1);
   });
 
-  it('warns inside a transaction, and commits nothing', async () => {
-    const { pool, open } = await inPostgres();
-    const client = await pool.connect();
-    await pay(postgresOnceStore(client), 1, 'outside');
-    expectWarning('PAWL_ONCE_IN_TRANSACTION', 'inside a transaction');
-    await client.query('BEGIN');
-    await pay(postgresOnceStore(client), 1);
-    await client.query('ROLLBACK').finally(() => client.release());
-    expect(await pay(open(), 2)).toBe(2);
-  });
+  it.each(['ROLLBACK', 'COMMIT'])(
+    'O1: starts no operation inside a transaction, and leaves the key free after its %s',
+    async (end) => {
+      const { pool, open } = await inPostgres();
+      const client = await pool.connect();
+      onTestFinished(() => client.release());
+      await pay(postgresOnceStore(client), 1, 'outside');
+      await client.query('BEGIN');
+      await expect(pay(postgresOnceStore(client), 1)).rejects.toThrow('a separate pool');
+      await client.query(end);
+      expect(await pay(open(), 2)).toBe(2);
+    },
+  );
 });
 
 describe.skipIf(!haveMariadb())('once in MariaDB', () => {
+  it("O1: starts no operation inside a connection's transaction", async () => {
+    await inMariadb();
+    const connection = await createConnection(mariadb.address);
+    onTestFinished(() => connection.end());
+    const store = mysqlOnceStore(connection);
+    await connection.query('BEGIN');
+    await expect(pay(store, 1)).rejects.toThrow('a separate pool');
+    await connection.query('COMMIT');
+    expect(await pay(store, 2)).toBe(2);
+  });
+
   it.each(['autocommit = 0', 'autocommit = 0, completion_type = 1', "sql_mode = 'EMPTY_STRING_IS_NULL'"])(
     'commits its records with %s',
     async (setting) => {
@@ -349,13 +365,21 @@ describe('once in SQLite', () => {
     expect(db.prepare('PRAGMA synchronous').get()).toEqual({ synchronous: 0 });
   });
 
-  it('warns about an unknown option, and about use inside a transaction', async () => {
-    expectWarning('PAWL_IGNORED_OPTION', 'uses the table');
+  it.each([{ tableName: 'mine' }, 'mine', null])(
+    'O3: rejects the options %j, and says where its records are',
+    (options) => {
+      expect(() => sqliteOnceStore(inSqlite().db, options)).toThrow('its records are in pawl_once');
+    },
+  );
+
+  it('O1: starts no operation inside a transaction, but warns if the operation leaves one open', async () => {
     expectWarning('PAWL_ONCE_IN_TRANSACTION', 'inside a transaction');
-    const { db } = inSqlite();
-    db.exec('BEGIN');
-    await pay(sqliteOnceStore(db, { tableName: 'mine' }), 1);
+    const { db, open } = inSqlite();
+    const store = open();
+    await present.once(store, 'begins', () => db.exec('BEGIN'), { onCrash: 'refuse' });
+    await expect(pay(store, 1)).rejects.toThrow('a separate pool');
     db.exec('ROLLBACK');
+    expect(await pay(store, 2)).toBe(2);
   });
 });
 

@@ -154,7 +154,7 @@ describe('patientOnce', () => {
   it.each([
     [undefined, undefined, ''],
     [new Date(0), '1970-01-01T00:00:00.000Z', '"1970-01-01T00:00:00.000Z"'],
-    [new Map([[1, 2]]), new Map([[1, 2]]), '{}'],
+    [new Map([[1, 2]]), new Map([[1, 2]]), expect.stringMatching(/^\{"pawl:dropped":.*\}$/)],
   ])('O7: returns %o as once would if only the response was lost', async (result, returned, json) => {
     if (result instanceof Map) expectWarning('PAWL_ONCE_PARTIAL_RESULT', 'Map');
     const [store, onUnrecorded] = [failingOnce((real, ...args) => real.finish(...args)), vi.fn()];
@@ -167,22 +167,19 @@ describe('patientOnce', () => {
     expect(await patientOnce(store, 'k', () => ({ a: 1, b: 2 }), PATIENT)).toEqual({ a: 1, b: 2 });
   });
 
-  it.each(['2', '', 'not JSON'])(
-    'O7: reports its result and throws if the key got %j meanwhile',
-    async (other) => {
-      const [store, onUnrecorded] = [memoryOnceStore(), vi.fn()];
-      function charge() {
-        store.finish('k', other);
-        return 1;
-      }
-      await expect(patientOnce(store, 'k', charge, { ...REFUSE, onUnrecorded })).rejects.toMatchObject({
-        ...UNRECORDED,
-        value: 1,
-        message: expect.stringContaining('may have happened twice'),
-      });
-      expect(onUnrecorded.mock.calls).toEqual([['k', '1']]);
-    },
-  );
+  it.each(['2', ''])('O7: reports its result and throws if the key got %j meanwhile', async (other) => {
+    const [store, onUnrecorded] = [memoryOnceStore(), vi.fn()];
+    function charge() {
+      store.finish('k', other);
+      return 1;
+    }
+    await expect(patientOnce(store, 'k', charge, { ...REFUSE, onUnrecorded })).rejects.toMatchObject({
+      ...UNRECORDED,
+      value: 1,
+      message: expect.stringContaining('may have happened twice'),
+    });
+    expect(onUnrecorded.mock.calls).toEqual([['k', '1']]);
+  });
 
   it.each([
     [undefined, 'patientOnce needs an onUnrecorded'],
@@ -249,11 +246,11 @@ describe('patientOnce on SQLite', () => {
         }),
     ],
   ])("O6: doesn't hide a rollback when it is given %s", async (_, wrap) => {
-    expectWarning('PAWL_ONCE_IN_TRANSACTION', 'pawl_once');
     expectWarning('PAWL_IGNORED_OPTION', 'patientOnce ignores waitMs');
     const { db, store } = open();
-    db.exec(`BEGIN; CREATE TRIGGER t BEFORE UPDATE ON pawl_once BEGIN SELECT RAISE(ROLLBACK, 'no'); END`);
-    await expect(patientOnce(wrap(store), 'k', () => 1, PATIENT)).rejects.toMatchObject(UNRECORDED);
+    const operation = () =>
+      db.exec(`BEGIN; CREATE TRIGGER t BEFORE UPDATE ON pawl_once BEGIN SELECT RAISE(ROLLBACK, 'no'); END`);
+    await expect(patientOnce(wrap(store), 'k', operation, PATIENT)).rejects.toMatchObject(UNRECORDED);
   });
 
   it('U1: adds no key to the store, which would break wrappers that loop over them', () => {

@@ -18,10 +18,13 @@ const deleteResults = (store) => {
   return count instanceof Promise ? count.then(() => {}) : undefined;
 };
 
+/** Blocks, because the races on SQLite are synchronous. */
+const outlastKeepMs = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
+
 const RUNNING = [begin('first')];
 const CRASHED = [...RUNNING, giveUp('first')];
 const FINISHED = [...RUNNING, finish('1')];
-const EXPIRED = [...RUNNING, finish('1', 0)];
+const EXPIRED = [...RUNNING, finish('1', 1), outlastKeepMs];
 
 /** Each row has a title, the calls that come before the race, the call that is stopped, and the rival's calls. */
 const RACES: [string, Call[], Call, Call[]][] = [

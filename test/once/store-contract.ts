@@ -85,8 +85,20 @@ export function keepsTheStoreContract(make): void {
   });
 
   it.each([
+    ['a result that is not JSON', 'ch_1', undefined],
+    ['a result that is not a string', { id: 1 }, undefined],
+    ['a keepMs of 0', '1', 0],
+  ])('O5: finish rejects %s, and records nothing', async (_, value, keepMs) => {
+    const store = make();
+    await expect(async () => store.finish('k', value, keepMs)).rejects.toMatchObject({
+      code: 'PAWL_FENCE_USAGE',
+    });
+    expect(await store.finish('k', '2', undefined)).toBe('2');
+  });
+
+  it.each([
     ['is empty', ''],
-    ['looks like an expression', '$run'],
+    ['looks like an expression', '"$run"'],
     ['is large', JSON.stringify("é'\\?😀".repeat(20_000))],
   ])('O3: returns the first result unchanged if it %s', async (_, value) => {
     const store = make();

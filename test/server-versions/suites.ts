@@ -19,7 +19,7 @@ const SUITES: Readonly<Record<string, readonly Suite[]>> = {
     ['once/once.test.ts', 'once, with its records in Postgres'],
     ['once/once-cleanup.test.ts', 'once on Postgres'],
     ['once/once-encodings.test.ts', 'once on Postgres'],
-    ['once/once-exposure.long.test.ts', 'exposed by a data API'],
+    ['once/once-exposure.test.ts', 'with a data API'],
     ['once/once-servers.long.test.ts', 'once on Postgres'],
     ['once/once-tables.test.ts', 'once in Postgres'],
     ['fences/postgres/postgres-audit.test.ts', 'the guard in Postgres'],

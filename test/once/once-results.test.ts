@@ -1,0 +1,59 @@
+import { describe, expect, it } from 'vitest';
+import { memoryOnceStore, once } from '../../src/once/index.ts';
+import { allowWarning } from '../support/warnings.ts';
+
+const REPEAT = { onCrash: 'repeat' } as const;
+const USAGE = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
+
+/** What a second call returns. */
+async function replayOf(result: unknown) {
+  allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+  const store = memoryOnceStore();
+  expect(await once(store, 'k', () => result, REPEAT)).toBe(result);
+  return once(store, 'k', expect.unreachable, REPEAT);
+}
+
+describe('a result that JSON cannot represent', () => {
+  it.each([
+    ['ok of a Response', new Response(), (response) => response.ok],
+    ['the size of a nested Set', { failed: new Set([1]) }, ({ failed }) => failed.size],
+    ['the items of a Set', new Set([1]), Array.from],
+    ['the message of an error', new Error('declined'), ({ message }) => message],
+  ])('O3: a replay throws when it reads %s', async (_, result, read) => {
+    const replay = await replayOf(result);
+    expect(() => read(replay)).toThrow(USAGE);
+  });
+
+  it('O3: a replay can still be copied, and its plain parts can be read', async () => {
+    const replay = await replayOf({ id: 1, error: Object.assign(new Error(), { code: 51 }) });
+    expect([replay.error.code, replay.error.other]).toEqual([51, undefined]);
+    expect(JSON.stringify(structuredClone(replay))).toBe('{"id":1,"error":{"code":51}}');
+  });
+
+  it("U3: a record that doesn't name its missing members replays as it is", async () => {
+    allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+    const store = memoryOnceStore();
+    store.finish('k', '{}\t', undefined);
+    expect(await once(store, 'k', expect.unreachable, REPEAT)).toEqual({});
+  });
+});
+
+describe('a Response as the result', () => {
+  it.each([429, 500, 503])('O2: counts as a thrown error with the status %i', async (status) => {
+    const [store, cause] = [memoryOnceStore(), new Response(null, { status })];
+    for (const result of [cause, [new Response(), cause]])
+      await expect(once(store, 'k', () => result, REPEAT)).rejects.toMatchObject({
+        code: 'PAWL_UNEXPECTED_RESPONSE',
+        status,
+        cause,
+      });
+    expect(await once(store, 'k', ({ repeat }) => ({ repeat, status }), REPEAT)).toEqual({
+      repeat: true,
+      status,
+    });
+  });
+
+  it.each([200, 402, 409])('O3: is final with the status %i', async (status) => {
+    await replayOf(new Response(null, { status }));
+  });
+});
