@@ -2,19 +2,13 @@
 
 import { Pool } from 'pg';
 import { describe, expect, it } from 'vitest';
-import { memoryEngine } from '../../src/engines/memory/index.ts';
-import { redisFence } from '../../src/fences/redis/index.ts';
-import { connect } from '../../src/index.ts';
-import { withRedis } from '../fences/redis/with-redis.ts';
 import { CHECKOUT } from '../samples/assemble.ts';
-import { haveRedis } from '../support/servers/redis-server.ts';
 import { inUrl } from './behind-proxy.ts';
 import { drizzle } from './clients/drizzle.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma } from './clients/prisma.ts';
 import { postgres } from './databases/postgres.ts';
-import { collectWarnings, connected, host, load, modules } from './redis-transactions.ts';
 import { setUp } from './set-up.ts';
 
 describe.skipIf(!postgres.have())('on Postgres', () => {
@@ -84,25 +78,5 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
     const lost = client.transaction((tx) => client.run(tx, 'SELECT pg_terminate_backend(pg_backend_pid())'));
     await expect(lost).rejects.toThrow();
     expect(await client.read(db)).toBe(0);
-  });
-});
-
-describe.skipIf(!haveRedis())('on node-redis 4', () => {
-  const server = withRedis(() => {});
-
-  it("S7: a module's write is only fenced if it is returned as a command (docs/reference/transactions.md)", async () => {
-    const { createClient } = await load('redis-4');
-    const client = await connected(createClient({ socket: { host, port: server.port }, modules }));
-    await using pawl = await connect(memoryEngine());
-    const warnings = collectWarnings();
-    const overtaken = pawl.transaction('a', client, async (tx) => {
-      await redisFence(client).raise('a', 2n ** 62n);
-      // This module's method sends INCR.
-      await tx.json.numIncrBy('through tx');
-      return [['INCR', 'returned']];
-    });
-    await expect(overtaken).rejects.toMatchObject({ code: 'PAWL_STALE_TOKEN' });
-    expect(await client.mGet(['through tx', 'returned'])).toEqual(['1', null]);
-    expect(warnings).toEqual(['PAWL_UNWATCHED_CLIENT']);
   });
 });

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgresFence } from '../../src/fences/postgres/index.ts';
-import { expectWarning } from '../support/warnings.ts';
 import { behindProxy, eventually, inOptions, inUrl, limit, TIMEOUT_MS } from './behind-proxy.ts';
 import { mysql2, pgClient, pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
@@ -319,9 +318,12 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
     await expectNothingOpen([0]);
   });
 
-  it('Prisma 7 gets a warning if its pool is out of reach', async () => {
+  it('S11: Prisma 7 is rejected if its pool is out of reach', async () => {
     const { db, pawl } = await setUp(postgres, inUrl(prisma, 'query_timeout=60000'));
-    expectWarning('PAWL_UNWATCHED_CLIENT', /query_timeout.*statement_timeout/);
-    await pawl.transaction('invoice', db, () => {});
+    await expect(pawl.transaction('invoice', db, expect.unreachable)).rejects.toMatchObject({
+      code: 'PAWL_FENCE_USAGE',
+      outcome: 'definite',
+      message: expect.stringMatching(/query_timeout.*statement_timeout/),
+    });
   });
 });

@@ -112,10 +112,9 @@ describe.skipIf(!haveRedis())('with the client-side cache of node-redis', () => 
     expect(await readBothWays(client)).toEqual(['old', 'new', 'old']);
   });
 
-  it("S10: warns that it can't bypass the cache of a cluster of version 5.1", async () => {
-    const [client, warnings] = [await clients['a cluster'](await load('redis-5.1')), collectWarnings()];
+  it("S10: fails a read if it can't bypass the cache of a cluster of version 5.1", async () => {
+    const client = await clients['a cluster'](await load('redis-5.1'));
     await makeStale(client);
-    expect(await readBothWays(client)).toEqual(['old', 'old', 'old']);
-    expect(warnings).toEqual(['PAWL_REPLICA_READS']);
+    await expect(readBothWays(client)).rejects.toThrow('a replica or a cache');
   });
 });

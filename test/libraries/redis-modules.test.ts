@@ -2,8 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { collectWarnings, connected, host, load, modules, throughTx } from './redis-transactions.ts';
 
-const VERSION_4 = ['redis-oldest', 'redis-4'];
-const LATER = ['redis-5.1', 'redis-5', 'redis'];
+const VERSIONS = ['redis-oldest', 'redis-4', 'redis-5.1', 'redis-5', 'redis'];
 const WRITES = {
   alone: (tx) => tx.json.numIncrBy('total'),
   'in a chain': (tx) => tx.multi().json.numIncrBy('total').exec(),
@@ -30,7 +29,7 @@ describe.skipIf(!haveRedis())('modules of node-redis through tx', () => {
     return client;
   }
 
-  it.each([...VERSION_4, ...LATER])('reads without a warning on %s', async (name) => {
+  it.each(VERSIONS)('reads without a warning on %s', async (name) => {
     const [client, warnings] = [await open(name), collectWarnings()];
     const read = (tx) =>
       Promise.all([tx.json.get('total'), tx.multi().json.get('total').get('total').exec()]);
@@ -39,22 +38,10 @@ describe.skipIf(!haveRedis())('modules of node-redis through tx', () => {
   });
 
   describe.each(Object.entries(WRITES))('a write %s', (_, write) => {
-    it.each(LATER)('S7: is rejected on %s', async (name) => {
+    it.each(VERSIONS)('S7: is rejected on %s', async (name) => {
       const client = await open(name);
       await expect(throughTx(client, write)).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
       expect(await client.get('total')).toBe('1');
     });
-
-    it.each(VERSION_4)('U1: runs with a warning on %s', async (name) => {
-      const [client, warnings] = [await open(name), collectWarnings()];
-      await throughTx(client, write);
-      expect(await client.get('total')).toBe('2');
-      expect(warnings).toEqual(['PAWL_UNWATCHED_CLIENT']);
-    });
-  });
-
-  it.each(VERSION_4)('U1: still runs a call after the transaction on %s', async (name) => {
-    const tx = await throughTx(await open(name), (tx) => tx);
-    expect(await tx.json.get('total')).toBe('1');
   });
 });

@@ -148,22 +148,17 @@ describe.skipIf(!haveRedis())('with a Redis replica that lags', () => {
   it.each([
     ['redis-5.1', (tx) => tx.get(KEY)],
     ['redis-4', (tx) => tx.sendCommand(undefined, true, ['GET', KEY])],
-  ])("S10: warns about a read that it can't redirect in a cluster of %s", async (name, read) => {
-    const [client, warnings] = [await nodeCluster(name, cluster), collectWarnings()];
+  ])("S10: fails a read that it can't redirect in a cluster of %s", async (name, read) => {
+    const client = await nodeCluster(name, cluster);
     await throughTx(client, (tx) => tx.sendCommand(undefined, true, ['PING']));
-    expect(warnings).toEqual([]);
-    expect(await throughTx(client, (tx) => repeat(() => read(tx)))).toContain('old');
-    expect(warnings).toEqual(['PAWL_REPLICA_READS']);
+    await expect(throughTx(client, read)).rejects.toThrow('a replica or a cache');
   });
 
-  it("S10: warns about a Sentinel client of ioredis with role: 'slave'", async () => {
-    const [Redis, warnings] = [await load('ioredis'), collectWarnings()];
+  it("S10: fails the transaction of a Sentinel client with role: 'slave', even if the callback catches the error", async () => {
+    const Redis = await load('ioredis');
     const client = await connected(new Redis({ name: 'main', sentinels: sentinels(), role: 'slave' }));
-    await lease.transaction(client, async (tx) => {
-      expect(await tx.get(KEY)).toBe('old');
-      return [];
-    });
-    expect(warnings).toEqual(['PAWL_REPLICA_READS']);
+    const callback = (tx) => tx.get(KEY).then(expect.unreachable, () => []);
+    await expect(lease.transaction(client, callback)).rejects.toThrow('a replica or a cache');
   });
 
   it('asks the primary whether a key that starts with the keyPrefix is ambiguous', async () => {
@@ -173,12 +168,11 @@ describe.skipIf(!haveRedis())('with a Redis replica that lags', () => {
     await expect(redisFence(client).commands('b', 1n, [['INCR', 'app:{b}']])).rejects.toThrow('{b}" exists');
   });
 
-  it('S10: warns if a wrapper delays the read', async () => {
-    const [client, warnings] = [await ioCluster('ioredis', { scaleReads: 'slave' }), collectWarnings()];
+  it('S10: fails a read that a wrapper delays', async () => {
+    const client = await ioCluster('ioredis', { scaleReads: 'slave' });
     const get = client.get.bind(client);
     client.get = (key) => Promise.resolve(key).then(get);
-    expect(await throughTx(client, (tx) => tx.get(KEY))).toBe('old');
-    expect(warnings).toEqual(['PAWL_REPLICA_READS']);
+    await expect(throughTx(client, (tx) => tx.get(KEY))).rejects.toThrow('a replica or a cache');
   });
 
   describe.each(['ioredis', 'ioredis-oldest', 'redis', 'redis-5', 'redis-5.1', 'redis-4'])(
