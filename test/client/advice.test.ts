@@ -7,11 +7,9 @@ import { World } from './world.ts';
 const HOUR = 3_600_000;
 
 describe('input that has no effect, or not the intended one', () => {
-  it('U1: an unknown event gets one warning that lists the events', () => {
-    const given = warningsOf('PAWL_IGNORED_OPTION');
+  it('pawl.on rejects an unknown event, and lists the events', () => {
     const { pawl } = new World().process();
-    for (const name of ['lost', `lost ${World.node}`, `lost ${World.node}`]) pawl.on(name, () => {});
-    expect(given).toEqual([expect.stringMatching(/no event "lost \w+".*atRisk, lost/)]);
+    expect(() => pawl.on('leaseLost', () => {})).toThrow(/no event "leaseLost".*atRisk, lost/);
   });
 
   it.each([

@@ -277,7 +277,7 @@ class App {}
   },
 );
 
-it('a Nest job holds its lock for an Observable only with lastValueFrom (docs/deploy/nest.md)', {
+it('a Nest job fails if it returns an Observable, and holds its lock with lastValueFrom', {
   timeout: 600_000,
 }, () => {
   const cwd = project('nest-12', 'module');
@@ -305,11 +305,11 @@ class Jobs {
 class App {}
 const app = await NestFactory.createApplicationContext(App, { logger: false });
 const jobs = app.get(Jobs);
-console.log([await jobs.awaits(), await lastValueFrom(await jobs.returns())].join());
+console.log([await jobs.awaits(), await jobs.returns().catch(({ code }) => code)].join());
 await app.close();
 `,
   );
-  expect(runMain(cwd)).toBe('true,false\n');
+  expect(runMain(cwd)).toBe('true,PAWL_INVALID_ARGUMENT\n');
 });
 
 describe.skipIf(!haveRedis())('a BullMQ job', { timeout: 600_000 }, () => {

@@ -217,9 +217,9 @@ describe('a lease', () => {
     expect(await world.process().pawl.tryAcquire('x')).toBeNull();
   });
 
-  it('a second release is an error, and disposing after a release or a loss is silent', async () => {
+  it('a second release is an error, and disposing after a release is silent', async () => {
     const world = new World();
-    const { pawl, faults } = world.process();
+    const { pawl } = world.process();
     const lease = await pawl.acquire('a', { ttlMs: TTL });
     const releases = [lease.release(), lease.release()];
     await expect(releases[1]).rejects.toThrow(code('PAWL_NOT_HELD'));
@@ -232,10 +232,21 @@ describe('a lease', () => {
       expect(other.held).toBe(true);
     }
     expect(world.store.size).toBe(0);
-    const lost = await pawl.acquire('c', { ttlMs: TTL });
+  });
+
+  it.each([
+    ['throws if the program has not looked at it', () => {}, 'PAWL_LEASE_LOST'],
+    ['is silent if the program has used its token', ({ token }) => token, undefined],
+    ['is silent if the program has used its signal', ({ signal }) => signal, undefined],
+    ['is silent if the program has checked held', ({ held }) => held, undefined],
+  ])('disposing of a lost lease %s', async (_, use, expected) => {
+    const world = new World();
+    const { pawl, faults } = world.process({ log() {} });
+    const lease = await pawl.acquire('a', { ttlMs: TTL });
+    use(lease);
     faults.unreachable = true;
     await world.advance(2 * TTL);
-    await lost[Symbol.asyncDispose]();
+    expect(await lease[Symbol.asyncDispose]().catch((error) => error.code)).toBe(expected);
   });
 
   it.each(['r', undefined])(

@@ -34,6 +34,8 @@ export class RedlockLease implements AsyncDisposable {
   #released = false;
   #release: Promise<void> | undefined;
   #releaseFailed = false;
+  /** Whether the application has used the token or the state, and so deals with a lost lease itself. */
+  #isWatched = false;
 
   constructor(instances: Instances, clock: Clock, grant: RedlockGrant) {
     this.#instances = instances;
@@ -48,6 +50,7 @@ export class RedlockLease implements AsyncDisposable {
 
   /** The fencing token. It is higher than the token of every earlier holder, unless a server has lost its token counter. */
   get token(): Token {
+    this.#isWatched = true;
     return this.#grant.token;
   }
 
@@ -67,6 +70,7 @@ export class RedlockLease implements AsyncDisposable {
 
   /** The time until the lease expires unless you extend it, in ms. Once the lease has ended, this is always 0. */
   get remainingMs(): number {
+    this.#isWatched = true;
     if (this.#released || this.#loss !== undefined) return 0;
     const { remainingMs } = this.#validity;
     if (remainingMs === 0) this.#lose('it has expired');
@@ -137,15 +141,19 @@ export class RedlockLease implements AsyncDisposable {
   }
 
   /**
-   * Releases the lock at the end of an `await using` block. It doesn't throw if the lease was lost or if too few servers respond,
-   * and the lock then expires at the end of its TTL. To find out whether the lease was lost, call {@link release} or
-   * {@link assertHeld}.
+   * Releases the lock at the end of an `await using` block. If too few servers respond, it doesn't throw, and the lock expires at
+   * the end of its TTL.
+   *
+   * @throws LeaseLostError if the lease was lost, unless you have used its token or checked whether it is held.
    */
   async [Symbol.asyncDispose](): Promise<void> {
+    const wasWatched = this.#isWatched;
     try {
       await this.release();
     } catch (error) {
-      if (!(error instanceof EngineUnavailableError || error instanceof LeaseLostError)) throw error;
+      const isHarmless =
+        error instanceof LeaseLostError ? wasWatched : error instanceof EngineUnavailableError;
+      if (!isHarmless) throw error;
     }
   }
 

@@ -5,7 +5,6 @@ import { Fence, StaleTokenError } from '../../../src/fences/index.ts';
 import { SystemClock, sleep, systemClock } from '../../../src/runtime/clock.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
-import { expectWarning } from '../../support/warnings.ts';
 import {
   acquire,
   connect,
@@ -50,9 +49,19 @@ describe.skipIf(!haveRedis())('Redlock over five Redis', () => {
     expect(lease.remainingMs).toBeLessThan(0.99 * TTL_MS - 150);
   });
 
-  it('warns of a name that was built from a missing value, and still grants the lock', async () => {
-    expectWarning('PAWL_SUSPICIOUS_NAME', 'order:undefined');
-    expect((await locks().acquire('order:undefined', { ttlMs: TTL_MS })).token).toBeGreaterThan(0n);
+  it('rejects a name that was built from a missing value, unless any name is allowed', async () => {
+    for (const call of [acquire, tryAcquire])
+      await expect(call('order:undefined')).rejects.toThrow('allowAnyName');
+    const lease = await locks({ allowAnyName: true }).acquire('order:undefined', { ttlMs: TTL_MS });
+    expect(lease.token).toBeGreaterThan(0n);
+  });
+
+  it('disposing of a lost lease throws, unless the program has used its token', async () => {
+    const [unfenced, fenced] = [await acquire(newName()), await acquire(newName())];
+    expect(fenced.token).toBeGreaterThan(0n);
+    for (const { name } of [unfenced, fenced]) await expire(name, 0, 1, 2, 3, 4);
+    await expect(unfenced[Symbol.asyncDispose]()).rejects.toEqual(failure('LEASE_LOST'));
+    await fenced[Symbol.asyncDispose]();
   });
 
   it('the documented program runs', () => {
