@@ -17,7 +17,7 @@ async function reportsOf(handler, { rowMs = 100, failsAt = -1 } = {}) {
         rows.push(row);
       }
     }
-    const job = (name, callback) => pawl.oncePer(name, 1, callback, OPTIONS);
+    const job = (name, callback) => pawl.oncePer(name, { exactly: 1 }, callback, OPTIONS);
     return handler(job, importRows, () => reports.push(rows.length));
   });
   await world.settle(Promise.allSettled(runs), 300_000);

@@ -9,7 +9,7 @@ const sample = { page: 'docs/client.md', declares: 'function uploadAll' };
 describe.each([
   ['a lock', 'docs/client.md', "withLock('uploads',"],
   ['a permit', 'docs/tasks/semaphore.md', "semaphore('uploads', 1).withPermit("],
-  ['a job', 'docs/tasks/jobs.md', "oncePer('uploads', 1,"],
+  ['a job', 'docs/tasks/jobs.md', "oncePer('uploads', { exactly: 1 },"],
 ])('if one step fails and another hangs under %s (%s)', (_, __, call) => {
   it.each([
     ['the next holder waits for the timeout', {}, 1],

@@ -97,7 +97,10 @@ describe.skipIf(!havePostgres())('Postgres', () => {
       async function runApplication(pool, result: string) {
         await using pawl = await connect(pool);
         await pawl.transaction('invoice', pool, () => {});
-        return [(await pawl.oncePer('report', 1, () => {})).ran, await pay(postgresOnceStore(pool), result)];
+        return [
+          (await pawl.oncePer('report', { exactly: 1 }, () => {})).ran,
+          await pay(postgresOnceStore(pool), result),
+        ];
       }
       await runApplication(publisher, 'first');
       if (when === 'later')

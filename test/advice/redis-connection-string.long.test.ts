@@ -63,10 +63,10 @@ describe.skipIf(!haveRedis())('a connection string for Redis', () => {
       const url = `redis://${host}:${(await started(new RedisServer())).port}/3`;
       await using old = await connect(await open(url));
       await old.acquire('invoice', { ttlMs: 60_000 });
-      await old.oncePer('report', 1, () => {});
+      await old.oncePer('report', { exactly: 1 }, () => {});
 
       await using pawl = await connect(url);
-      const calls = [pawl.tryWithLock('invoice', () => {}), pawl.oncePer('report', 1, () => {})];
+      const calls = [pawl.tryWithLock('invoice', () => {}), pawl.oncePer('report', { exactly: 1 }, () => {})];
       expect((await Promise.all(calls)).map(({ ran }) => ran)).toEqual([repeats, repeats]);
     },
   );

@@ -36,7 +36,7 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     const { address, reader = async () => address } = await newPlace();
     await using pawl = await connect(address);
     const { token } = await pawl.acquire('held', { ttlMs: 60_000 });
-    await pawl.oncePer('nightly', 1, () => {});
+    await pawl.oncePer('nightly', { exactly: 1 }, () => {});
     await (await pawl.acquire('left', { ttlMs: Math.max(3000, pawl.guarantees.minTtlMs) })).export();
     const db = await reader();
     expect(await succeeds('ls', '--db', db)).toMatch(new RegExp(`\nheld +${token} `));
@@ -71,7 +71,7 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     const use = async (store: string, tick: number) => {
       await using pawl = await connect(store);
       const ran = [];
-      for (const job of ['a', 'b/ü']) ran.push((await pawl.oncePer(job, tick, () => {})).ran);
+      for (const job of ['a', 'b/ü']) ran.push((await pawl.oncePer(job, { exactly: tick }, () => {})).ran);
       return { ran, token: await pawl.withLock('x', ({ token }) => token) };
     };
     await succeeds('token-floor', '--at-least', String(AHEAD), '--db', first);

@@ -37,8 +37,8 @@ describe('pawl move', () => {
     await using old = await connect(bench.db);
     await using next = await connect(bench.path('new.db'));
     const names = Array.from({ length: 25 }, (_, i) => `job ${i}`);
-    await Promise.all(names.map((name) => old.oncePer(name, 5, () => {})));
-    await next.oncePer('job 0', 7, () => {});
+    await Promise.all(names.map((name) => old.oncePer(name, { exactly: 5 }, () => {})));
+    await next.oncePer('job 0', { exactly: 7 }, () => {});
     const held = await next.acquire('job 1');
     expect(JSON.parse((await move()).stdout)).toMatchObject({ jobs: 25, copied: 24 });
     expect(JSON.parse((await move()).stdout)).toMatchObject({ jobs: 25, copied: 0 });
@@ -50,10 +50,10 @@ describe('pawl move', () => {
   it('J1: replaces an earlier tick that the target has for the same job', async () => {
     await using old = await connect(bench.db);
     await using next = await connect(bench.path('new.db'));
-    await next.oncePer('job', 3, () => {});
-    await old.oncePer('job', 5, () => {});
+    await next.oncePer('job', { exactly: 3 }, () => {});
+    await old.oncePer('job', { exactly: 5 }, () => {});
     await move();
-    expect(await next.oncePer('job', 5, () => {})).toMatchObject({ ran: false });
+    expect(await next.oncePer('job', { exactly: 5 }, () => {})).toMatchObject({ ran: false });
   });
 
   it('J1, U3: moves an interval job that the previous release writes and then reads', async () => {
@@ -125,7 +125,7 @@ describe('read-only commands', () => {
   it('show a holder that has stopped renewing, and later its expired lease', async () => {
     const { url } = (await running()).server;
     const pawl = await client(url);
-    await pawl.oncePer('idle job', 1, () => {});
+    await pawl.oncePer('idle job', { exactly: 1 }, () => {});
     await (await pawl.acquire('x', { ttlMs: 8000 })).export();
     const shown = async (...args: string[]) => (await bench.run(...args, '--server', url)).stdout;
     expect(await shown('inspect', 'x')).not.toContain('renewed');

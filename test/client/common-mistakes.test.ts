@@ -27,7 +27,7 @@ describe('an error says how to fix a common mistake', () => {
     ],
     [
       'a time zone in the options of oncePer',
-      (pawl) => pawl.oncePer('x', 1, nothing, { timezone: 'UTC' }),
+      (pawl) => pawl.oncePer('x', { exactly: 1 }, nothing, { timezone: 'UTC' }),
       'timezone',
       'time zone to your scheduler',
     ],
@@ -47,7 +47,7 @@ describe('an error says how to fix a common mistake', () => {
     ['a callback for acquire', (pawl) => pawl.acquire('x', nothing), 'options', 'use withLock'],
     [
       'options before the job',
-      (pawl) => pawl.oncePer('x', 1, {}, nothing),
+      (pawl) => pawl.oncePer('x', { exactly: 1 }, {}, nothing),
       'work',
       'oncePer(name, tick, callback, options)',
     ],
@@ -126,31 +126,5 @@ describe('an error says how to fix a common mistake', () => {
     expect(() => released.assertHeld()).toThrow('before your callback returns');
     expect(() => exported.assertHeld()).toThrow('pawl.resume');
     expect(() => closed.assertHeld()).toThrow('its client was closed');
-  });
-});
-
-describe('PAWL_INTERVAL_AS_TICK', () => {
-  it('warns once when a job repeats an interval as its tick, and its advice makes the job run again', async () => {
-    const entries = [];
-    await using pawl = await connect(memoryEngine(), { log: (entry) => entries.push(entry) });
-    for (let call = 0; call < 4; call += 1) await pawl.oncePer('sync', 60_000, nothing);
-    expect(entries).toMatchObject([
-      { code: 'PAWL_INTERVAL_AS_TICK', message: expect.stringMatching(/everyMs: 60000.*resetJob\("sync"\)/) },
-    ]);
-    await pawl.resetJob('sync');
-    expect(await pawl.oncePer('sync', { everyMs: 60_000 }, nothing)).toMatchObject({ ran: true });
-  });
-
-  it.each([
-    ['a single call', [1000]],
-    ['a counter that passes a round number', [999, 1000, 1000]],
-    ['a counter that starts at zero', [0, 0]],
-    ['a version number', [7, 7]],
-    ['a time in seconds', [1_700_000_000, 1_700_000_000]],
-  ])("doesn't warn about %s", async (_kind, ticks) => {
-    const entries = [];
-    await using pawl = await connect(memoryEngine(), { log: (entry) => entries.push(entry) });
-    for (const tick of ticks) await pawl.oncePer('sync', tick, nothing);
-    expect(entries).toEqual([]);
   });
 });

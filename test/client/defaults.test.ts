@@ -52,15 +52,21 @@ describe('defaults', () => {
     const { world, pawl, other, slow } = setup();
     void other.withLock('x', slow);
     await world.advance(0);
-    const skipping = [pawl.tryAcquire('x'), pawl.tryWithLock('x', slow), pawl.oncePer('x', 1, slow)];
+    const skipping = [
+      pawl.tryAcquire('x'),
+      pawl.tryWithLock('x', slow),
+      pawl.oncePer('x', { exactly: 1 }, slow),
+    ];
     expect(await world.settle(Promise.all(skipping), 50)).toMatchObject([
       null,
       { ran: false },
       { because: 'busy' },
     ]);
-    expect(await world.settle(pawl.oncePer('x', 1, () => {}, { takeOver: true }))).toMatchObject({
-      ran: true,
-    });
+    expect(await world.settle(pawl.oncePer('x', { exactly: 1 }, () => {}, { takeOver: true }))).toMatchObject(
+      {
+        ran: true,
+      },
+    );
   });
 
   it.each([

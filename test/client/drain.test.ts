@@ -19,7 +19,7 @@ function setup() {
 describe('close({ drainMs })', () => {
   it.each([
     ['a work', (pawl, work) => pawl.withLock('x', work)],
-    ['a job', (pawl, work) => pawl.oncePer('x', 1, work)],
+    ['a job', (pawl, work) => pawl.oncePer('x', { exactly: 1 }, work)],
     ['a promise', (pawl, work) => pawl.withLock('x', (lease) => lease.waitUntil(work(lease)))],
     [
       'an acquired lease',
@@ -75,7 +75,9 @@ describe('close({ drainMs })', () => {
     const { world, pawl, other, faults } = setup();
     await other.acquire('busy');
     faults.failNext(method, { replyDelayMs: 200 });
-    const call = pawl.oncePer(name, 1, ({ finishRequested }) => finishRequested.aborted, { waitMs: 60_000 });
+    const call = pawl.oncePer(name, { exactly: 1 }, ({ finishRequested }) => finishRequested.aborted, {
+      waitMs: 60_000,
+    });
     const outcome = call.catch((error) => error);
     await world.advance(100);
     await world.settle(pawl.close({ drainMs: 5000 }), 500);
@@ -84,7 +86,8 @@ describe('close({ drainMs })', () => {
 
   it('C8, J2: ends the retries of a job in an outage, unless a running callback waits for it', async () => {
     const { world, pawl, faults, wait } = setup();
-    const job = (name) => codeOf(pawl.oncePer(name, 1, () => {}, { takeOver: true, ttlMs: 2000 }));
+    const job = (name) =>
+      codeOf(pawl.oncePer(name, { exactly: 1 }, () => {}, { takeOver: true, ttlMs: 2000 }));
     const nested = pawl.withLock('x', () => wait(100).then(() => job('nested')));
     await world.advance(50);
     faults.unreachable = true;
@@ -124,7 +127,7 @@ describe('close({ drainMs })', () => {
 
   it.each([
     ['a callback', 'finishRequested', (pawl, work) => pawl.withLock('x', work)],
-    ['a job', 'finishRequested', (pawl, work) => pawl.oncePer('x', 1, work)],
+    ['a job', 'finishRequested', (pawl, work) => pawl.oncePer('x', { exactly: 1 }, work)],
     [
       'a promise',
       'finishRequested',

@@ -40,7 +40,9 @@ describe.each([
     inTest.run(true, async () => {
       const pawl = await connect(where());
       await pawl.withLock('warm', () => {});
-      const job = new Promise((resolve) => setTimeout(() => resolve(pawl.oncePer('job', 1, () => 1)), 100));
+      const job = new Promise((resolve) =>
+        setTimeout(() => resolve(pawl.oncePer('job', { exactly: 1 }, () => 1)), 100),
+      );
       vi.advanceTimersByTime(60_000);
       expect(await job.finally(() => pawl.close())).toEqual({ ran: true, value: 1 });
       expect(vi.getTimerCount()).toBe(0);

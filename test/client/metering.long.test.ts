@@ -59,9 +59,9 @@ it.each(['a store', 'a server'])('two clients of %s report to one meter, each ev
   expect(() => sqliteFence(db).raise('secret', first)).toThrow('refused token');
   await expect(first.transaction(db, () => {})).rejects.toThrow('changed nothing');
   await second.release();
-  await a.oncePer('job', 1000, () => {});
-  await b.oncePer('job', 1000, () => {});
-  await expect(b.oncePer('job', 2000, () => JSON.parse('{'))).rejects.toThrow(SyntaxError);
+  await a.oncePer('job', { exactly: 1000 }, () => {});
+  await b.oncePer('job', { exactly: 1000 }, () => {});
+  await expect(b.oncePer('job', { exactly: 2000 }, () => JSON.parse('{'))).rejects.toThrow(SyntaxError);
   await Promise.all([a.close(), b.close()]);
   expect(await read()).toEqual({
     'locks.held': 0,

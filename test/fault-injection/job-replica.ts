@@ -21,7 +21,7 @@ async function finish(tick: number): Promise<void> {
     try {
       await pawl.oncePer(
         'report',
-        tick,
+        { exactly: tick },
         async (lease) => {
           process.send?.(tick);
           await sleep(workMs);

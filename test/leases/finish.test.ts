@@ -173,7 +173,7 @@ describe('preemptAfterMs', () => {
       () => pawl.tryAcquire('x', settings),
       () => pawl.tryWithLock('x', settings, () => {}),
       () => pawl.elect('x', settings, () => {}),
-      () => pawl.oncePer('x', 1, () => {}, settings),
+      () => pawl.oncePer('x', { exactly: 1 }, () => {}, settings),
       () => pawl.acquire('x', { preemptAfterMs: -1 }),
     ])
       await expect(call()).rejects.toMatchObject({ parameter: 'preemptAfterMs' });

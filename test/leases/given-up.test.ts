@@ -121,9 +121,9 @@ describe('a lock that the client gives up', () => {
     const { time, failing, pawl, other } = setup();
     await pawl.acquire('y', { ttlMs: TTL });
     failing.add(method);
-    pawl.oncePer('job', 1, job, { ttlMs: TTL, maxHoldMs: 100 }).catch(() => {});
+    pawl.oncePer('job', { exactly: 1 }, job, { ttlMs: TTL, maxHoldMs: 100 }).catch(() => {});
     await time.advance(TTL);
-    expect(await other.oncePer('job', 1, () => {})).toEqual({ ran: false, because: 'done' });
+    expect(await other.oncePer('job', { exactly: 1 }, () => {})).toEqual({ ran: false, because: 'done' });
   });
 
   it('L1: is released if an export fails permanently, while the session’s other leases stay held', async () => {

@@ -6,7 +6,7 @@ it('C1: keeps the leases that begin while an idle client cancels a job that got 
   const world = new World();
   const { pawl, faults } = new DistantStore({ world }).client();
   faults.onCall = (method) => (method === 'commit' ? { kind: 'late', delayMs: 600_000 } : undefined);
-  await world.failure(pawl.oncePer('job', 1, () => {}, { waitMs: 100 }));
+  await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}, { waitMs: 100 }));
   faults.onCall = undefined;
   await world.advance(1000);
 

@@ -98,7 +98,7 @@ describe('a call whose waitMs runs out behind a long queue', () => {
   });
 
   it.each([
-    ['a job', (pawl, { signal: _, ...options }, work) => pawl.oncePer('x', 1, work, options)],
+    ['a job', (pawl, { signal: _, ...options }, work) => pawl.oncePer('x', { exactly: 1 }, work, options)],
     [
       'a flight',
       (pawl, options, compute) => pawl.singleFlight('x', { ...options, read: () => undefined, compute }),

@@ -23,7 +23,7 @@ describe('maxHoldMs', () => {
     ['withLock, fenced', (pawl, work) => pawl.withLock('x', { maxHoldMs, fenced: true }, work)],
     ['withLock with a list', (pawl, work) => pawl.withLock(['y', 'x'], { maxHoldMs }, work)],
     ['tryWithLock', (pawl, work) => pawl.tryWithLock('x', { maxHoldMs }, work)],
-    ['oncePer', (pawl, work) => pawl.oncePer('x', 1, work, { maxHoldMs })],
+    ['oncePer', (pawl, work) => pawl.oncePer('x', { exactly: 1 }, work, { maxHoldMs })],
     ['elect', (pawl, work) => pawl.elect('x', { maxHoldMs }, work)],
     [
       'a nested call',
@@ -197,9 +197,11 @@ describe('maxHoldMs', () => {
   it('J1: leaves the tick of a job with takeOver open', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
-    a.pawl.oncePer('x', 1, hang, { takeOver: true, maxHoldMs: 100 }).catch(() => {});
+    a.pawl.oncePer('x', { exactly: 1 }, hang, { takeOver: true, maxHoldMs: 100 }).catch(() => {});
     await world.advance(0);
-    expect(await world.settle(b.pawl.oncePer('x', 1, () => {}, { takeOver: true }))).toMatchObject({
+    expect(
+      await world.settle(b.pawl.oncePer('x', { exactly: 1 }, () => {}, { takeOver: true })),
+    ).toMatchObject({
       ran: true,
     });
   });

@@ -114,7 +114,7 @@ describe('L6: the maxWaiters option of a call', () => {
 
   it.each([
     ['defaults', (_, defaults) => new World().process({ defaults })],
-    ['oncePer', (pawl, options) => pawl.oncePer('x', 1, never, options)],
+    ['oncePer', (pawl, options) => pawl.oncePer('x', { exactly: 1 }, never, options)],
     ['elect', (pawl, options) => pawl.elect('x', options, never)],
     ['singleFlight', (pawl, options) => pawl.singleFlight('x', { read: never, compute: never, ...options })],
     ['spread', (pawl, options) => pawl.spread('x', { shards: ['a'], ...options }, never)],

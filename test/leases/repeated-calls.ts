@@ -77,7 +77,7 @@ const CALLS = {
   singleFlight: ({ signal }) => pawl.singleFlight('flight', { read: nothing, compute: () => 1, signal }),
   'a compute whose caller has left': () =>
     afterCallerLeft(() => pawl.tryWithLock('long', REENTRANT, nothing)),
-  oncePer: ({ signal }) => pawl.oncePer('job', ++tick, nothing, { takeOver: true, signal }),
+  oncePer: ({ signal }) => pawl.oncePer('job', { exactly: ++tick }, nothing, { takeOver: true, signal }),
   elect: ({ signal }) => pawl.elect('leader', { signal }, nothing),
   spread: () => abandon((signal) => pawl.spread('group', { shards: [], signal }, nothing)),
   observe: ({ signal }) => firstOf(pawl.observe('leader', { signal })),

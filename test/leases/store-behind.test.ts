@@ -30,7 +30,7 @@ describe.each(['a store', 'a server'])('with %s, a fence whose token is ahead of
       'several locks': async (pawl, db) => (await pawl.acquireAll(['a', 'x'])).transaction(db, () => {}),
       'a fence by hand in withLock': (pawl, db) =>
         pawl.withLock('x', (lease) => sqliteFence(db).raise('x', lease)),
-      'a job': (pawl, db) => pawl.oncePer('x', 1, (lease) => sqliteFence(db).raise('x', lease)),
+      'a job': (pawl, db) => pawl.oncePer('x', { exactly: 1 }, (lease) => sqliteFence(db).raise('x', lease)),
     }),
   )('makes %s report that the store is behind, and suggest token-floor', async (_, write) => {
     const error = await failure(write((await setUp()).pawl, fenceAt(AHEAD)));

@@ -32,16 +32,17 @@ const CALLS = {
   alone: {
     withLock: (pawl, more, work) => pawl.withLock('x', { ttlMs, ...more }, work),
     withPermit: (pawl, more, work) => pawl.semaphore('x', 2).withPermit({ ttlMs, ...more }, work),
-    oncePer: async (pawl, more, work) => (await pawl.oncePer('x', 1, work, { ttlMs, ...more })).value,
+    oncePer: async (pawl, more, work) =>
+      (await pawl.oncePer('x', { exactly: 1 }, work, { ttlMs, ...more })).value,
   },
   fenced: {
     withLock: (pawl, more, work) => pawl.withLock('x', { ttlMs, fenced: true, ...more }, work),
     oncePer: async (pawl, more, work) =>
-      (await pawl.oncePer('x', 1, work, { ttlMs, fenced: true, takeOver: true, ...more })).value,
+      (await pawl.oncePer('x', { exactly: 1 }, work, { ttlMs, fenced: true, takeOver: true, ...more })).value,
   },
   whole: {
     oncePer: async (pawl, more, work) =>
-      (await pawl.oncePer('x', 1, work, { ttlMs, takeOver: true, ...more })).value,
+      (await pawl.oncePer('x', { exactly: 1 }, work, { ttlMs, takeOver: true, ...more })).value,
   },
   term: { elect: (pawl, more, work) => pawl.elect('x', { ttlMs, ...more }, work) },
 };
@@ -96,9 +97,14 @@ describe('the result of a call, given how its callback and its lease ended', () 
     const world = new World();
     const [a, b] = [world.process(), world.process()];
     const settings = { ttlMs, takeOver: true, fenced };
-    const first = a.pawl.oncePer('x', 1, () => REACH.atRisk(a), settings).catch(() => {});
+    const first = a.pawl.oncePer('x', { exactly: 1 }, () => REACH.atRisk(a), settings).catch(() => {});
     await world.advance(10);
-    const second = b.pawl.oncePer('x', 1, async () => (await b.pawl.inspect('x')).job.lastRun, settings);
+    const second = b.pawl.oncePer(
+      'x',
+      { exactly: 1 },
+      async () => (await b.pawl.inspect('x')).job.lastRun,
+      settings,
+    );
     expect(await world.settle(second)).toMatchObject({
       ran: true,
       value: { outcome: 'failed', error: expect.stringContaining('at risk') },

@@ -44,7 +44,7 @@ describe('waitUntil', () => {
   it('C6, J1: a promise that rejects is logged, and fails the run of a job', async () => {
     const { world, pawl, wait, entries } = setup();
     const work = (lease) => lease.waitUntil(wait(100).then(() => Promise.reject(new Error('mine'))));
-    const { value } = await world.settle(pawl.oncePer('x', 1, work, { takeOver: true }));
+    const { value } = await world.settle(pawl.oncePer('x', { exactly: 1 }, work, { takeOver: true }));
     await world.settle(value.released);
     expect((await world.settle(pawl.inspect('x'))).job.lastRun).toMatchObject({
       outcome: 'failed',
@@ -169,7 +169,9 @@ describe('the promise of waitUntil', () => {
       lease.waitUntil(Promise.reject(new Error('mine')));
       await wait(10);
     };
-    expect(await world.settle(pawl.oncePer('x', 1, work, { takeOver: true }))).toMatchObject({ ran: true });
+    expect(await world.settle(pawl.oncePer('x', { exactly: 1 }, work, { takeOver: true }))).toMatchObject({
+      ran: true,
+    });
     expect((await pawl.inspect('x')).job.lastRun).toMatchObject({ outcome: 'failed' });
   });
 

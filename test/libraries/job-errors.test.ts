@@ -23,7 +23,7 @@ describe("a job's record", () => {
       .query('ALTER TABLE invoice ADD CONSTRAINT small_total CHECK (total < 100)')
       .finally(admin.close);
     const job = (lease) => lease.transaction(db, (tx) => client.write(tx, SECRET));
-    await expect(pawl.oncePer('a', 1, job)).rejects.toThrow(String(SECRET));
+    await expect(pawl.oncePer('a', { exactly: 1 }, job)).rejects.toThrow(String(SECRET));
     const { error } = (await pawl.inspect('a')).job.lastRun;
     expect(error).toContain('small_total');
     expect(error).not.toContain(SECRET);

@@ -9,9 +9,9 @@ const RESET = { kind: 'late', delayMs: 600_000 };
 async function closeWith(commitFaults: object[]) {
   const world = new World();
   const [{ pawl, clock, faults }, other] = [world.process(), world.process()];
-  pawl.oncePer('job', 1, ({ signal }) => pause(clock, 60_000, signal)).catch(() => {});
+  pawl.oncePer('job', { exactly: 1 }, ({ signal }) => pause(clock, 60_000, signal)).catch(() => {});
   await world.advance(10);
-  const waiting = pawl.oncePer('job', 2, () => {}, { waitMs: 60_000 }).catch((error) => error);
+  const waiting = pawl.oncePer('job', { exactly: 2 }, () => {}, { waitMs: 60_000 }).catch((error) => error);
   await world.advance(10);
   const failures = [];
   let failedAtMs: number | undefined;
@@ -40,7 +40,7 @@ describe('a client that closes while one of its jobs waits for a tick', () => {
     ['a refused connection', [{ kind: 'refused' }]],
   ])('J2: leaves the tick to another instance after %s', async (_, faults) => {
     const { world, other, failures } = await closeWith(faults);
-    expect(await world.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(await world.settle(other.oncePer('job', { exactly: 2 }, () => {}))).toMatchObject({ ran: true });
     expect(failures).toEqual([]);
   });
 

@@ -15,7 +15,7 @@ describe('oncePer in an outage of the store', () => {
       const replicas = [world.process(), world.process()];
       await world.settle(replicas[0].pawl.withLock('warm', () => {}));
       for (const { faults } of replicas) faults.unreachable = true;
-      const calls = replicas.map(({ pawl }) => pawl.oncePer('job', 1, () => {}, settings));
+      const calls = replicas.map(({ pawl }) => pawl.oncePer('job', { exactly: 1 }, () => {}, settings));
       await world.advance(40_000);
       for (const { faults } of replicas) faults.unreachable = false;
       expect((await world.settle(Promise.all(calls), 2000)).map(({ ran }) => ran).sort()).toEqual([
@@ -34,7 +34,9 @@ describe('oncePer in an outage of the store', () => {
     const world = new World();
     const { pawl, faults } = world.process();
     faults.unreachable = true;
-    expect(await world.failure(pawl.oncePer('job', 1, () => {}, settings))).toMatchObject(OUTAGE);
+    expect(await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}, settings))).toMatchObject(
+      OUTAGE,
+    );
     expect(Math.floor(world.time.nowMs / 1000)).toBe(seconds);
   });
 
@@ -49,7 +51,9 @@ describe('oncePer in an outage of the store', () => {
     clock.setTimer(downAtMs, () => Object.assign(faults, { unreachable: true }));
     await world.advance(0);
     let error: unknown;
-    pawl.oncePer('job', 1, () => {}, { takeOver: true, ttlMs }).catch((thrown) => (error = thrown));
+    pawl
+      .oncePer('job', { exactly: 1 }, () => {}, { takeOver: true, ttlMs })
+      .catch((thrown) => (error = thrown));
     await world.advance(endsAtMs - 1000);
     expect(error).toBeUndefined();
     await world.advance(2000);
@@ -63,7 +67,7 @@ describe('oncePer in an outage of the store', () => {
       const { pawl, faults } = world.process();
       faults.onCall = (method) => (method === 'openSession' ? undefined : { delayMs: 30_000 });
       const error = await world.failure(
-        pawl.oncePer('job', 1, () => {}, { ttlMs }),
+        pawl.oncePer('job', { exactly: 1 }, () => {}, { ttlMs }),
         20_000,
       );
       expect(error.outcome).toBe('indefinite');
@@ -80,7 +84,7 @@ describe('oncePer in an outage of the store', () => {
       Object.assign(faults, { onCall: undefined, unreachable: true });
       return { replyDelayMs: 4000 };
     };
-    const error = await world.failure(pawl.oncePer('job', 1, () => {}, { ttlMs: 2000 }));
+    const error = await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}, { ttlMs: 2000 }));
     expect(error).toMatchObject({ ...OUTAGE, outcome: 'indefinite' });
   });
 
@@ -88,7 +92,7 @@ describe('oncePer in an outage of the store', () => {
     const world = new World();
     const { pawl, faults } = world.process();
     faults.unreachable = true;
-    expect(await world.failure(pawl.oncePer('job', 1, () => {}))).toMatchObject({
+    expect(await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}))).toMatchObject({
       ...OUTAGE,
       outcome: 'definite',
     });
@@ -100,7 +104,7 @@ describe('oncePer in an outage of the store', () => {
     const stop = new AbortController();
     clock.setTimer(5000, () => stop.abort());
     faults.unreachable = true;
-    const call = pawl.oncePer('job', 1, () => {}, { takeOver: true, signal: stop.signal });
+    const call = pawl.oncePer('job', { exactly: 1 }, () => {}, { takeOver: true, signal: stop.signal });
     expect(await world.failure(call, 5100)).toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
   });
 
@@ -117,7 +121,7 @@ describe('oncePer in an outage of the store', () => {
         Object.assign(faults, { onCall: undefined, unreachable: true });
         return { kind: 'lost' };
       };
-      const call = pawl.oncePer('job', 1, () => {}, { waitMs: 50_000 }).catch((error) => error);
+      const call = pawl.oncePer('job', { exactly: 1 }, () => {}, { waitMs: 50_000 }).catch((error) => error);
       await world.advance(outageMs);
       faults.unreachable = false;
       expect(await world.settle(call)).toMatchObject(result);
@@ -138,7 +142,7 @@ describe('oncePer in an outage of the store', () => {
           faults.onCall = (next) => (next === 'endSession' ? { kind: 'refused' } : { kind: 'lost' });
         return method === 'commit' ? { kind: 'lost' } : undefined;
       };
-      const call = pawl.oncePer('job', 1, () => {}, { waitMs: 50_000 }).catch((error) => error);
+      const call = pawl.oncePer('job', { exactly: 1 }, () => {}, { waitMs: 50_000 }).catch((error) => error);
       await world.advance(10_500);
       faults.onCall = undefined;
       expect(await world.settle(call)).toMatchObject({ ran: true });
@@ -157,8 +161,13 @@ describe('oncePer in an outage of the store', () => {
       await world.settle(loser.pawl.withLock('warm', () => {}));
       // The loser can't tell whether its requests reached the store.
       loser.faults.unreachable = true;
-      const call = loser.pawl.oncePer('job', 1, () => {}, { waitMs: 50_000, owner: { name: 'loser' } });
-      void winner.pawl.oncePer('job', 1, () => sleep(winner.clock, runMs), { owner: { name: 'winner' } });
+      const call = loser.pawl.oncePer('job', { exactly: 1 }, () => {}, {
+        waitMs: 50_000,
+        owner: { name: 'loser' },
+      });
+      void winner.pawl.oncePer('job', { exactly: 1 }, () => sleep(winner.clock, runMs), {
+        owner: { name: 'winner' },
+      });
       await world.advance(20_000);
       loser.faults.unreachable = false;
       expect(await world.settle(call, 2000)).toEqual({ ran: false, because: 'done' });
@@ -171,7 +180,7 @@ describe.each([{}, { waitMs: 5000 }])('oncePer with %j and a signal', (settings)
   it("S6: doesn't use up the tick if the signal has already aborted", async () => {
     const world = new World();
     const { pawl } = world.process();
-    const call = (signal) => pawl.oncePer('job', 1, () => {}, { ...settings, signal });
+    const call = (signal) => pawl.oncePer('job', { exactly: 1 }, () => {}, { ...settings, signal });
     expect(await world.failure(call(AbortSignal.abort()))).toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
     expect(await world.settle(call(undefined))).toMatchObject({ ran: true });
   });
@@ -180,7 +189,7 @@ describe.each([{}, { waitMs: 5000 }])('oncePer with %j and a signal', (settings)
     const world = new World();
     const { pawl, clock } = world.process();
     const { signal } = new AbortController();
-    await world.settle(pawl.oncePer('job', 1, () => {}, { ...settings, signal }));
+    await world.settle(pawl.oncePer('job', { exactly: 1 }, () => {}, { ...settings, signal }));
     await world.settle(pawl.close());
     expect([getEventListeners(signal, 'abort'), clock.pendingTimers]).toEqual([[], 0]);
   });

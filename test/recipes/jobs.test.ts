@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { TickResult } from '../../src/index.ts';
 import type { Clock } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
-import { expectWarning } from '../support/warnings.ts';
 
 const code = (value: string) => expect.objectContaining({ code: value });
 const DONE = { ran: false, because: 'done' };
@@ -22,7 +21,9 @@ describe('oncePer', () => {
     const [a, b] = [world.process(), world.process()];
     await world.settle(a.pawl.acquire('job'));
     const settings = { takeOver: true, ttlMs: 600, waitMs: 5000 };
-    const result = b.pawl.oncePer('job', new Date(1000), () => {}, settings).catch((error) => error.code);
+    const result = b.pawl
+      .oncePer('job', { exactly: new Date(1000) }, () => {}, settings)
+      .catch((error) => error.code);
     await world.advance(10);
     b.faults.onCall = (method) => (method === 'keepAlive' ? { kind: 'never' } : undefined);
     await world.advance(590);
@@ -34,13 +35,12 @@ describe('oncePer', () => {
   });
 
   it('J1: runs a tick on one instance and returns its result, while the others skip it, even hours later', async () => {
-    expectWarning('PAWL_INTERVAL_AS_TICK', 'the tick 60000');
     const world = new World();
     const replicas = [world.process(), world.process(), world.process()];
     const starts: string[] = [];
     const results: Promise<TickResult<string>>[] = [];
     for (const [i, { pawl, clock }] of replicas.entries()) {
-      results.push(pawl.oncePer('job', 60_000, work(clock, 500, starts, `r${i}`)));
+      results.push(pawl.oncePer('job', { exactly: 60_000 }, work(clock, 500, starts, `r${i}`)));
       // The second replica asks while the first one works. The third replica asks long after the work has finished.
       await world.advance(i === 0 ? 100 : 7_200_000);
     }
@@ -51,36 +51,44 @@ describe('oncePer', () => {
     // The job has finished the tick (the scheduled time) 60,000. The tick 0 is older, so it does not run either. The tick 120,000
     // is new.
     const [late] = replicas.map(({ pawl }) => pawl);
-    expect(await late?.oncePer('job', new Date(60_000), () => {})).toEqual(DONE);
-    expect(await late?.oncePer('job', 0, () => {})).toEqual({ ...DONE, laterTickMs: 60_000 });
-    expect(await late?.oncePer('job', 120_000, () => 'next')).toEqual({ ran: true, value: 'next' });
+    expect(await late?.oncePer('job', { exactly: new Date(60_000) }, () => {})).toEqual(DONE);
+    expect(await late?.oncePer('job', { exactly: 0 }, () => {})).toEqual({ ...DONE, laterTickMs: 60_000 });
+    expect(await late?.oncePer('job', { exactly: 120_000 }, () => 'next')).toEqual({
+      ran: true,
+      value: 'next',
+    });
     expect(await late?.inspect('job')).toMatchObject({ holders: [], doneTickMs: 120_000 });
     const all = { ttlMs: 9000, waitMs: 5, takeOver: false, owner: {}, lockDelayMs: 0, fenced: true };
-    expect(await late?.oncePer('job', 180_000, () => 'all', all)).toEqual({ ran: true, value: 'all' });
+    expect(await late?.oncePer('job', { exactly: 180_000 }, () => 'all', all)).toEqual({
+      ran: true,
+      value: 'all',
+    });
   });
 
   it('J1: does not rerun a tick whose instance failed or lost its connection', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
-    const failing = a.pawl.oncePer('job', 1, () => Promise.reject(new Error('mine')));
+    const failing = a.pawl.oncePer('job', { exactly: 1 }, () => Promise.reject(new Error('mine')));
     expect(await world.failure(failing)).toMatchObject({ message: 'mine' });
-    expect(await b.pawl.oncePer('job', 1, () => {})).toEqual(DONE);
-    const lost = a.pawl.oncePer('job', 2, work(a.clock, 30_000), { ttlMs: 1000 });
+    expect(await b.pawl.oncePer('job', { exactly: 1 }, () => {})).toEqual(DONE);
+    const lost = a.pawl.oncePer('job', { exactly: 2 }, work(a.clock, 30_000), { ttlMs: 1000 });
     await world.advance(10);
     a.faults.unreachable = true;
     await world.advance(2000);
-    expect(await b.pawl.oncePer('job', 2, () => {})).toEqual(DONE);
+    expect(await b.pawl.oncePer('job', { exactly: 2 }, () => {})).toEqual(DONE);
     expect(await world.failure(lost)).toMatchObject({ code: 'PAWL_LEASE_LOST' });
   });
 
   it('never overlaps two runs: a tick that arrives during a run is skipped, or waits up to waitMs', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
-    const long = a.pawl.oncePer('job', 1, work(a.clock, 3000));
+    const long = a.pawl.oncePer('job', { exactly: 1 }, work(a.clock, 3000));
     await world.advance(10);
-    expect(await world.settle(b.pawl.oncePer('job', 2, () => {}))).toEqual(BUSY);
-    expect(await world.settle(b.pawl.oncePer('job', 2, () => {}, { waitMs: 500 }))).toEqual(BUSY);
-    const waiting = b.pawl.oncePer('job', 2, () => 'later', { waitMs: 60_000 });
+    expect(await world.settle(b.pawl.oncePer('job', { exactly: 2 }, () => {}))).toEqual(BUSY);
+    expect(await world.settle(b.pawl.oncePer('job', { exactly: 2 }, () => {}, { waitMs: 500 }))).toEqual(
+      BUSY,
+    );
+    const waiting = b.pawl.oncePer('job', { exactly: 2 }, () => 'later', { waitMs: 60_000 });
     expect(await world.settle(waiting)).toEqual({ ran: true, value: 'later' });
     expect(await long).toMatchObject({ ran: true });
   });
@@ -91,7 +99,7 @@ describe('oncePer', () => {
     const starts: string[] = [];
     const options = { takeOver: true, ttlMs: 1000 };
     const run = async (each: typeof a, tick: number, name: string, ms = 100) => {
-      const result = each.pawl.oncePer('job', tick, work(each.clock, ms, starts, name), options);
+      const result = each.pawl.oncePer('job', { exactly: tick }, work(each.clock, ms, starts, name), options);
       await world.advance(10);
       return { result };
     };
@@ -100,7 +108,7 @@ describe('oncePer', () => {
     expect(await world.settle(Promise.all([second.result, third.result]))).toEqual([DONE, DONE]);
 
     // The work of replica a fails, and replica b loses its connection. So replica c runs the tick.
-    const failing = a.pawl.oncePer('job', 2, () => Promise.reject(new Error('mine')), options);
+    const failing = a.pawl.oncePer('job', { exactly: 2 }, () => Promise.reject(new Error('mine')), options);
     const failure = world.failure(failing);
     const [cutOff, last] = [await run(b, 2, 'b', 30_000), await run(c, 2, 'c')];
     expect(await failure).toMatchObject({ message: 'mine' });
@@ -115,10 +123,10 @@ describe('oncePer', () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
     const options = { takeOver: true, ttlMs: 1000 };
-    const first = a.pawl.oncePer('job', 1, work(a.clock, 60_000), options);
+    const first = a.pawl.oncePer('job', { exactly: 1 }, work(a.clock, 60_000), options);
     const failed = world.failure(first);
     await world.advance(10);
-    const second = b.pawl.oncePer('job', 1, () => 'b', options);
+    const second = b.pawl.oncePer('job', { exactly: 1 }, () => 'b', options);
     await world.advance(10);
     // The sessions of both replicas end, as if both had been stopped for too long. Only replica b can still reach the store.
     a.faults.unreachable = true;
@@ -132,7 +140,7 @@ describe('oncePer', () => {
     const { pawl, faults } = world.process();
     faults.unreachable = true;
     const work = () => expect.unreachable();
-    expect(await world.failure(pawl.oncePer('job', 1, work))).toMatchObject({
+    expect(await world.failure(pawl.oncePer('job', { exactly: 1 }, work))).toMatchObject({
       code: 'PAWL_ENGINE_UNAVAILABLE',
     });
   });
@@ -143,12 +151,16 @@ describe('oncePer', () => {
     const bad: unknown[] = [new Date('never'), -1, 0.5, '5', undefined, Number.NaN];
     for (const tick of bad)
       await expect(pawl.oncePer('job', tick as number, () => {})).rejects.toThrow(/^tick must be/);
-    await expect(pawl.oncePer('job', 1, 5 as never)).rejects.toThrow(refused);
-    await expect(pawl.oncePer('job', 1, () => {}, null as never)).rejects.toThrow(refused);
-    await expect(pawl.oncePer('job', 1, () => {}, { takeOver: 1 as never })).rejects.toThrow(/^takeOver/);
-    await expect(pawl.oncePer('', 1, () => {})).rejects.toThrow(/^name/);
+    await expect(pawl.oncePer('job', { exactly: 1 }, 5 as never)).rejects.toThrow(refused);
+    await expect(pawl.oncePer('job', { exactly: 1 }, () => {}, null as never)).rejects.toThrow(refused);
+    await expect(pawl.oncePer('job', { exactly: 1 }, () => {}, { takeOver: 1 as never })).rejects.toThrow(
+      /^takeOver/,
+    );
+    await expect(pawl.oncePer('', { exactly: 1 }, () => {})).rejects.toThrow(/^name/);
     await pawl.withLock('job', async () => {
-      await expect(pawl.oncePer('job', 1, () => {})).rejects.toThrow(code('PAWL_REENTRANT_ACQUIRE'));
+      await expect(pawl.oncePer('job', { exactly: 1 }, () => {})).rejects.toThrow(
+        code('PAWL_REENTRANT_ACQUIRE'),
+      );
     });
   });
 });
@@ -158,14 +170,14 @@ describe('a waiter that gives up while it is granted a tick', () => {
     const world = new World();
     const [a, b, c] = [world.process(), world.process(), world.process()];
     const mayEnd = Promise.withResolvers<void>();
-    const first = a.pawl.oncePer('job', 1000, () => mayEnd.promise);
+    const first = a.pawl.oncePer('job', { exactly: 1000 }, () => mayEnd.promise);
     await world.advance(10);
     const stop = new AbortController();
     const ofB = b.pawl
-      .oncePer('job', 2000, () => 'b', { waitMs: 15_000, signal: stop.signal })
+      .oncePer('job', { exactly: 2000 }, () => 'b', { waitMs: 15_000, signal: stop.signal })
       .catch((error) => error.code);
     await world.advance(10);
-    const ofC = c.pawl.oncePer('job', 2000, () => 'c', { waitMs: 15_000 });
+    const ofC = c.pawl.oncePer('job', { exactly: 2000 }, () => 'c', { waitMs: 15_000 });
     await world.advance(10);
     // What b sends reaches the store after the grant.
     b.faults.onCall = () => ({ delayMs: 50 });
@@ -177,13 +189,19 @@ describe('a waiter that gives up while it is granted a tick', () => {
       how === 'aborts' ? 'PAWL_ACQUIRE_ABORTED' : 'PAWL_CLOSED',
       { ran: true, value: 'c' },
     ]);
-    expect(await a.pawl.oncePer('job', 2000, () => 'a')).toEqual({ ran: false, because: 'done' });
+    expect(await a.pawl.oncePer('job', { exactly: 2000 }, () => 'a')).toEqual({
+      ran: false,
+      because: 'done',
+    });
   });
 
   it('J1: does not give up the tick if its client closes after the job has begun', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
-    await world.settle(a.pawl.oncePer('job', 1000, () => void a.pawl.close(), { fenced: true }));
-    expect(await b.pawl.oncePer('job', 1000, () => 'b')).toEqual({ ran: false, because: 'done' });
+    await world.settle(a.pawl.oncePer('job', { exactly: 1000 }, () => void a.pawl.close(), { fenced: true }));
+    expect(await b.pawl.oncePer('job', { exactly: 1000 }, () => 'b')).toEqual({
+      ran: false,
+      because: 'done',
+    });
   });
 });

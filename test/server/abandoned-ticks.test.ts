@@ -12,7 +12,7 @@ describe('J1: a tick can still run after an HTTP client abandons it', () => {
       const ids = form.startsWith('a session')
         ? { session, request: 'r' }
         : { ttlMs: 60_000, request: form === 'a UUID' ? randomUUID() : undefined };
-      await pawl.oncePer('job', 1, async () => {
+      await pawl.oncePer('job', { exactly: 1 }, async () => {
         const stop = new AbortController();
         const waiting = fetch(`${url}/v1/locks/job/acquire`, {
           method: 'POST',
@@ -28,7 +28,7 @@ describe('J1: a tick can still run after an HTTP client abandons it', () => {
       });
       if (form.endsWith('closes')) await ask(url, 'DELETE', `/v1/sessions/${session}`);
       await until(async () => (await pawl.inspect('job')).holders.length === 0);
-      expect(await pawl.oncePer('job', 2, () => {})).toMatchObject({ ran: true });
+      expect(await pawl.oncePer('job', { exactly: 2 }, () => {})).toMatchObject({ ran: true });
     },
   );
 
@@ -39,7 +39,9 @@ describe('J1: a tick can still run after an HTTP client abandons it', () => {
       const { session } = (await ask(url, 'POST', '/v1/sessions', {})).body;
       await ask(url, 'POST', '/v1/locks/job/acquire', { session, request: 'r', tick: { atMs: 2 } });
       await ask(url, 'DELETE', `/v1/sessions/${session}?unused=${unused}`);
-      expect(await (await client(url)).oncePer('job', 2, () => {})).toMatchObject({ ran: unused });
+      expect(await (await client(url)).oncePer('job', { exactly: 2 }, () => {})).toMatchObject({
+        ran: unused,
+      });
     },
   );
 });

@@ -51,10 +51,10 @@ describe.skipIf(CHROMIUM === undefined)(
 
       const cron = on('cron-1', '310');
       await first
-        .oncePer('send-invoices', 1000, fail('SMTP 421: too many connections'), cron)
+        .oncePer('send-invoices', { exactly: 1000 }, fail('SMTP 421: too many connections'), cron)
         .catch(() => {});
-      await first.oncePer('sync-prices', 1000, () => {}, { ...cron, overdueAfterMs: 5000 });
-      await first.oncePer('backup', 1000, () => {}, { ...cron, overdueAfterMs: 86_400_000 });
+      await first.oncePer('sync-prices', { exactly: 1000 }, () => {}, { ...cron, overdueAfterMs: 5000 });
+      await first.oncePer('backup', { exactly: 1000 }, () => {}, { ...cron, overdueAfterMs: 86_400_000 });
       await first.acquire('deploy:production', { ttlMs: 60_000, ...on('ci-7', '88') });
       second.acquire('deploy:production', { ttlMs: 60_000, ...on('ci-2', '91') }).catch(() => {});
       const paused = await first.acquire('ledger', { ttlMs: 60_000, ...on('api-1', '2210') });
@@ -95,7 +95,9 @@ describe.skipIf(CHROMIUM === undefined)(
       await waitForText(page, '#attention', '4 warnings');
       await page.click('#reasons .failed .dismiss');
       await waitForText(page, '#attention', '3 warnings');
-      await first.oncePer('send-invoices', 2000, fail('SMTP 451: try later'), cron).catch(() => {});
+      await first
+        .oncePer('send-invoices', { exactly: 2000 }, fail('SMTP 451: try later'), cron)
+        .catch(() => {});
       await waitForText(page, '#attention', '4 warnings', 'SMTP 451');
 
       await page.click('#to-jobs');
@@ -115,7 +117,9 @@ describe.skipIf(CHROMIUM === undefined)(
       const { server, engine } = await running({ auth });
       const pawl = await client(engine);
       for (const name of [HOSTILE + 'x'.repeat(400), 'secret'])
-        await pawl.oncePer(name, 1000, fail(HOSTILE + 'y'.repeat(900)), on(HOSTILE, '1')).catch(() => {});
+        await pawl
+          .oncePer(name, { exactly: 1000 }, fail(HOSTILE + 'y'.repeat(900)), on(HOSTILE, '1'))
+          .catch(() => {});
       const page = await BrowserPage.open(server.url);
       await waitForText(page, '#authentication', 'Sign in');
       await page.enter('#token', 'app');

@@ -130,7 +130,7 @@ describe('a job that gives up while its messages are delayed', () => {
   /** Starts the run of tick 1, which lasts until the returned function is called. */
   async function runPreviousTick({ network, other, advance }) {
     const { promise, resolve } = Promise.withResolvers();
-    const running = other.oncePer('job', 1, () => promise);
+    const running = other.oncePer('job', { exactly: 1 }, () => promise);
     await advance(10);
     return () => {
       resolve();
@@ -148,7 +148,7 @@ describe('a job that gives up while its messages are delayed', () => {
     const parts = await setup();
     const { network, other, pawl, advance, stallDuring } = parts;
     const finishPrevious = await runPreviousTick(parts);
-    const call = pawl.oncePer('job', 2, () => {}, { ttlMs, waitMs: 500 });
+    const call = pawl.oncePer('job', { exactly: 2 }, () => {}, { ttlMs, waitMs: 500 });
     await advance(100);
     await stallDuring(async () => {
       await advance(450);
@@ -156,14 +156,14 @@ describe('a job that gives up while its messages are delayed', () => {
     });
     expect(await network.settle(call)).toEqual({ ran: false, because: 'busy' });
     await advance(10_000);
-    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(await network.settle(other.oncePer('job', { exactly: 2 }, () => {}))).toMatchObject({ ran: true });
   });
 
   it('J2: reopens the tick if its idle client has to repeat the cancel several times', async () => {
     const parts = await setup();
     const { network, other, pawl, advance } = parts;
     const finishPrevious = await runPreviousTick(parts);
-    const call = pawl.oncePer('job', 2, () => {}, { ttlMs: 30_000, waitMs: 500 });
+    const call = pawl.oncePer('job', { exactly: 2 }, () => {}, { ttlMs: 30_000, waitMs: 500 });
     await advance(100);
     // The server can do everything but cancel.
     const { begin } = LockNode.prototype;
@@ -177,7 +177,7 @@ describe('a job that gives up while its messages are delayed', () => {
     await advance(15_000);
     failing.mockRestore();
     await advance(5000);
-    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(await network.settle(other.oncePer('job', { exactly: 2 }, () => {}))).toMatchObject({ ran: true });
   });
 
   it("C1: doesn't close its idle session under a lease that begins while it repeats the cancel", async () => {
@@ -186,7 +186,7 @@ describe('a job that gives up while its messages are delayed', () => {
     await runPreviousTick(parts);
     await network.settle(pawl.withLock('opens the session', { ttlMs: 30_000 }, () => {}));
     await stallDuring(() => {
-      void pawl.oncePer('job', 2, () => {}, { ttlMs: 30_000 });
+      void pawl.oncePer('job', { exactly: 2 }, () => {}, { ttlMs: 30_000 });
       return advance(10);
     });
     await advance(5000);
@@ -206,14 +206,14 @@ describe('a job that gives up while its messages are delayed', () => {
     const parts = await setup();
     const { network, other, pawl, advance, stallDuring } = parts;
     const finishPrevious = await runPreviousTick(parts);
-    const call = pawl.oncePer('job', 2, () => {}, { waitMs: 500 });
+    const call = pawl.oncePer('job', { exactly: 2 }, () => {}, { waitMs: 500 });
     await advance(100);
     await stallDuring(async () => {
       await advance(450);
       await finishPrevious();
     });
     await network.settle(call.then(() => pawl.close()));
-    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(await network.settle(other.oncePer('job', { exactly: 2 }, () => {}))).toMatchObject({ ran: true });
   });
 
   it.each(CLIENTS)('J2: reopens the tick if its acquire arrives late and its client %s', async (_, ttlMs) => {
@@ -223,7 +223,7 @@ describe('a job that gives up while its messages are delayed', () => {
     await network.settle(pawl.withLock('opens the session', { ttlMs }, () => {}));
     const calls = [];
     const deliverAcquire = await stallDuring(() => {
-      calls.push(pawl.oncePer('job', 2, () => {}, { ttlMs }));
+      calls.push(pawl.oncePer('job', { exactly: 2 }, () => {}, { ttlMs }));
       return advance(10);
     });
     expect(await network.settle(calls[0])).toEqual({ ran: false, because: 'busy' });
@@ -231,6 +231,6 @@ describe('a job that gives up while its messages are delayed', () => {
     await deliverAcquire();
     expect((await network.settle(other.inspect('job'))).doneTickMs).toBe(2);
     await advance(25_000);
-    expect(await network.settle(other.oncePer('job', 2, () => {}))).toMatchObject({ ran: true });
+    expect(await network.settle(other.oncePer('job', { exactly: 2 }, () => {}))).toMatchObject({ ran: true });
   });
 });

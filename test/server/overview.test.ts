@@ -102,7 +102,7 @@ describe('the overview', () => {
   it('omits idle jobs, although their lock records remain in the store', async () => {
     const { server, engine } = await running();
     const pawl = await client(server.url);
-    const during = await pawl.oncePer('nightly', 1000, () => overview(server.url));
+    const during = await pawl.oncePer('nightly', { exactly: 1000 }, () => overview(server.url));
     expect(during).toMatchObject({ value: { inUse: 1, locks: [{ name: 'nightly' }] } });
     expect(await engine.list('lock/', 10)).toHaveLength(1);
     await until(async () => (await overview(server.url)).found === 0);

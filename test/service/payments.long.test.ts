@@ -37,7 +37,7 @@ const SERVICE = `console.error = (message) => logger.error(message);
 const ROUTES = `app.post('/seat', () => buySeat(1, 'a'));
   app.post('/settle', async () => {
     await pool.query("INSERT INTO booking (seat, buyer, reserved_at) SELECT generate_series(1, 3), 'a', '2000-01-01'");
-    await pawl.oncePer('settle', 1, settleReservations);
+    await pawl.oncePer('settle', { exactly: 1 }, settleReservations);
   });
   app.post('/order', () => pawl.withLock('order:7', { maxHoldMs: 600_000, fenced: true }, () => chargeAtMostOnce({ id: 7 })));
 `;

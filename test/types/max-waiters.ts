@@ -9,7 +9,7 @@ pawl.semaphore('x', 2).withPermit({ maxWaiters: 10 }, () => {});
 // @ts-expect-error
 createPawl('postgres://', { defaults: { maxWaiters: 10 } });
 // @ts-expect-error
-pawl.oncePer('x', 1, () => {}, { maxWaiters: 10 });
+pawl.oncePer('x', { exactly: 1 }, () => {}, { maxWaiters: 10 });
 // @ts-expect-error
 pawl.elect('x', { maxWaiters: 10 }, () => {});
 // @ts-expect-error

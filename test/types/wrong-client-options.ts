@@ -37,7 +37,7 @@ export const CALLS: readonly (readonly [right: string, call: (pawl: Pawl) => unk
   // @ts-expect-error
   ['ttlMs', (pawl) => pawl.elect('x', { ttl: 500 }, () => {})],
   // @ts-expect-error
-  ['takeOver', (pawl) => pawl.oncePer('x', 1, () => {}, { takeover: true })],
+  ['takeOver', (pawl) => pawl.oncePer('x', { exactly: 1 }, () => {}, { takeover: true })],
   // @ts-expect-error
   ['everyMs', (pawl) => pawl.watch('x', { every: 500 }).next()],
   // @ts-expect-error

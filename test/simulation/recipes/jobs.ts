@@ -54,7 +54,9 @@ export class JobUsers {
       return this.#works.work({ replica, what, lease, names: [name], above: [], running: 0 });
     };
     const settings = { takeOver, waitMs, ttlMs: chance.pick([2000, 10_000]), signal: replica.leaving(0.1) };
-    const { error } = await replica.call(what, () => replica.pawl.oncePer(name, tick, work, settings));
+    const { error } = await replica.call(what, () =>
+      replica.pawl.oncePer(name, { exactly: tick }, work, settings),
+    );
     const patienceMs = Math.min(waitMs ?? (takeOver ? Infinity : 0), 60_000);
     const isLostRun = !takeOver && /acquire of the job/.test(error?.message ?? '');
     const isEarly = replica.clock.monotonicMs() - fromMs < patienceMs - 10;
