@@ -52,10 +52,10 @@ export function checkOutsideTransaction(table: string, client: SqlHandle): void 
 }
 
 /** Only a start is refused. A result must be recorded wherever the connection is by then, and may be settled in a transaction. */
-export function startInTransaction(table: string): FenceUsageError {
+export function startInTransaction(table: string, advice = USE_SEPARATE_POOL): FenceUsageError {
   return new FenceUsageError(
     table,
-    `once has not run your operation, because its store would join a transaction that your program has open, whose rollback would remove the record. ${USE_SEPARATE_POOL}`,
+    `once has not run your operation, because its store would join a transaction that your program has open, whose rollback would remove the record. ${advice}`,
   );
 }
 

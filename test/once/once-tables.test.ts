@@ -377,7 +377,7 @@ describe('once in SQLite', () => {
     const { db, open } = inSqlite();
     const store = open();
     await present.once(store, 'begins', () => db.exec('BEGIN'), { onCrash: 'refuse' });
-    await expect(pay(store, 1)).rejects.toThrow('a separate pool');
+    await expect(pay(store, 1)).rejects.toThrow('after it has ended');
     db.exec('ROLLBACK');
     expect(await pay(store, 2)).toBe(2);
   });
