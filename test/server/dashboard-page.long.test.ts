@@ -118,7 +118,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(String(lease.signal.reason)).toContain('it hangs since noon');
     await page.press('Escape');
     // The same process has got the lock again. So the page must not tell the user to stop this process.
-    await waitForText(page, '#attention', author, `Both are ${process}. Check in its log`);
+    await waitForText(page, '#attention', author, `Both are ${process}. Unless it was restarted, check in its log`);
     await page.click('#reasons div a');
     await waitForText(page, 'main', 'Is my data protected?', 'lease.transaction');
     await page.click('.leave');
@@ -196,7 +196,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(await page.evaluate('location.hash')).toBe(link);
     await until(async () => (await page.evaluate('document.activeElement.textContent')) === 'lock:7777');
     await page.enter('#find', 'nobody');
-    await waitForText(page, '#empty', 'No lock or holder matches “nobody”');
+    await waitForText(page, '#empty', 'No lock, holder or waiter matches “nobody”');
   }, 60_000);
 
   it('never marks a short lease as late while it is renewed on time', async () => {
