@@ -202,7 +202,7 @@ describe('httpResource with ETags', () => {
   });
 
   it('loses no update under concurrent writers', async () => {
-    await Promise.all(Array.from({ length: 10 }, () => count(httpResource(url))));
+    await Promise.all(Array.from({ length: 10 }, () => count(httpResource(url, { noProxyRetries: true }))));
     expect(stored).toEqual({ body: '10', type: 'text/x-count' });
   });
 

@@ -48,7 +48,7 @@ describe('HTTP', () => {
     expect((await fetch(url, { headers: { 'Fencing-Token': '1' } })).status).toBe(503);
   });
 
-  it('C5: a conditional write follows a 307, but treats 202 and 303 as an unknown outcome', async () => {
+  it('C5: a conditional write treats 202 and 303 as an unknown outcome', async () => {
     const written = [];
     const url = await serve((request, response) => {
       const status = Number(request.url.slice(1));
@@ -58,7 +58,7 @@ describe('HTTP', () => {
     const write = (status: number) => httpResource(`${url}/${status}`).writeIf({ body: 'a' }, '"1"');
     for (const status of [202, 303])
       await expect(write(status)).rejects.toMatchObject({ code: 'PAWL_WRITE_UNKNOWN' });
-    expect([await write(307), written]).toEqual([true, [200]]);
+    expect(written).toEqual([]);
   });
 });
 

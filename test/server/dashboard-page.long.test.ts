@@ -118,7 +118,12 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(String(lease.signal.reason)).toContain('it hangs since noon');
     await page.press('Escape');
     // The same process has got the lock again. So the page must not tell the user to stop this process.
-    await waitForText(page, '#attention', author, `Both are ${process}. Unless it was restarted, check in its log`);
+    await waitForText(
+      page,
+      '#attention',
+      author,
+      `Both are ${process}. Unless it was restarted, check in its log`,
+    );
     await page.click('#reasons div a');
     await waitForText(page, 'main', 'Is my data protected?', 'lease.transaction');
     await page.click('.leave');

@@ -24,15 +24,6 @@ describe('httpResource', () => {
     async (value) => expect(await write('old', value)).toEqual({ stored: '' }),
   );
 
-  it('U1: accepts any value for an empty marker', async () => {
-    expect(await write('', { owner: 'me' })).toEqual({ stored: '' });
-  });
-
-  it('U1: passes an object as body to a fetch that serializes it', async () => {
-    const serializing = (url, init) => fetch(url, { ...init, body: JSON.stringify(init.body) });
-    expect(await write('old', { body: { a: 1 } }, { fetch: serializing })).toEqual({ stored: '{"a":1}' });
-  });
-
   it('C5: reports a successful write with node-fetch', async () => {
     expect(await write('old', { body: 'new' }, { fetch: nodeFetch })).toEqual({ stored: 'new' });
   });

@@ -20,5 +20,5 @@ const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/account`
 
 // sample: httpResource
 
-console.log(versions.at(-1)); // prints: {"balance":151}
+console.log(JSON.parse(versions.at(-1) ?? '').balance); // prints: 151
 server.close();

@@ -1,0 +1,45 @@
+import { tagOf } from '../../objects/tag.ts';
+
+/** Whether a change is something other than `{ body, type }`. `''`, `{}` and `{ type }` empty a resource on purpose. */
+export function lacksBody(change: unknown): boolean {
+  if (typeof change !== 'object' || change === null) return change !== '';
+  if ('body' in change) return !isSendable(change.body);
+  return tagOf(change) !== 'Object' || Object.keys(change).some((key) => key !== 'type');
+}
+
+const BINARY_BODIES = new Set(['ArrayBuffer', 'Blob', 'File', 'FormData', 'ReadableStream']);
+
+/** False if `fetch` would send nothing, or a string such as "[object Promise]" or "1,2". */
+function isSendable(body: unknown): boolean {
+  if (typeof body !== 'object' || body === null) return body !== undefined && typeof body !== 'function';
+  if (ArrayBuffer.isView(body) || BINARY_BODIES.has(tagOf(body)) || Symbol.asyncIterator in body) return true;
+  return !Array.isArray(body) && 'toString' in body && !String(body).startsWith('[object ');
+}
+
+/** Frees the response's connection. With node-fetch, the body is a stream of Node, which has no `cancel`. */
+export async function discardBody({ body }: Response): Promise<void> {
+  const stream: { cancel?(): Promise<void>; resume?(): void } | null = body;
+  if (stream?.cancel === undefined) stream?.resume?.();
+  else await stream.cancel();
+}
+
+/** Whether the application has replaced `text`, on the response itself or in a subclass of any library's `Response`. */
+function overridesText(response: Response): boolean {
+  let definitions = 0;
+  for (let object: object | null = response; object !== null; object = Object.getPrototypeOf(object))
+    if (Object.hasOwn(object, 'text')) definitions += 1;
+  return definitions > 1 || Object.hasOwn(response, 'text');
+}
+
+/** Decodes a body like `response.text()`, and also reports whether that has replaced any bytes. */
+export async function readText(response: Response): Promise<{ body: string; isDamaged: boolean }> {
+  // An application's own `fetch`, such as a stub in its tests, may provide only `text`, or decode the body its own way.
+  if (response.arrayBuffer === undefined || overridesText(response))
+    return { body: await response.text(), isDamaged: false };
+  const bytes = await response.arrayBuffer();
+  try {
+    return { body: new TextDecoder('utf-8', { fatal: true }).decode(bytes), isDamaged: false };
+  } catch {
+    return { body: new TextDecoder().decode(bytes), isDamaged: true };
+  }
+}
