@@ -7,7 +7,7 @@ import {
   type StaleTokenError,
   TokenJumpError,
 } from '../errors/fence-errors.ts';
-import { checkFenceOptions } from '../errors/unknown-option.ts';
+import { checkFenceOptions, type OptionTypes } from '../errors/unknown-option.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { isClockToken } from '../tokens/clock-token.ts';
 import { isPermitResource, isToken, MAX_TOKEN, type Token } from '../tokens/token.ts';
@@ -84,20 +84,25 @@ export interface Claim {
 /**
  * Checks the options that all fences share.
  *
- * @param others an object whose keys are the names of the options that only this fence has
+ * @param others the types of the options that only this fence has
  * @throws FenceUsageError if an option is unknown or invalid
  */
 export function checkRules<T extends BearerRules>(
   options: T,
-  others: Readonly<Record<Exclude<keyof T, keyof BearerRules>, unknown>>,
+  others: OptionTypes<Omit<T, keyof BearerRules>>,
 ): void {
-  checkFenceOptions<BearerRules>('options', options, { sequencer: 1, maxJump: 1, ...others });
+  checkFenceOptions<BearerRules>('options', options, { sequencer: 'object', maxJump: 1, ...others });
   const { sequencer, maxJump } = options;
   if (maxJump !== undefined && (typeof maxJump !== 'bigint' || maxJump < 1n || maxJump > MAX_TOKEN)) {
     throw new FenceUsageError('maxJump', 'maxJump must be a bigint from 1 to 2^63 - 1.');
   }
   if (sequencer === undefined) return;
-  checkFenceOptions('sequencer', sequencer, { keys: 1, required: 1, accepts: 1, clock: 1 });
+  checkFenceOptions('sequencer', sequencer, {
+    keys: 1,
+    required: 'boolean',
+    accepts: 'function',
+    clock: 'object',
+  });
   checkKeys(sequencer.keys);
 }
 

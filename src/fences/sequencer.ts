@@ -1,5 +1,6 @@
 import { createHmac, createPublicKey, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
 import { FenceUsageError, InvalidSequencerError } from '../errors/fence-errors.ts';
+import { checkFenceOptions } from '../errors/unknown-option.ts';
 import { isToken, parseToken } from '../tokens/token.ts';
 import type { SignedToken } from './bearer.ts';
 import type { Sequencer, SequencerKeys } from './sequencer-types.ts';
@@ -49,6 +50,7 @@ export function verifySequencer(
   text: string,
   options: { readonly nowMs?: number | undefined; readonly resource?: string | undefined } = {},
 ): Sequencer {
+  checkFenceOptions('sequencer', options, { nowMs: 'number', resource: 'string' });
   const { resource = 'the verifier', nowMs } = options;
   const invalid = (reason: string) => new InvalidSequencerError(resource, reason);
   const [signed, fields, signature] = split(text) ?? [];
@@ -91,7 +93,7 @@ function checkKey(key: KeyObject): void {
 function wrongKey(): FenceUsageError {
   return new FenceUsageError(
     'sequencer',
-    `A key for sequencers must be a KeyObject: a secret of at least ${MIN_SECRET_BYTES} bytes, or an Ed25519 key.`,
+    `The keys for sequencers must each be a KeyObject: a secret of at least ${MIN_SECRET_BYTES} bytes, or an Ed25519 key.`,
   );
 }
 

@@ -112,7 +112,7 @@ function readConfig(path: string): ConfigFile {
   const file = readJson(readFileOf('--config', path), fileErrorFactory('--config', path));
   if (!isObject(file)) throw new InvalidArgumentError(path, 'a JSON object', file);
   withErrorPrefix(path, () => {
-    checkOptions(file, CHECKS);
+    checkOptions<object>(file, Object.fromEntries(Object.keys(CHECKS).map((key) => [key, 1])));
     for (const [key, check] of Object.entries(CHECKS)) if (key in file) check(key, file[key]);
   });
   return file;

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { ClientOptions } from 'ws';
+import { InvalidArgumentError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { fileOf } from '../../input/file.ts';
@@ -86,5 +87,7 @@ function readTls({ ca, cert, key }: TlsSettings): TlsSettings {
 }
 
 function pemOrFile(setting: string, given: string): [subject: string, bytes: Buffer] {
+  if (typeof given !== 'string' && !Buffer.isBuffer(given))
+    throw new InvalidArgumentError(setting, 'text in PEM format, or the path of a file', given);
   return given.includes('-----BEGIN') ? [setting, Buffer.from(given)] : fileOf(setting, given);
 }

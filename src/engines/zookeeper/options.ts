@@ -61,8 +61,8 @@ export function readZooKeeperOptions(options: ZooKeeperEngineOptions): CheckedOp
     tls: 1,
     minTtlMs: 1,
     maxSessions: 1,
-    readOnly: 1,
-    clock: 1,
+    readOnly: 'boolean',
+    clock: 'object',
   });
   const { connect, auth, acl, tls, readOnly = false, clock = systemClock } = options;
   const { minTtlMs = ZOOKEEPER_MIN_TTL_MS, maxSessions = DEFAULT_MAX_SESSIONS } = options;

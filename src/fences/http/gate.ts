@@ -30,7 +30,7 @@ export class Gate<Request> {
         'A fence for HTTP needs a store with "raise", and a function "resource".',
       );
     }
-    checkFenceOptions('http', options, { store: 1, resource: 1, serialized: 1 });
+    checkFenceOptions('http', options, { store: 1, resource: 1, serialized: 'boolean' });
     this.#options = options;
     this.serialized = options.serialized === true;
   }

@@ -43,7 +43,7 @@ export function columnFence(
   options: { readonly column?: string } = {},
 ): ColumnFence {
   checkResource(resource);
-  checkFenceOptions(resource, options, { column: 1 });
+  checkFenceOptions(resource, options, { column: 'string' });
   const claim = claimOf(resource, bearer);
   const name = identifier(options.column ?? 'fence');
   return {

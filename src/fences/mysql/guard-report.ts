@@ -33,7 +33,7 @@ export async function guardReport(
   client: MysqlClient,
   options: { readonly fenceTable?: string } = {},
 ): Promise<GuardReport> {
-  checkFenceOptions('guard', options, { fenceTable: 1 });
+  checkFenceOptions('guard', options, { fenceTable: 'string' });
   return reportAndWarn(await inspectGuards(client, options.fenceTable));
 }
 

@@ -80,6 +80,7 @@ const CONFLICT_STATUSES = new Set([412, 409, 404]);
  * @throws FenceUsageError if an option is invalid.
  */
 export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
+  checkRules(options, { bucket: 1, attempts: 'number' });
   const { bucket, attempts = 20, ...rules } = options;
   if (typeof s3?.putObject !== 'function' || typeof bucket !== 'string' || bucket === '') {
     throw new FenceUsageError(
@@ -90,7 +91,6 @@ export function s3Fence(s3: S3Like, options: S3FenceOptions): S3Fence {
   if (!Number.isSafeInteger(attempts) || attempts < 1) {
     throw new FenceUsageError('s3', `attempts must be a whole number, at least 1, but was ${attempts}.`);
   }
-  checkRules(options, { bucket: 1, attempts: 1 });
   /** Whether to send ETags without quotes. Ceph 16 needs this. S3 accepts both forms. */
   let usesUnquotedEtags = false;
   let isVerified = false;

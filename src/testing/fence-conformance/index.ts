@@ -1,3 +1,4 @@
+import { checkOptions } from '../../errors/unknown-option.ts';
 import { clientChecks } from './client-checks.ts';
 import { fenceCallChecks } from './fence-call-checks.ts';
 import { lackChecks } from './lack-checks.ts';
@@ -46,6 +47,13 @@ const CHECKS = [
  * without it.
  */
 export function fenceConformance<Tx>(options: FenceConformanceOptions<Tx>): void {
+  checkOptions(options, {
+    describe: 'function',
+    it: 'function',
+    name: 'string',
+    start: 'function',
+    lacks: 'object',
+  });
   const lacks = Object.entries(options.lacks ?? {}) as [FenceFeature, string][];
   const lacked = new Set(lacks.map(([feature]) => feature));
   const checks: FenceCheck[] = [

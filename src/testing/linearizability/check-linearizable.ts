@@ -1,4 +1,5 @@
 import { InvalidArgumentError, PawlError } from '../../errors/index.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
 import { groupBy } from '../../runtime/builtins.ts';
 import type { Token } from '../../tokens/token.ts';
 import { LockModel, type LockStep } from './lock-model.ts';
@@ -96,8 +97,10 @@ const fenceModel: Model<FencedOperation, Token> = {
  */
 export function checkLinearizable(
   operations: readonly Operation[],
-  { maxStates = 500_000 }: LinearizabilityOptions = {},
+  options: LinearizabilityOptions = {},
 ): Contradiction[] {
+  checkOptions(options, { maxStates: 'number' });
+  const { maxStates = 500_000 } = options;
   if (!Number.isSafeInteger(maxStates) || maxStates < 1) {
     throw new InvalidArgumentError('maxStates', 'a whole number, at least 1', maxStates);
   }
