@@ -58,7 +58,8 @@ export default defineConfig({
           setupFiles: ['test/support/fail-on-warning.ts'],
         },
       },
-      { test: { name: 'upgrade', include: UPGRADE } },
+      // Most of these tests wait until a session ends.
+      { test: { name: 'upgrade', include: UPGRADE, maxConcurrency: 8 } },
       { test: { name: 'libraries', include: LIBRARIES, exclude: [...LONG, ...MINIFIED], ...WITH_LIBRARIES } },
       {
         test: {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { createPool } from 'mysql2/promise';
+import { createConnection, createPool } from 'mysql2/promise';
 import { Pool } from 'pg';
 import { onTestFinished } from 'vitest';
 import * as inMysql from '../../src/fences/mysql/index.ts';
@@ -45,4 +45,12 @@ export async function emptySqlite() {
   });
   const run = (on, text: string) => on.prepare(text).all();
   return { dialect: 'sqlite', address, db, run, guards: inSqlite };
+}
+
+/** MySQL has 16 caches of tables, so later connections run the triggers that earlier ones have loaded. */
+export async function onManyConnections(address: string, use) {
+  for (let count = 0; count < 34; count += 1) {
+    const connection = await createConnection(address);
+    await use(connection).finally(() => connection.end());
+  }
 }

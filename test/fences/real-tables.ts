@@ -2,8 +2,12 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { fencedTransaction } from '../../src/fences/transaction.ts';
 import { Bench } from '../cli/cli.ts';
-import { release, releasesFrom } from '../releases/release.ts';
+import type { Layout } from '../releases/layouts.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { restore } from '../releases/saved.ts';
+import type { Kind } from '../releases/stores.ts';
 import { warningsOf } from '../support/warnings.ts';
+import { invoiceColumns, invoiceTables } from './invoice-tables.ts';
 
 export const REFUSED = /is fenced and refused/;
 const UUID = '9f1c2a3b-4c5d-4e6f-8a9b-0c1d2e3f4a5b';
@@ -11,7 +15,6 @@ const DIGITS = UUID.replaceAll('-', '');
 
 const SQL = {
   postgres: {
-    id: 'serial PRIMARY KEY',
     upsert: 'ON CONFLICT (number) DO UPDATE SET total = 5',
     ignoring: (rest) => `INSERT ${rest} ON CONFLICT DO NOTHING`,
     bytes: ['bytea', `decode('${DIGITS}', 'hex')`],
@@ -20,7 +23,6 @@ const SQL = {
     triggers: 'SELECT tgname FROM pg_trigger WHERE NOT tgisinternal',
   },
   mysql: {
-    id: 'INT AUTO_INCREMENT PRIMARY KEY',
     upsert: 'ON DUPLICATE KEY UPDATE total = 5',
     ignoring: (rest) => `INSERT IGNORE ${rest}`,
     bytes: ['BINARY(16)', `X'${DIGITS}'`],
@@ -29,7 +31,6 @@ const SQL = {
     triggers: 'SHOW TRIGGERS',
   },
   sqlite: {
-    id: 'INTEGER PRIMARY KEY',
     upsert: 'ON CONFLICT (number) DO UPDATE SET total = 5',
     ignoring: (rest) => `INSERT OR IGNORE ${rest}`,
     bytes: ['BLOB', `X'${DIGITS}'`],
@@ -41,19 +42,25 @@ const SQL = {
 
 /** A database with the invoices 1 and 2 of customer 1, and customer 2 without one. */
 export async function withInvoices(empty) {
-  const { db, run, guards, dialect, address } = await empty();
+  const invoices = withHelpers(await empty());
+  await invoices.sql(...invoiceTables(invoices.dialect));
+  return invoices;
+}
+
+/** The same tables and an empty `ledger`, with the guards of a recipe in `test/releases/saving/guards.ts`. */
+export async function withSavedInvoices(empty, recipe: string, layout: Layout, kind: Kind) {
+  const invoices = withHelpers(await empty());
+  await restore(recipe, layout, { kind, address: invoices.address });
+  return invoices;
+}
+
+function withHelpers({ db, run, guards, dialect, address }) {
   const sql = async (...texts: string[]) => {
     let rows;
     for (const text of texts) rows = await run(db, text);
     return rows;
   };
-  const columns = `id ${SQL[dialect].id}, number VARCHAR(9) UNIQUE, total INT DEFAULT 0, customer INT, note VARCHAR(9)`;
-  await sql(
-    'CREATE TABLE customer (id INT PRIMARY KEY)',
-    'INSERT INTO customer VALUES (1), (2)',
-    `CREATE TABLE invoice (${columns}, FOREIGN KEY (customer) REFERENCES customer (id) ON DELETE CASCADE)`,
-    "INSERT INTO invoice (number, customer) VALUES ('A', 1), ('B', 1)",
-  );
+  const columns = invoiceColumns(dialect);
   const checksOf = (resources) => [resources].flat().map((resource) => ({ resource, bearer: 7n }));
   return {
     ...{ db, run, guards, dialect, address, sql, columns },
@@ -270,43 +277,15 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
     expect((await install('--json')).stderr).toContain("add:\n  --resource 'invoice:{id}'\n");
   });
 
-  it('U3: 0.2.0 writes through a new guard, and reports, replaces and removes it', async () => {
-    const { guard, sql, db, run, dialect, guards, totals } = await withInvoices(empty);
-    const old = await release('0.2.0').load(`pawl/fences/${dialect}`);
-    const text = 'UPDATE invoice SET total = total + 1 WHERE id = 1';
-    const write = async (resource) =>
-      dialect === 'sqlite'
-        ? old.sqliteFence(db).transaction(resource, 7n, () => run(db, text))
-        : old[`${dialect}Fence`]().transaction(db, resource, 7n, (tx) => run(tx, text));
-    await write('invoice:1');
-    await guard({ ...rowOrJob, allowInsert: true });
-    for (const resource of ['invoice:1', 'nightly', 'nightly']) await write(resource);
-    await expect(write('invoice:2')).rejects.toThrow(REFUSED);
-    expect((await old.guardReport(db)).guards).toMatchObject([
-      { mode: 'enforce', resource: 'invoice:{id} or nightly' },
-    ]);
-    await old.installGuard(db, { table: 'invoice', mode: 'enforce', resource: 'invoice:2' });
-    await expect(write('nightly')).rejects.toThrow(REFUSED);
-    await write('invoice:2');
-    expect((await guards.guardReport(db)).guards).toMatchObject([{ resource: 'invoice:2' }]);
-    await guard(rowOrJob);
-    await old.removeGuard(db, { table: 'invoice' });
-    await sql(text);
-    expect(await totals()).toEqual([6, 0]);
-    await guards.removeGuard(db, { table: 'invoice' });
-  });
-
-  it.each(
-    [
-      ['any resource', {}],
-      ['a fixed resource', { resource: 'nightly' }],
-      ['a pattern', { ...rowOrJob, allowInsert: true }],
-    ].flatMap((guard) => releasesFrom(release('0.3.0')).map((release) => [release, ...guard])),
-  )(
-    'U3: %s writes through a guard for %s, and reports, reinstalls and removes it',
-    async (release, _, options) => {
+  it.each([
+    ['any resource', {}],
+    ['a fixed resource', { resource: 'nightly' }],
+    ['a pattern', { ...rowOrJob, allowInsert: true }],
+  ])(
+    'U3: the previous release writes through a guard for %s, and reports, reinstalls and removes it',
+    async (_, options) => {
       const { guard, sql, as, db, run, dialect, guards, totals, forms } = await withInvoices(empty);
-      const [previous, warnings] = [await release.load(`pawl/fences/${dialect}`), guardWarnings()];
+      const [previous, warnings] = [await PREVIOUS.load(`pawl/fences/${dialect}`), guardWarnings()];
       const text = 'UPDATE invoice SET total = total + 1';
       const write = async (resource) =>
         dialect === 'sqlite'
@@ -341,37 +320,4 @@ export function guardsFitRealTables(empty, bench = new Bench()): void {
       expect(warnings).toEqual([]);
     },
   );
-
-  it('U3: a guard of 0.2.0 stays as it is when another table gets a new one', async () => {
-    const { guard, sql, as, db, dialect, forms } = await withInvoices(empty);
-    const old = await release('0.2.0').load(`pawl/fences/${dialect}`);
-    await old.installGuard(db, { table: 'invoice', mode: 'enforce', resource: 'invoice:{id}' });
-    const outcomes = async () => {
-      const writes = [
-        () => as('invoice:1', 'UPDATE invoice SET total = 1 WHERE id = 1'),
-        () => as('invoice:1', 'UPDATE invoice SET total = 1 WHERE id = 2'),
-        () => as('invoice:1', `INSERT INTO invoice (id, number) VALUES (9, 'A') ${forms.upsert}`),
-        () => sql('DELETE FROM invoice'),
-      ];
-      const found = [];
-      for (const write of writes)
-        found.push(
-          await write().then(
-            () => 'written',
-            // On Postgres, all guards share one function, and a newer one has better advice.
-            ({ message }) => message.split(' (from other languages')[0],
-          ),
-        );
-      return found;
-    };
-    const before = await outcomes();
-    expect(before).toMatchObject([
-      'written',
-      expect.stringMatching(REFUSED),
-      expect.any(String),
-      expect.stringMatching(REFUSED),
-    ]);
-    await guard({ table: 'customer', resource: ['a', 'b'], allowInsert: true });
-    expect(await outcomes()).toEqual(before);
-  });
 }

@@ -1,14 +1,14 @@
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { ask } from '../engines/mysql/mysql-fixture.ts';
 import { catalogueOf, differences, inPostgres } from './catalogue.ts';
-import { RELEASES } from './release.ts';
-import { fill } from './stored.ts';
-import { kindsOf, openWith, TODAY } from './stores.ts';
+import { restore } from './saved.ts';
+import { RECIPES } from './saving/recipes.ts';
+import { openWith, TODAY } from './stores.ts';
 import { haveStore, startStore } from './test-stores.ts';
 
 /**
  * What the first use may change in the database of a release. Dumps, replicas and grants refer to these objects, so read U4 in
- * ARCHITECTURE.md before you add a line. `of` limits a line to some releases.
+ * ARCHITECTURE.md before you add a line. `of` limits a line to some layouts.
  */
 const REVIEWED = [
   // Pawl's own functions.
@@ -31,16 +31,16 @@ describe.each(['sqlite', 'postgres', 'mysql', 'mariadb'])('the schema objects in
   }, 180_000);
   afterAll(() => server?.[Symbol.asyncDispose]());
 
-  /** Lets the release fill a database. In Postgres, it has an account of its own, so that a change of owner shows. */
-  async function filledBy(release) {
-    const name = `of_${release}`;
+  /** Restores a saved store. In Postgres, a user of its own does that, so that a change of owner shows. */
+  async function savedBy(layout) {
+    const name = `of_${layout.replaceAll('.', '_')}`;
     const address = kind === 'sqlite' ? server.address + name : server.address.replace(/\w+$/, name);
     const store = { kind, address, dataFile: server.dataFile + name };
     if (kind === 'postgres') {
       await inPostgres(server.address, `CREATE USER ${name}`);
       await inPostgres(server.address, `CREATE DATABASE ${name} OWNER ${name}`);
     } else if (kind !== 'sqlite') await ask(server.address, `CREATE DATABASE ${name}`);
-    await fill(release, { ...store, address: address.replace('//postgres@', `//${name}@`) }, 300_000);
+    await restore('everything', layout, { ...store, address: address.replace('//postgres@', `//${name}@`) });
     if (kind === 'postgres')
       await inPostgres(
         address,
@@ -49,26 +49,27 @@ describe.each(['sqlite', 'postgres', 'mysql', 'mariadb'])('the schema objects in
     return store;
   }
 
-  it.skipIf(!haveStore(kind)).for(RELEASES.filter((release) => kindsOf(release, [kind]).length > 0))(
+  it.skipIf(!haveStore(kind)).for(RECIPES.everything.in[kind])(
     'U4: stay as %s left them, apart from reviewed changes, even on first use by an administrator',
     { timeout: 180_000 },
-    async (release, { expect }) => {
-      const store = await filledBy(release);
+    async (layout, { expect }) => {
+      const store = await savedBy(layout);
       const before = await catalogueOf(store);
       expect(before.join()).toMatch(/table (\w+\.)?pawl_once:/);
 
       const today = await openWith(TODAY, store);
       try {
         await today.pawl.withLock('new', ({ token }) => today.raise('new', token));
-        await today.pawl.oncePer('report', 2000, () => {});
-        expect([await today.once('sent', () => 2), await today.once('new', () => 2)]).toEqual(['first', 2]);
+        await today.pawl.oncePer('report', Date.now(), () => {});
+        expect([await today.once('order 1', () => 2), await today.once('new', () => 2)]).toEqual([
+          'first',
+          2,
+        ]);
       } finally {
         await today.close();
       }
 
-      const reviewed = REVIEWED.filter(
-        (each) => each.kind === kind && (each.of?.includes(release.name) ?? true),
-      );
+      const reviewed = REVIEWED.filter((each) => each.kind === kind && (each.of?.includes(layout) ?? true));
       const changes = differences(before, await catalogueOf(store));
       expect(changes.filter((line) => !reviewed.some(({ change }) => change.test(line)))).toEqual([]);
     },

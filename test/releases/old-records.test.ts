@@ -3,24 +3,17 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { decodeLock, encodeLock } from '../../src/core/records.ts';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { LONG } from './old-clients.ts';
-import { PREVIOUS, release } from './release.ts';
+import { LIVE_TTL_MS } from './dumps/dump.ts';
+import { readSaved } from './saved.ts';
 
-/**
- * Runs `use` with a client of 4c317ed, and copies its records into a store of today. The records are the same in every engine.
- * The copies have the same versions, and each of their sessions is alive.
- */
-async function storedBy4c317ed(use) {
-  const oldEngine = (await release('0.1.0', '4c317ed').load('pawl/engines/memory')).memoryEngine();
-  const old = (await release('0.1.0', '4c317ed').load('pawl')).open(oldEngine);
-  const made = await use(old, oldEngine);
-  const entries = await oldEngine.list('', 1000);
-  await old.close();
-  await oldEngine.close();
-
+/** Copies the saved records of a situation into a store. The copies have the same versions, and each of their sessions is alive. */
+async function storedBy4c317ed(situation: string) {
+  const saved = readSaved('records', '4c317ed').facts[situation];
+  const { made } = saved;
+  const entries = saved.entries.map((entry) => ({ ...entry, version: BigInt(entry.version) }));
   const engine = memoryEngine({ store: new MemoryStore() });
   for (const { key } of entries)
-    if (key.startsWith('req/')) await engine.openSession(key.split('/')[1], LONG.ttlMs);
+    if (key.startsWith('req/')) await engine.openSession(key.split('/')[1], LIVE_TTL_MS);
   for (const [version, puts] of Map.groupBy(
     entries.toSorted((a, b) => Number(a.version - b.version)),
     (each) => each.version,
@@ -37,26 +30,15 @@ async function storedBy4c317ed(use) {
   return { pawl, engine, made, endHolder };
 }
 
-async function queue(pawl, name, options) {
-  pawl.acquire(name, options).catch(() => {});
-  await expect.poll(async () => (await pawl.inspect(name)).waiting).toBe(1);
-}
-
-describe('records written by 0.1.0 (4c317ed)', () => {
-  it('S2: locks, shared locks and permits keep their holders, tokens and waiters', async () => {
-    const { pawl, made, endHolder } = await storedBy4c317ed(async (old) => {
-      const { token } = await old.acquire('held', LONG);
-      await queue(old, 'held', { ttlMs: 500_000 });
-      await old.acquire('shared', { ...LONG, mode: 'shared' });
-      await old.semaphore('pool', 2).acquire(LONG);
-      return token;
-    });
+describe('records written by 4c317ed', () => {
+  it('U2, S2: locks, shared locks and permits keep their holders, tokens and waiters', async () => {
+    const { pawl, made, endHolder } = await storedBy4c317ed('held');
     expect((await Array.fromAsync(pawl.list(''))).map(({ name }) => name)).toEqual([
       'held',
       'pool',
       'shared',
     ]);
-    expect(await pawl.inspect('held')).toMatchObject({ holders: [{ token: made }], waiting: 1 });
+    expect(await pawl.inspect('held')).toMatchObject({ holders: [{ token: BigInt(made) }], waiting: 1 });
     expect(await pawl.tryAcquire('held')).toBeNull();
     expect(await pawl.tryAcquire('shared')).toBeNull();
     expect(await pawl.tryAcquire('shared', { mode: 'shared' })).not.toBeNull();
@@ -66,15 +48,13 @@ describe('records written by 0.1.0 (4c317ed)', () => {
     await endHolder('held');
     expect(await pawl.tryAcquire('held')).toBeNull();
     const { holders, waiting } = await pawl.inspect('held');
-    expect([holders[0].token > made, waiting]).toEqual([true, 0]);
+    expect([holders[0].token > BigInt(made), waiting]).toEqual([true, 0]);
     await endHolder('held');
     expect((await pawl.acquire('held')).token).toBeGreaterThan(holders[0].token);
   });
 
-  it('L1: a lock-delay starts when the holder’s session ends, and then expires', async () => {
-    const { pawl, endHolder } = await storedBy4c317ed((old) =>
-      old.acquire('a', { ...LONG, lockDelayMs: 300 }),
-    );
+  it('U2, L1: a lock-delay starts when the holder’s session ends, and then expires', async () => {
+    const { pawl, endHolder } = await storedBy4c317ed('holder with a lock-delay');
     const next = pawl.acquire('a');
     await sleep(400);
     const endedAtMs = performance.now();
@@ -83,11 +63,8 @@ describe('records written by 0.1.0 (4c317ed)', () => {
     expect(performance.now() - endedAtMs).toBeGreaterThanOrEqual(299);
   });
 
-  it('a waiter keeps its lock-delay when it gets the lock', async () => {
-    const { pawl, endHolder } = await storedBy4c317ed(async (old) => {
-      await old.acquire('a', LONG);
-      await queue(old, 'a', { ttlMs: 500_000, lockDelayMs: 50_000 });
-    });
+  it('U2: a waiter keeps its lock-delay when it gets the lock', async () => {
+    const { pawl, endHolder } = await storedBy4c317ed('waiter with a lock-delay');
     for (const lockDelay of [false, true]) {
       await endHolder('a');
       expect(await pawl.tryAcquire('a')).toBeNull();
@@ -95,34 +72,24 @@ describe('records written by 0.1.0 (4c317ed)', () => {
     }
   });
 
-  it('a lock-delay that has already started keeps blocking the lock', async () => {
-    const { pawl, endHolder } = await storedBy4c317ed(async (old, engine) => {
-      await old.acquire('a', { ...LONG, lockDelayMs: 50_000 });
-      await engine.endSession((await engine.list('req/', 1))[0].key.split('/')[1]);
-      await expect.poll(async () => (await old.inspect('a')).holders[0].lockDelay).toBe(true);
-    });
+  it('U2: a lock-delay that has already started keeps blocking the lock', async () => {
+    const { pawl, endHolder } = await storedBy4c317ed('running lock-delay');
     expect(await pawl.tryAcquire('a')).toBeNull();
     expect((await pawl.inspect('a')).holders).toMatchObject([{ lockDelay: true }]);
     await endHolder('a');
     expect(await pawl.tryAcquire('a')).not.toBeNull();
   });
 
-  it('the last forced release of a free lock is shown, until there is a later one', async () => {
-    const { pawl } = await storedBy4c317ed(async (old, engine) => {
-      await old.breakLock('a', { token: (await old.acquire('a')).token, reason: 'it hangs' });
-      await old.close();
-      expect((await engine.list('', 10)).map(({ key }) => key)).toEqual(['broken/a']);
-    });
+  it('U2: the last forced release of a free lock is shown, until there is a later one', async () => {
+    const { pawl, engine } = await storedBy4c317ed('broken');
+    expect(await engine.list('', 10)).toMatchObject([{ key: 'broken/a' }]);
     expect((await pawl.inspect('a')).lastBreak.reason).toBe('it hangs');
     await pawl.breakLock('a', { token: (await pawl.acquire('a')).token, reason: 'again' });
     expect((await pawl.inspect('a')).lastBreak.reason).toBe('again');
   });
 
-  it('exported leases are resumed, with their resources and their lock-delay', async () => {
-    const { pawl, made, endHolder } = await storedBy4c317ed(async (old) => [
-      await (await old.acquire('a', { ...LONG, lockDelayMs: 50_000 })).export(),
-      await (await old.semaphore('pool', 2).acquire(LONG)).export(),
-    ]);
+  it('U2: exported leases are resumed, with their resources and their lock-delay', async () => {
+    const { pawl, made, endHolder } = await storedBy4c317ed('exported');
     const leases = await Promise.all(made.map((text) => pawl.resume(text)));
     expect(leases.map(({ resource }) => resource)).toEqual(['a', 'permit 0 of pool']);
     await endHolder('a');
@@ -133,24 +100,12 @@ describe('records written by 0.1.0 (4c317ed)', () => {
 describe('format numbers', () => {
   const free = { permits: null, holders: [], nextTicket: 0, waiting: 0, nextShared: 0 };
 
-  it('a lock record stores its format, and a newer format is rejected', () => {
+  it('U2: a lock record stores its format, and a newer format is rejected', () => {
     expect(JSON.parse(encodeLock(free)).format).toBe(2);
     expect(() => decodeLock('lock/a', JSON.stringify({ ...free, format: 3 }), 1n)).toThrow(/has format 3/);
   });
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'release %s reads this release’s records and exported leases',
-    async (release) => {
-      const engine = memoryEngine();
-      const [pawl, previous] = [open(engine), await (await release.load('pawl')).connect(engine)];
-      const lease = await pawl.semaphore('pool', 1).acquire();
-      expect((await previous.resume(await lease.export())).resource).toBe('permit 0 of pool');
-      await pawl.close();
-      await previous.close();
-    },
-  );
-
-  it('an exported lease may have a higher revision, but not a higher format', async () => {
+  it('U2: an exported lease may have a higher revision, but not a higher format', async () => {
     const pawl = open(memoryEngine());
     onTestFinished(() => pawl.close());
     const text = await (await pawl.acquire('a')).export();

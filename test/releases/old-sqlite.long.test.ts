@@ -8,21 +8,27 @@ import { expect, it } from 'vitest';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
 import { SEED } from '../support/seed.ts';
-import { clientOf, LONG } from './old-clients.ts';
-import { release } from './release.ts';
+import { LIVE_TTL_MS } from './dumps/dump.ts';
+import { dump } from './dumps/sqlite.ts';
+import { restore } from './saved.ts';
 
 const KILLS = 50;
 const LOCKS = 3000;
 const ENGINE = new URL('../../src/engines/sqlite/index.ts', import.meta.url);
 
-it('S1, S9: an upgrade of an SQLite store that is killed at a random moment loses nothing', async () => {
-  const [running, original, path] = [newPath(), newPath(), newPath()];
-  const { pawl, engine } = await clientOf(release('0.1.0', '4c317ed'), 'sqlite', { path: running });
-  const leases = await Promise.all(Array.from({ length: LOCKS }, (_, i) => pawl.acquire(`lock-${i}`, LONG)));
-  const before = JSON.stringify(await contentOf(engine));
-  using(running, (db) => db.exec(`VACUUM INTO '${original}'`));
-  using(original, (db) => db.exec('PRAGMA journal_mode = WAL'));
-  await pawl.close();
+it('U2, S1, S9: an upgrade of an SQLite store that is killed at a random moment loses nothing', async () => {
+  const [original, path] = [newPath(), newPath()];
+  const { tokens } = await restore('everything', '4c317ed', { kind: 'sqlite', address: original });
+  // The copies of a held lock make the upgrade take long enough to interrupt it.
+  const live = using(original, (db) => {
+    db.exec(`WITH RECURSIVE copy (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM copy WHERE n < ${LOCKS})
+      INSERT INTO entry SELECT CAST('lock/copy-' || n AS BLOB), value, version FROM copy, entry WHERE key = CAST('lock/exported' AS BLOB)`);
+    return db
+      .prepare(`SELECT id FROM session WHERE ttl_ms >= ${LIVE_TTL_MS} AND expires_ms NOT NULL`)
+      .all()
+      .map(({ id }) => id);
+  });
+  const before = dump(original);
   const startAnew = () => {
     for (const end of ['-wal', '-shm']) rmSync(path + end, { force: true });
     copyFileSync(original, path);
@@ -30,12 +36,12 @@ it('S1, S9: an upgrade of an SQLite store that is killed at a random moment lose
 
   startAnew();
   let spanMs = await upgradeInChild(path, undefined);
-  const after = await contentOf(await sqliteEngine({ path }), true);
-  const tokens = after.entries
-    .filter(([key]) => key.startsWith('lock/'))
-    .map(([, value]) => JSON.parse(value).holders[0].token);
-  expect(tokens.toSorted()).toEqual(leases.map(({ token }) => String(token)).toSorted());
-  expect(after.alive).toEqual(JSON.parse(before).alive);
+  const after = await contentOf(path, live);
+  const copies = after.entries.filter(({ key }) => key.startsWith('lock/copy-'));
+  expect(copies.map(({ value }) => JSON.parse(value).holders[0].token)).toEqual(
+    Array(LOCKS).fill(tokens.exported),
+  );
+  expect(after.alive).toEqual(new Set(live));
 
   let inside = 0;
   for (const percent of fc.sample(fc.noBias(fc.nat(100)), { seed: SEED, numRuns: 10 * KILLS })) {
@@ -45,29 +51,19 @@ it('S1, S9: an upgrade of an SQLite store that is killed at a random moment lose
     // The child had begun to write. So if the format is the old one, the kill came before its commit.
     if (using(path, (db) => db.prepare('PRAGMA user_version').get().user_version) === 1) {
       inside += 1;
-      const old = await (await release('0.1.0', '4c317ed').load('pawl/engines/sqlite')).sqliteEngine({
-        path,
-      });
-      expect(JSON.stringify(await contentOf(old, true))).toBe(before);
+      expect(dump(path)).toBe(before);
     } else spanMs *= 0.95;
-    expect(JSON.stringify(await contentOf(await sqliteEngine({ path }), true))).toBe(JSON.stringify(after));
+    expect(await contentOf(path, live)).toEqual(after);
   }
   expect(inside).toBe(KILLS);
 }, 600_000);
 
-/** All entries, and which of their sessions are alive. */
-async function contentOf(engine, thenClose = false) {
-  const entries = (await engine.list('', 10 * LOCKS)).map(({ key, value, version }) => [
-    key,
-    value,
-    String(version),
-  ]);
-  const sessions = new Set(
-    entries.filter(([key]) => key.startsWith('req/')).map(([key]) => key.split('/')[1]),
-  );
-  const alive = [...(await engine.keepAlive([...sessions]))];
-  if (thenClose) await engine.close();
-  return { entries, alive };
+/** Opens the store. @returns its locks, and which of `sessions` are alive. */
+async function contentOf(path: string, sessions: string[]) {
+  const engine = await sqliteEngine({ path });
+  const content = { entries: await engine.list('lock/', 2 * LOCKS), alive: await engine.keepAlive(sessions) };
+  await engine.close();
+  return content;
 }
 
 /**

@@ -17,8 +17,8 @@ export function packCommit(commit: string, archive: string): void {
     else
       execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-p', 'tsconfig.build.json', '--noCheck'], { cwd });
     const sameEachTime = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner'];
-    const parts = ['package.json', 'bin', 'dist', 'dist-cjs', 'legacy', 'clients/python/pawl'].filter((part) =>
-      existsSync(join(cwd, part)),
+    const parts = ['package.json', 'bin', 'dist', 'dist-cjs', 'legacy', 'clients/python/pawl'].filter(
+      (part) => existsSync(join(cwd, part)),
     );
     execFileSync('tar', [...sameEachTime, '-czf', archive, ...parts], { cwd });
   } finally {

@@ -6,23 +6,25 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const here = fileURLToPath(new URL('./', import.meta.url));
 export const ROOT = join(here, '../..');
+/** The folder with the previous release's package, programs and surface. */
+export const PACKED = join(here, 'previous');
 // Below the project's node_modules, so that a release finds the drivers.
 const UNPACKED = join(ROOT, 'node_modules/.cache/releases');
 
-/** The built package of an earlier release. Its fixtures are in `test/releases/<name>`. */
+/** The built package of a release. */
 export class Release {
   readonly name: string;
-  readonly fixtures: string;
+  readonly #archive: string;
   #folder: string | undefined;
 
-  constructor(name: string) {
+  constructor(name: string, archive = join(PACKED, 'package.tgz')) {
     this.name = name;
-    this.fixtures = join(here, name);
+    this.#archive = archive;
   }
 
   /** The folder of the package. It is unpacked on first use. */
   get folder(): string {
-    this.#folder ??= unpack(join(this.fixtures, 'package.tgz'));
+    this.#folder ??= unpack(this.#archive);
     return this.#folder;
   }
 
@@ -33,19 +35,10 @@ export class Release {
 
   /** The URL of the module of an entry point, such as `pawl` or `pawl/engines/sqlite`. */
   resolve(entry: string): string {
-    const target = this.#target(entry);
+    const { exports } = JSON.parse(readFileSync(join(this.folder, 'package.json'), 'utf8'));
+    const target = exports[`.${entry.slice('pawl'.length)}`];
     if (target === undefined) throw new Error(`The release ${this.name} has no entry point ${entry}.`);
     return pathToFileURL(join(this.folder, target.default)).href;
-  }
-
-  /** Whether the release has this entry point. */
-  has(entry: string): boolean {
-    return this.#target(entry) !== undefined;
-  }
-
-  #target(entry: string) {
-    const { exports } = JSON.parse(readFileSync(join(this.folder, 'package.json'), 'utf8'));
-    return exports[`.${entry.slice('pawl'.length)}`];
   }
 
   /** Imports an entry point of the release into this process. */
@@ -58,33 +51,14 @@ export class Release {
   }
 }
 
-/** Each line of this file has the commit and the version of a release. */
-const LISTED = readFileSync(join(here, 'releases.txt'), 'utf8')
-  .trim()
-  .split('\n')
-  .map((line) => line.split(' '));
+/** Each line has the commit and the version of a release, the oldest first. */
+export const RELEASE_LIST = join(here, 'releases.txt');
 
-/** All releases, the oldest first. */
-export const RELEASES: readonly Release[] = LISTED.map(([commit = '']) => new Release(commit));
+const [commit = '', version = ''] = readFileSync(RELEASE_LIST, 'utf8').trim().split(/\s/).slice(-2);
 
-/** Finds a release by its version. Three releases have the version 0.1.0, so they also need their commit. */
-export function release(version: string, commit?: string): Release {
-  const [found, other] = RELEASES.filter(
-    ({ name }, i) => LISTED[i]?.[1] === version && name === (commit ?? name),
-  );
-  if (found === undefined)
-    throw new Error(`releases.txt doesn't list ${commit ?? 'a commit'} for ${version}.`);
-  if (other !== undefined) throw new Error(`Several releases have the version ${version}. Add a commit.`);
-  return found;
-}
-
-/** The releases from `first` up to and including `last`. */
-export function releasesFrom(first: Release, last = PREVIOUS): readonly Release[] {
-  return RELEASES.slice(RELEASES.indexOf(first), RELEASES.indexOf(last) + 1);
-}
-
-/** The release that must keep running beside today's code. */
-export const PREVIOUS = RELEASES.at(-1) as Release;
+/** The latest release, which must keep running beside today's code. Its name is its commit. */
+export const PREVIOUS = new Release(commit);
+export const PREVIOUS_VERSION = version;
 
 function unpack(archive: string): string {
   const folder = join(

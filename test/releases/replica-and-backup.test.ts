@@ -9,7 +9,9 @@ import { installGuard } from '../../src/fences/postgres/index.ts';
 import { once, postgresOnceStore } from '../../src/once/index.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { inPostgres } from './catalogue.ts';
-import { ROOT, release } from './release.ts';
+import type { Layout } from './layouts.ts';
+import { ROOT } from './release.ts';
+import { restore } from './saved.ts';
 import { openWith, TODAY } from './stores.ts';
 
 describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
@@ -33,9 +35,15 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
       source,
       replica,
       charges,
-      /** Starts a process of a release, which takes a lock, raises a fence, and charges each order once. */
-      async charge(release: string, address: string, ...orders: number[]) {
-        const { pawl, raise, once, close } = await openWith(release, {
+      /** Restores a saved store into the source. Its release has charged order 1. */
+      async startFrom(layout: Layout) {
+        await restore('everything', layout, { kind: 'postgres', address: source });
+        await inPostgres(source, 'INSERT INTO orders VALUES (1)');
+        charges.push(1);
+      },
+      /** Starts a client, which takes a lock, raises a fence, and charges each order once. */
+      async charge(address: string, ...orders: number[]) {
+        const { pawl, raise, once, close } = await openWith(TODAY, {
           kind: 'postgres',
           address,
           dataFile: '',
@@ -71,66 +79,63 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     ['whole', 'ALL TABLES'],
     ['one_schema', 'TABLES IN SCHEMA public'],
   ])(
-    'U2, U4: a store of 0.1.0 (811f433e) keeps replicating after the upgrade, and its backup can be restored (%s)',
+    'U2, U4: a store of 811f433 keeps replicating after the upgrade, and its backup can be restored (%s)',
     async (name, scope) => {
-      const { source, replica, charges, charge, replicate, switchOnceReplicaHas } = await newPair(name);
-      await charge(release('0.1.0', '811f433').name, source, 1);
+      const { source, replica, charges, charge, startFrom, replicate, switchOnceReplicaHas } =
+        await newPair(name);
+      await startFrom('811f433');
       const backup = tool('pg_dump', ['-Fc', source]);
       tool('pg_restore', ['--schema-only', '-d', replica], backup);
       await replicate(scope);
 
-      await charge(TODAY, source, 1, 2);
-      await charge(release('0.1.0', '811f433').name, source, 2, 3);
+      await charge(source, 1, 2);
+      await charge(source, 2, 3);
       await switchOnceReplicaHas(3);
-      await charge(TODAY, replica, 1, 2, 3);
+      await charge(replica, 1, 2, 3);
       expect(charges).toEqual([1, 2, 3]);
 
       tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
       expect(await inPostgres(source, 'TABLE orders')).toEqual([{ id: 1 }]);
-      await charge(TODAY, source, 1, 4);
+      await charge(source, 1, 4);
       expect(charges).toEqual([1, 2, 3, 4]);
     },
   );
 
   it('U2: a backup of 0.2.0 can be restored after pawl migrate', async () => {
-    const { source, charges, charge } = await newPair('migrated');
-    await charge(release('0.2.0').name, source, 1);
+    const { source, charges, charge, startFrom } = await newPair('migrated');
+    await startFrom('0.2.0');
     const backup = tool('pg_dump', ['-Fc', source]);
     tool(process.execPath, [join(ROOT, 'bin/pawl.js'), 'migrate', '--db', source]);
     tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', source], backup);
-    await charge(TODAY, source, 1, 2);
+    await charge(source, 1, 2);
     expect(charges).toEqual([1, 2]);
   });
 
   it('U2: a backup of 0.2.0 can be restored over a guard or a store that this release created', async () => {
-    const { source, replica, charges, charge } = await newPair('guarded');
-    await charge(release('0.2.0').name, source, 1);
+    const { source, replica, charges, charge, startFrom } = await newPair('guarded');
+    await startFrom('0.2.0');
     const backup = tool('pg_dump', ['-Fc', source]);
     const pool = new Pool({ connectionString: source });
     await installGuard(pool, { table: 'orders', mode: 'enforce', resource: ['a', 'b'] }).finally(() =>
       pool.end(),
     );
     await inPostgres(replica, 'CREATE TABLE orders (id int PRIMARY KEY)');
-    await charge(TODAY, replica, 2);
+    await charge(replica, 2);
     for (const address of [source, replica]) {
       tool('pg_restore', ['--clean', '--if-exists', '--single-transaction', '-d', address], backup);
-      await charge(TODAY, address, 1);
+      await charge(address, 1);
       expect(await inPostgres(address, 'TABLE orders')).toEqual([{ id: 1 }]);
     }
     expect(charges).toEqual([1, 2]);
   });
 
-  it.each(
-    [release('0.1.0', '4c317ed'), release('0.1.0', 'e9f8702')].flatMap(({ name }) =>
-      ['running', 'new'].map((program) => [name, program]),
-    ),
-  )(
+  it.each(['4c317ed', 'e9f8702'].flatMap((name) => ['running', 'new'].map((program) => [name, program])))(
     'U2, S1: a backup of %s can be restored over an upgraded store, and the tokens of a %s program keep increasing',
     async (maker, program) => {
-      const { source, charges, charge } = await newPair(`over_${maker}_${program}`);
-      await charge(maker, source, 1);
+      const { source, charges, charge, startFrom } = await newPair(`over_${maker}_${program}`);
+      await startFrom(maker);
       const backup = tool('pg_dump', ['-Fc', source]);
-      await charge(TODAY, source, 1, 2);
+      await charge(source, 1, 2);
       const pool = new Pool({ connectionString: source });
       onTestFinished(() => pool.end());
       const engine = await postgresEngine({ pool });
@@ -148,7 +153,7 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
       const next = program === 'new' ? await postgresEngine({ pool }) : engine;
       onTestFinished(() => next.close());
       expect(await write(next)).toBeGreaterThan(before);
-      await charge(TODAY, source, 1, 3);
+      await charge(source, 1, 3);
       expect(charges).toEqual([1, 2, 3]);
     },
   );
@@ -164,20 +169,20 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
     migrate(source);
     await inPostgres(replica, /`(ALTER SUBSCRIPTION [^`]+)`/.exec(page)[1].replace('NAME', 'first_use'));
 
-    await charge(TODAY, source, 1, 2);
+    await charge(source, 1, 2);
     await expect
       .poll(() => inPostgres(replica, "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"))
       .toEqual([]);
     await switchOnceReplicaHas(2);
-    await charge(TODAY, replica, 1, 2, 3);
+    await charge(replica, 1, 2, 3);
     expect(charges).toEqual([1, 2, 3]);
   });
 
-  it.each([release('0.1.0', '811f433').name, TODAY])(
-    'once repeats no operation recorded by %s while a backup is restored under a running program',
+  it.each(['811f433', '0.9.10'])(
+    'U2: once repeats no operation recorded by %s while a backup is restored under a running program',
     async (maker) => {
-      const { source, charges, charge } = await newPair(`running_${maker}`);
-      await charge(maker, source, 1);
+      const { source, charges, startFrom } = await newPair(`running_${maker.replaceAll('.', '_')}`);
+      await startFrom(maker);
       const [archive, clean] = [join(servers[0].folder, 'archive'), ['--clean', '--if-exists']];
       tool('pg_dump', ['-Fc', '-f', archive, source]);
       writeFileSync(`${archive}.sql`, tool('pg_dump', [...clean, source]));
@@ -199,7 +204,7 @@ describe.skipIf(!havePostgres())('replicas and backups of Postgres', () => {
         isOver = true;
         await Promise.all(callers);
       }
-      expect([await again(), charges]).toEqual([1, [1]]);
+      expect([await again(), charges]).toEqual(['first', [1]]);
     },
   );
 });

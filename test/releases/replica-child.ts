@@ -1,8 +1,10 @@
-/** `replica-child.ts RELEASE STORE`: one replica of an application. It does each step when its parent says so, and answers. */
+/** `replica-child.ts RELEASE STORE [SERVER_URL]`: one replica of an application. It does each step when its parent says so, and answers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openWith } from './stores.ts';
+import { PREVIOUS } from './release.ts';
+import { openWith, TODAY } from './stores.ts';
 
-const [release, store] = [process.argv[2], JSON.parse(process.argv[3])];
+const [release, store, serverUrl] = process.argv.slice(2);
+const FIRST_TICK_MS = Date.UTC(2026, 0, 1);
 const TTL_MS = 8000;
 const settings = { ttlMs: TTL_MS, waitMs: 60_000 };
 const troubles = [];
@@ -13,14 +15,14 @@ let ownSinceMs;
 const steps = {
   /** Uses every part once, so that each has prepared what it stores. */
   async start() {
-    opened = await openWith(release, store);
+    opened = await openWith(release === TODAY.name ? TODAY : PREVIOUS, JSON.parse(store), serverUrl);
     for (const event of ['lost', 'renewFailed', 'orphaned'])
       opened.pawl.on(event, () => troubles.push(event));
     own = await opened.pawl.acquire(`of ${release}`, settings);
     ownSinceMs = performance.now();
     await opened.raise(`of ${release}`, own.token);
     await opened.once(`of ${release}`, () => 1);
-    await opened.pawl.oncePer(`job of ${release}`, 1, () => {});
+    await opened.pawl.oncePer(`job of ${release}`, FIRST_TICK_MS, () => {});
   },
   isFree: async (name) => (await opened.pawl.tryAcquire(name)) !== null,
   /** Competes for a lock, a semaphore, the ticks of a job and the keys of `once`. All processes share the clock `hrtime`. */
@@ -40,7 +42,7 @@ const steps = {
       });
       await pawl.semaphore('pool', 1).withPermit(settings, hold(done.permits));
       // Without a wait, a tick would be skipped whenever the other replica is slow to finish the previous one.
-      await pawl.oncePer('report', round, () => done.ticks.push(round), settings);
+      await pawl.oncePer('report', FIRST_TICK_MS + round * 1000, () => done.ticks.push(round), settings);
     }
     return done;
   },

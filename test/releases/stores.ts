@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import { RELEASES, type Release, release } from './release.ts';
+import type { Release } from './release.ts';
 
 /* Opens the same store, and the same fence, with the code of any release. */
 
@@ -12,25 +12,21 @@ export interface Store {
   readonly dataFile: string;
 }
 
-/** The name of today's code, in the place of the name of a release. */
-export const TODAY = 'today';
+/** Today's sources, in the place of a release. */
+export const TODAY = { name: 'today', load: (entry: string) => import(entry), toString: () => 'today' };
 
-/** Imports an entry point of a release, or of today's sources. */
-export function loaderOf(name: string): (entry: string) => Promise<Record<string, unknown>> {
-  const release = RELEASES.find((each) => each.name === name);
-  return (entry) => (name === TODAY ? import(entry) : release.load(entry));
-}
+export type Code = Release | typeof TODAY;
 
-const engineOf = (kind: Kind) => (kind === 'mariadb' ? 'mysql' : kind);
+/** The name of the engine and the fence for this kind of store. */
+export const engineOf = (kind: Kind) => (kind === 'mariadb' ? 'mysql' : kind);
 
-/** Those of the kinds of store for which the release has an engine. */
-export function kindsOf(release: Release, kinds: readonly Kind[]): Kind[] {
-  return kinds.filter((kind) => release.has(`pawl/engines/${engineOf(kind)}`));
-}
-
-/** A client of the locks, and the fence and the store of `once` that a user of this store would have. */
-export async function openWith(name: string, { kind, address, dataFile }: Store) {
-  const load = loaderOf(name);
+/**
+ * A client of the locks, and the fence and the store of `once` that a user of this store would have.
+ *
+ * @param serverUrl a lock server that the client uses instead of the store
+ */
+export async function openWith(code: Code, { kind, address, dataFile }: Store, serverUrl?: string) {
+  const load = (entry: string) => code.load(entry);
   const closers = [];
   const once = await load('pawl/fences/once');
   const make = (await load(`pawl/engines/${engineOf(kind)}`))[`${engineOf(kind)}Engine`];
@@ -79,9 +75,10 @@ export async function openWith(name: string, { kind, address, dataFile }: Store)
   }
   const { connect, open } = await load('pawl');
   // In the first release, `connect` takes only the address of a server.
-  const pawl = name === release('0.1.0', '4c317ed').name ? open(engine) : await connect(engine);
+  const pawl = code.name === '4c317ed' ? open(engine) : await connect(serverUrl ?? engine);
   return {
     pawl,
+    engine,
     raise,
     once: (key, effect) => once.once(onceStore, key, effect, { onCrash: 'refuse' }),
     async close() {

@@ -12,8 +12,8 @@ import {
 import { type Release, ROOT } from './release.ts';
 
 /*
- * The public surface is what a program can depend on: exports with their types, commands and flags, routes, error codes and
- * metrics. Each line is `NAME` or `NAME: TYPE`.
+ * The public surface is what a program can depend on: exports with their types, commands and flags, routes, metrics, and the
+ * codes of errors and warnings. Each line is `NAME` or `NAME: TYPE`.
  */
 
 interface Package {
@@ -21,11 +21,6 @@ interface Package {
   readonly code: string;
   readonly ending: 'js' | 'ts';
   readonly exports: readonly string[];
-}
-
-/** The name in a line of the surface, without its type. */
-export function nameIn(line: string): string {
-  return line.split(': ')[0];
 }
 
 export function surfaceOfRelease({ folder }: Release): Promise<string[]> {
@@ -40,12 +35,7 @@ export function surfaceOfToday(): Promise<string[]> {
 
 async function surfaceOf(pawl: Package): Promise<string[]> {
   const load = (path) => import(pathToFileURL(join(pawl.code, `${path}.${pawl.ending}`)).href);
-  const lines = [
-    ...pawl.exports,
-    ...(await flagsOf(load)),
-    ...(await serviceOf(load)),
-    ...errorCodesOf(pawl),
-  ];
+  const lines = [...pawl.exports, ...(await flagsOf(load)), ...(await serviceOf(load)), ...codesOf(pawl)];
   return [...new Set(lines)].sort();
 }
 
@@ -103,10 +93,12 @@ async function serviceOf(load): Promise<string[]> {
   }
 }
 
-function errorCodesOf({ code, ending }: Package): string[] {
-  return globSync(`**/*.${ending}`, { cwd: code }).flatMap((path) =>
-    [...readFileSync(join(code, path), 'utf8').matchAll(/\bcode = ['"](PAWL_\w+)['"]/g)].map(
-      ([, name]) => `error ${name}`,
-    ),
+/** The codes of errors, and every other string that begins with `PAWL_`, such as the code of a warning. */
+function codesOf({ code, ending }: Package): string[] {
+  const texts = globSync(`**/*.${ending}`, { cwd: code }).map((path) =>
+    readFileSync(join(code, path), 'utf8'),
   );
+  const find = (pattern: RegExp) => new Set(Array.from(texts.join().matchAll(pattern), ([, name]) => name));
+  const errors = find(/\bcode = ['"](PAWL_\w+)['"]/g);
+  return [...find(/['"](PAWL_\w+)['"]/g)].map((name) => `${errors.has(name) ? 'error' : 'string'} ${name}`);
 }

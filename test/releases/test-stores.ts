@@ -40,10 +40,18 @@ export function haveStore(kind: Kind): boolean {
   return SERVERS[kind].have();
 }
 
-/** Starts an empty store on a server of its own. */
-export async function startStore(kind: Kind): Promise<Store & AsyncDisposable> {
+/**
+ * Starts an empty store on a server of its own.
+ *
+ * @param beforeStart receives the server, for example to put files into its folder
+ */
+export async function startStore(
+  kind: Kind,
+  beforeStart?: (server) => void,
+): Promise<Store & AsyncDisposable> {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-release-'));
   const server = SERVERS[kind].make?.();
+  beforeStart?.(server);
   await server?.start();
   return {
     kind,

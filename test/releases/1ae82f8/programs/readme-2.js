@@ -1,7 +1,0 @@
-import { connect } from 'pawl';
-
-const pawl = await connect('locks.db'); // An SQLite file, shared by this machine's processes.
-await pawl.withLock('invoice:42', async (lease) => {
-  console.log(`I have the lock, with token ${lease.token}`);
-});
-await pawl.close();

@@ -1,6 +1,0 @@
-import { connect } from 'pawl';
-
-const pawl = await connect();
-const sync = () => console.log('once an hour'); // prints: once an hour
-await pawl.oncePer('hourly-sync', { everyMs: 3_600_000 }, sync, { overdueAfterMs: 7_200_000 });
-await pawl.close();

@@ -1,8 +1,0 @@
-import { ManualLock, MemoryStore } from 'pawl/testing/manual-lock';
-
-const store = new MemoryStore(); // the lock's data
-const lock = new ManualLock(1000, store); // the TTL is 1,000 ms
-console.log(lock.acquire('A', 0)); // 1n
-console.log(lock.acquire('B', 500)); // null, because A has the lock
-const restarted = new ManualLock(1000, store);
-console.log(restarted.acquire('B', 1200)); // 2n, because A did not renew its session

@@ -1,0 +1,108 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
+import { haveProgram } from '../support/servers/server-tools.ts';
+import { PREVIOUS, ROOT } from './release.ts';
+import { type Code, TODAY } from './stores.ts';
+
+const HOURLY = { everyMs: 3_600_000 };
+const run = promisify(execFile);
+const folderOf = (code: Code) => (code === TODAY ? ROOT : PREVIOUS.folder);
+
+async function serverOf(code: Code): Promise<string> {
+  const engine = (await code.load('pawl/engines/memory')).memoryEngine();
+  const server = await (await code.load('pawl/server')).serve({
+    engine,
+    port: 0,
+    graceMs: 50,
+    log: () => {},
+  });
+  onTestFinished(() => server.close());
+  return server.url;
+}
+
+async function clientOf(code: Code, where: string) {
+  const pawl = await (await code.load('pawl')).connect(where);
+  onTestFinished(() => pawl.close());
+  return pawl;
+}
+
+describe.each([
+  [PREVIOUS, TODAY],
+  [TODAY, PREVIOUS],
+])('a client of %s beside %s', (own, other) => {
+  describe.each([
+    ['through its server', () => serverOf(other)],
+    ['in the same store', async () => newPath()],
+  ])('%s', (_, place) => {
+    async function clients() {
+      const where = await place();
+      return [await clientOf(own, where), await clientOf(other, where)];
+    }
+
+    it('U3: receives a finish request, and can be preempted', async () => {
+      const [pawl, rival] = await clients();
+      const [kept, preempted] = [await pawl.acquire('kept'), await pawl.acquire('preempted')];
+      expect(await rival.requestFinish('kept')).toBe(1);
+      await expect.poll(() => kept.finishRequested.aborted).toBe(true);
+      await rival.acquire('preempted', { preemptAfterMs: 50 });
+      await expect.poll(() => preempted.signal.reason?.message).toContain('preempted it');
+      expect(kept.held).toBe(true);
+    });
+
+    it("U3: counts the other release's waiter for maxWaiters", async () => {
+      const [pawl, rival] = await clients();
+      const lease = await pawl.acquire('x');
+      const waiting = rival.withLock('x', () => 'ran');
+      await expect.poll(async () => (await pawl.inspect('x')).waiting).toBe(1);
+      await expect(pawl.acquire('x', { maxWaiters: 1 })).rejects.toMatchObject({ code: 'PAWL_QUEUE_FULL' });
+      await lease.release();
+      expect(await waiting).toBe('ran');
+    });
+
+    it('U3, J1: shares an interval job and the record of its failed run', async () => {
+      const [pawl, rival] = await clients();
+      await expect(pawl.oncePer('job', HOURLY, () => Promise.reject('no disk'))).rejects.toBe('no disk');
+      expect(await rival.oncePer('job', HOURLY, () => {})).toMatchObject({ ran: false, because: 'done' });
+      expect(await Array.fromAsync(rival.jobs())).toMatchObject([
+        { lastRun: { outcome: 'failed', error: 'no disk' } },
+      ]);
+    });
+
+    it('U3: resumes a permit that the other release has exported', async () => {
+      const [pawl, rival] = await clients();
+      const lease = await rival.semaphore('pool', 1).acquire({ maxHoldMs: 60_000 });
+      expect((await pawl.resume(await lease.export())).resource).toBe('permit 0 of pool');
+    });
+  });
+
+  it("U3: pawl run holds a lock through the other release's server", async () => {
+    const url = await serverOf(other);
+    const pawl = [process.execPath, join(folderOf(own), 'bin/pawl.js')];
+    const args = ['run', '--server', url, 'x', '--', ...pawl, 'inspect', '--server', url, '--json', 'x'];
+    expect(JSON.parse((await run(pawl[0], [pawl[1], ...args])).stdout).holders).toHaveLength(1);
+  });
+
+  it.skipIf(!haveProgram('python3'))(
+    "U3, S2, J1: the Python client works with the other release's server",
+    async () => {
+      const program = `import pawl
+client = pawl.Client()
+with client.acquire("x", max_waiters=5):
+    try: client.acquire("x", wait=0)
+    except pawl.PawlError as error: print(error.code)
+with client.acquire("job", every=3600): print("ran")`;
+      const env = { ...process.env, PAWL_SERVER: await serverOf(other), PYTHONDONTWRITEBYTECODE: '1' };
+      const { stdout } = await run('python3', ['-c', program], {
+        cwd: join(folderOf(own), 'clients/python'),
+        env,
+      });
+      expect(stdout).toBe('PAWL_HELD\nran\n');
+      expect(await (await clientOf(other, env.PAWL_SERVER)).oncePer('job', HOURLY, () => {})).toMatchObject({
+        ran: false,
+      });
+    },
+  );
+});
