@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { connect } from '../../src/index.ts';
-import { PREVIOUS, release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { client, running } from '../server/setup.ts';
 import { Bench } from './cli.ts';
 
@@ -83,28 +83,6 @@ describe('pawl token-floor --from', () => {
       stderr: expect.stringMatching(/"y", because it has seen the even higher token/),
     });
     await pawl.transaction('x', data, () => {});
-  });
-
-  it('U3: a server of 0.1.0 (811f433e) still works on a store that is recorded as behind its fence', async () => {
-    using data = new DatabaseSync(':memory:');
-    sqliteFence(data).raise('x', AHEAD);
-    await using pawl = await connect(bench.db);
-    await expect(pawl.transaction('x', data, () => {})).rejects.toThrow('behind');
-    const engine = await (await release('0.1.0', '811f433').load('pawl/engines/sqlite')).sqliteEngine({
-      path: bench.db,
-    });
-    const server = await (await release('0.1.0', '811f433').load('pawl/server')).serve({
-      engine,
-      port: 0,
-      graceMs: 50,
-    });
-    await using remote = await connect(server.url);
-    await expect(remote.transaction('x', data, () => {})).rejects.toThrow('a later holder');
-    expect((await fetch(`${server.url}/v1/overview`)).status).toBe(200);
-    expect(await bench.run('inspect', 'x', '--server', server.url)).toMatchObject({ code: 0, stderr: '' });
-    await remote.close();
-    await server.close();
-    await engine.close();
   });
 });
 

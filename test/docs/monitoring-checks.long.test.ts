@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import { once, sqliteOnceStore } from '../../src/once/index.ts';
-import { ROOT, release } from '../releases/release.ts';
+import { PREVIOUS, ROOT } from '../releases/release.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 
 const page = readFileSync(join(ROOT, 'docs/monitoring.md'), 'utf8');
@@ -33,7 +33,7 @@ function checking(command: string) {
 describe.skipIf(!havePackage('jq', () => works('jq', ['--version'])))('docs/monitoring.md', () => {
   it('its check of an election only passes while somebody leads', { timeout: 120_000 }, async () => {
     const { path, broken, check } = checking('pawl inspect');
-    for (const open of [connect, (await release('0.3.0').load('pawl')).connect]) {
+    for (const open of [connect, (await PREVIOUS.load('pawl')).connect]) {
       const pawl = await open(path);
       expect(await pawl.elect('outbox', { ttlMs: 120_000 }, () => check())).toBe('ok');
       await pawl.close();

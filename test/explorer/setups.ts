@@ -1,5 +1,5 @@
 /** The ways in which the clients of a scenario can reach the store. */
-import { PREVIOUS, type Release, release } from '../releases/release.ts';
+import { PREVIOUS, type Release } from '../releases/release.ts';
 
 /** The code of this checkout. */
 const CURRENT = undefined;
@@ -18,8 +18,6 @@ export const SETUPS = {
   'an old client and no server': { servers: [], clientA: PREVIOUS },
   'an old client': { servers: [CURRENT], clientA: PREVIOUS },
   'an old and a new server': { servers: [PREVIOUS, CURRENT] },
-  /** The last release that doesn't know `keepGrant`, and would release the lock instead. */
-  'a server of 0.7.0': { servers: [release('0.7.0')] },
 } satisfies Record<string, Setup>;
 
 export type SetupName = keyof typeof SETUPS;

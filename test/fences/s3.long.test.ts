@@ -2,7 +2,7 @@ import { GetObjectCommand, HeadObjectCommand, PutObjectCommand, S3, S3Client } f
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type S3Like, s3Fence } from '../../src/fences/s3/index.ts';
-import { PREVIOUS, release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { CEPH_KEY, CephServer, haveCeph } from '../support/servers/ceph-server.ts';
 import { runDocumented } from '../support/servers/server-tools.ts';
 import { fencedValue } from './fenced-value.ts';
@@ -370,20 +370,17 @@ describe.skipIf(!haveCeph())("the fence in S3, tested on Ceph's gateway", () => 
     expect(text((await fence.read(other))?.body)).toBe('kept');
   });
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'U3: shares an object with release %s, and rejects a newer format',
-    async (release) => {
-      const key = newKey();
-      const [fence, old] = [
-        s3Fence(s3, { bucket }),
-        (await release.load('pawl/fences/s3')).s3Fence(s3, { bucket }),
-      ];
-      await fence.write(key, 5n, 'new');
-      await expect(old.write(key, 4n, 'late')).rejects.toThrow(stale);
-      await old.raise(key, 6n);
-      await expect(fence.write(key, 5n, 'late')).rejects.toThrow(stale);
-      await put(key, 'x', { Metadata: { 'pawl-layout': '2.0' } });
-      await expect(fence.write(key, 9n, 'y')).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION' });
-    },
-  );
+  it('U3: shares an object with the previous release, and rejects a newer format', async () => {
+    const key = newKey();
+    const [fence, old] = [
+      s3Fence(s3, { bucket }),
+      (await PREVIOUS.load('pawl/fences/s3')).s3Fence(s3, { bucket }),
+    ];
+    await fence.write(key, 5n, 'new');
+    await expect(old.write(key, 4n, 'late')).rejects.toThrow(stale);
+    await old.raise(key, 6n);
+    await expect(fence.write(key, 5n, 'late')).rejects.toThrow(stale);
+    await put(key, 'x', { Metadata: { 'pawl-layout': '2.0' } });
+    await expect(fence.write(key, 9n, 'y')).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION' });
+  });
 });

@@ -5,7 +5,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
 import { once, postgresOnceStore, sqliteOnceStore } from '../../src/once/index.ts';
-import { RELEASES, release } from '../releases/release.ts';
+import { LAYOUTS } from '../releases/layouts.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { restore } from '../releases/saved.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 
@@ -20,8 +22,6 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   beforeAll(async () => {
     await database.create();
     pool = new Pool({ connectionString: database.url });
-    // Every release uses this pool and adds one error listener, which Node would report as a leak.
-    pool.setMaxListeners(pool.getMaxListeners() + RELEASES.length);
     await pool.query(`CREATE ROLE ${role} LOGIN`);
   });
   afterAll(() => pool.end());
@@ -34,44 +34,46 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   const grant = (schema: string) =>
     pool.query(`GRANT USAGE ON SCHEMA ${schema} TO ${role}; GRANT SELECT ON ${schema}.meta TO ${role};
       GRANT SELECT, INSERT, UPDATE, DELETE ON ${schema}.token TO ${role}`);
-  const fenceOf = async (release, schema: string) =>
-    (await release.load('pawl/fences/postgres')).postgresFence({ schema });
-  const write = (fence, token: bigint, db = pool) => fence.transaction(db, 'a?', token, () => {});
+  /** Restores a fence that has accepted the token 5. @returns the name of its schema. */
+  const savedFence = async (layout, name: string) => {
+    const schema = `${name}_${layout.replaceAll('.', '_')}`;
+    await restore('fence', layout, { kind: 'postgres', address: database.url }, (sql) =>
+      sql.replaceAll('pawl_fence', schema),
+    );
+    return schema;
+  };
+  const write = (fence, token: bigint, db = pool) => fence.transaction(db, 'é?', token, () => {});
 
-  it.each(RELEASES)(
-    'S7: after forget on a fence created by %s, both releases still reject stale tokens',
-    async (release) => {
-      const schema = `made_${release.name}`;
-      const [old, fence] = [await fenceOf(release, schema), postgresFence({ schema })];
-      await write(old, 5n);
-      expect(await fence.forget(pool, 10n)).toBe(1);
-      for (const each of [old, fence]) await expect(write(each, 4n)).rejects.toMatchObject(stale);
-      await write(old, 10n);
-    },
-  );
+  it.each(LAYOUTS)('U2, S7: still rejects stale tokens after forget, if %s created it', async (layout) => {
+    const schema = await savedFence(layout, 'made');
+    const fence = postgresFence({ schema });
+    expect(await fence.forget(pool, 10n)).toBe(1);
+    await expect(write(fence, 4n)).rejects.toMatchObject(stale);
+    await expect(pool.query(`CALL ${schema}.honour('é?', 4)`)).rejects.toMatchObject({ code: 'PW001' });
+    await write(fence, 10n);
+  });
 
-  it('S7: can be shared with an earlier release when this one created it', async () => {
+  it('U3, S7: can be shared with the previous release when this one created it', async () => {
     const fence = postgresFence({ schema: 'shared' });
     await write(fence, 5n);
-    const old = await fenceOf(release('0.1.0', 'e9f8702'), 'shared');
+    const old = (await PREVIOUS.load('pawl/fences/postgres')).postgresFence({ schema: 'shared' });
     await expect(write(old, 4n)).rejects.toMatchObject(stale);
     await write(old, 6n);
     await expect(write(fence, 5n)).rejects.toMatchObject(stale);
   });
 
-  it.each(RELEASES)(
-    'keeps using the layout of %s if the database user may not upgrade it',
-    async (release) => {
-      const schema = `kept_${release.name}`;
-      await write(await fenceOf(release, schema), 5n);
+  it.each(LAYOUTS)(
+    'U2: keeps using the layout of %s if the database user may not upgrade it',
+    async (layout) => {
+      const schema = await savedFence(layout, 'kept');
       await grant(schema);
       const [fence, app] = [postgresFence({ schema }), asApp()];
       await expect(write(fence, 4n, app)).rejects.toMatchObject(stale);
-      const limit = await fence.transaction(app, 'a?', 6n, (tx) =>
+      const limit = await fence.transaction(app, 'é?', 6n, (tx) =>
         tx.query('SHOW idle_in_transaction_session_timeout'),
       );
       expect(limit.rows).toEqual([{ idle_in_transaction_session_timeout: '30s' }]);
-      if (release.name === '4c317ed')
+      if (layout === '4c317ed')
         await expect(fence.forget(app, 7n)).rejects.toThrow(/Nothing was removed.*migrate/);
       else expect(await fence.forget(app, 7n)).toBe(1);
       await expect(write(fence, 5n, app)).rejects.toMatchObject(stale);
@@ -81,20 +83,19 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   it.each(['transaction', 'fenced'])(
     'U2, S7: %s keeps working when a backup from 0.2.0 is restored while the client runs',
     async (call) => {
-      const schema = `restored_${call}`;
-      const [old, fence] = [await fenceOf(release('0.2.0'), schema), postgresFence({ schema })];
+      const schema = await savedFence('0.2.0', `restored_${call}`);
+      const fence = postgresFence({ schema });
       const check = async (token: bigint) => {
         if (call === 'transaction') return write(fence, token);
         const client = await pool.connect();
         await client.query('BEGIN');
-        await fence.fenced(client, 'a?', token).finally(() => client.query('COMMIT').finally(client.release));
+        await fence.fenced(client, 'é?', token).finally(() => client.query('COMMIT').finally(client.release));
       };
       const comment = async () =>
         (await pool.query(`SELECT obj_description('${schema}.meta'::regclass) AS text`)).rows[0].text;
-      await write(old, 5n);
       const backup = execFileSync('pg_dump', ['--clean', '--if-exists', '-n', schema, database.url]);
       await check(6n);
-      await write(old, 7n);
+      await check(7n);
       await expect(check(6n)).rejects.toMatchObject(stale);
       const current = await comment();
 
@@ -104,7 +105,7 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
       await check(8n);
       await check(9n);
       expect(await comment()).toBe(current);
-      await expect(write(old, 8n)).rejects.toMatchObject(stale);
+      await expect(check(8n)).rejects.toMatchObject(stale);
     },
   );
 
@@ -136,13 +137,6 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
   it("S7: rejects the write if the client's response has no rows", async () => {
     const counting = { query: async (text: string) => (await pool.query(text)).rowCount };
     await expect(postgresFence().raise(counting, 'a', 1n)).rejects.toThrow(/cannot read its state/);
-  });
-
-  it('accepts the token before the resource, as 0.1.0 (4c317ed) did', async () => {
-    const [fence, client] = [postgresFence(), await pool.connect()];
-    onTestFinished(() => client.release(true));
-    await fence.begin(client, { token: 5n }, 'order');
-    await expect(fence.fenced(client, 4n, 'order')).rejects.toMatchObject({ ...stale, resource: 'order' });
   });
 
   it('maxIdleMs overrides the idle timeout derived from the lease', async () => {

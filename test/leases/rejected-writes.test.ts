@@ -13,7 +13,7 @@ import { connect } from '../../src/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import { MAX_LOST_GRANTS } from '../../src/node/lost-grants.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { PREVIOUS, release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { client, greeted, running, until } from '../server/setup.ts';
 
 const LATER = 2n ** 62n;
@@ -156,30 +156,26 @@ describe('the records of rejected writes', () => {
     expect(await engine.list('refused/', 10)).toHaveLength(1);
   });
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'U3: do not break a server of release %s, whether sent to it or found in its store',
-    async (earlier) => {
-      const [{ serve }, old] = await Promise.all([
-        earlier.load('pawl/server'),
-        earlier.load('pawl/engines/sqlite'),
-      ]);
-      const path = `${await overtakenFile()}.db`;
-      const engine = await old.sqliteEngine({ path });
-      const server = await serve({ engine, port: 0, graceMs: 50, log: () => {} });
-      onTestFinished(() => server.close().then(() => engine.close()));
-      for (const where of [server.url, path]) {
-        const { pawl, events } = await connectWithEvents(where);
-        const lease = await pawl.acquire('x');
-        await expect(WRITES['lease.transaction'](lease)).rejects.toMatchObject(STALE);
-        await lease.release();
-        await pawl.close();
-        expect(events).toHaveLength(1);
-      }
-      // The older server doesn't record the rejection that is sent to it.
-      expect(await engine.list('refused/', 10)).toHaveLength(earlier === release('0.1.0', 'e9f8702') ? 1 : 2);
-      await (await (await client(server.url)).acquire('x')).release();
-      for (const route of ['overview', 'timeline?lock=x', 'locks'])
-        expect((await fetch(`${server.url}/v1/${route}`)).status).toBe(200);
-    },
-  );
+  it('U3: do not break a server of the previous release, whether sent to it or found in its store', async () => {
+    const [{ serve }, old] = await Promise.all([
+      PREVIOUS.load('pawl/server'),
+      PREVIOUS.load('pawl/engines/sqlite'),
+    ]);
+    const path = `${await overtakenFile()}.db`;
+    const engine = await old.sqliteEngine({ path });
+    const server = await serve({ engine, port: 0, graceMs: 50, log: () => {} });
+    onTestFinished(() => server.close().then(() => engine.close()));
+    for (const where of [server.url, path]) {
+      const { pawl, events } = await connectWithEvents(where);
+      const lease = await pawl.acquire('x');
+      await expect(WRITES['lease.transaction'](lease)).rejects.toMatchObject(STALE);
+      await lease.release();
+      await pawl.close();
+      expect(events).toHaveLength(1);
+    }
+    expect(await engine.list('refused/', 10)).toHaveLength(2);
+    await (await (await client(server.url)).acquire('x')).release();
+    for (const route of ['overview', 'timeline?lock=x', 'locks'])
+      expect((await fetch(`${server.url}/v1/${route}`)).status).toBe(200);
+  });
 });

@@ -8,7 +8,8 @@ import { redlock } from '../../src/engines/redlock/index.ts';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
 import { withRedis } from '../fences/redis/with-redis.ts';
-import { PREVIOUS, release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { restore } from '../releases/saved.ts';
 import { haveRedis } from '../support/servers/redis-server.ts';
 
 const failure = (code: string, text = '') =>
@@ -47,8 +48,7 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     'node-redis': nodeRedis(createClient),
     'a pool of node-redis': nodeRedis(createClientPool),
   };
-  const open = async (client, using = connect) =>
-    withCleanup(await using(await client), (pawl) => pawl.close());
+  const open = async (client) => withCleanup(await connect(await client), (pawl) => pawl.close());
   const locks = async (client, using = redlock) =>
     using({ clients: [await client], instanceTimeoutMs: 5000 });
   const ttl = { ttlMs: 60_000 };
@@ -155,17 +155,18 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
     expect(answers[1]).toEqual(Buffer.from('b'));
   });
 
-  describe.each(['the oldest ioredis', 'node-redis'])('that an earlier release ignored, with %s', (name) => {
+  describe.each(['the oldest ioredis', 'node-redis'])('that e9f8702 ignored, with %s', (name) => {
     const driver = drivers[name];
+    const saved = (recipe) =>
+      restore(recipe, 'e9f8702', { kind: 'redis', address: `redis://127.0.0.1:${server.port}` });
+    beforeEach(() => saved('ignored-key-prefix'));
 
-    it('U3: keeps using the unprefixed locks, even after a change of driver', async () => {
-      const old = await open(driver('app:'), (await release('0.1.0', 'e9f8702').load('pawl')).connect);
-      await old.acquire('old');
+    it('U2, S2: keeps using the unprefixed locks, even after a change of driver', async () => {
       const pawl = await open(driver('app:'));
-      expect(await pawl.tryAcquire('old')).toBeNull();
+      expect(await pawl.tryAcquire('held')).toBeNull();
       await pawl.acquire('new');
-      expect(await old.tryAcquire('new')).toBeNull();
-      expect(await (await open(drivers.ioredis('app:'))).tryAcquire('old')).toBeNull();
+      const other = await open(drivers.ioredis('app:'));
+      for (const lock of ['held', 'new']) expect(await other.tryAcquire(lock)).toBeNull();
       const findings = await redisEngine({ client: await driver('app:') }).check();
       expect(findings).toContainEqual({
         setting: 'keyPrefix app:',
@@ -173,50 +174,42 @@ describe.skipIf(!haveRedis())('a Redis client with a keyPrefix', () => {
       });
     });
 
-    it('U3: throws with advice if both a prefixed and an unprefixed store exist', async () => {
-      const old = await release('0.1.0', 'e9f8702').load('pawl');
-      for (const each of [driver, drivers.ioredis])
-        await (await open(each('app:'), old.connect)).acquire('job');
+    it('U2: throws with advice if both a prefixed and an unprefixed store exist', async () => {
+      await saved('key-prefix');
       const attempt = open(driver('app:')).then((pawl) => pawl.acquire('job'));
       await expect(attempt).rejects.toThrow(failure('STORE_UNUSABLE', 'SET app:{pawl}:place'));
     });
 
-    it("U3: shares the fence's tokens with that release", async () => {
-      const old = (await release('0.1.0', 'e9f8702').load('pawl/fences/redis')).redisFence(
-        await driver('app:'),
-      );
-      const fence = redisFence(await driver('app:'));
-      await old.raise('a', 10n);
-      for (const each of [fence, redisFence(await drivers.ioredis('app:'))]) {
-        await expect(each.raise('a', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+    it("U2, S7: keeps the fence's unprefixed tokens, with any driver", async () => {
+      const fences = [redisFence(await driver('app:')), redisFence(await drivers.ioredis('app:'))];
+      for (const resource of ['cart', '{user:1}:cart']) {
+        for (const each of fences)
+          await expect(each.raise(resource, 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+        await fences[0].raise(resource, 11n);
+        await expect(fences[1].raise(resource, 10n)).rejects.toThrow(failure('STALE_TOKEN'));
       }
-      await fence.raise('a', 11n);
-      await expect(old.raise('a', 10n)).rejects.toThrow(failure('STALE_TOKEN'));
-      await fence.raise('unused', 11n);
-      await expect(old.raise('unused', 10n)).rejects.toThrow(failure('STALE_TOKEN'));
-      await old.raise('a', 12n);
-      await expect(fence.raise('a', 11n)).rejects.toThrow(failure('STALE_TOKEN'));
+    });
+
+    it("U2, S1: continues Redlock's unprefixed counter", async () => {
+      expect((await (await locks(driver('app:'))).acquire('rechnung/ä', ttl)).token).toBe(3n);
     });
   });
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'U3: Redlock shares locks and tokens with release %s on the oldest ioredis',
-    async (release) => {
-      const driver = drivers['the oldest ioredis'];
-      const old = await locks(driver('app:'), (await release.load('pawl/engines/redlock')).redlock);
-      const today = await locks(driver('app:'));
-      const tokens = [];
-      for (const [one, other] of [
-        [today, old],
-        [old, today],
-        [today, old],
-      ]) {
-        const lease = await one.acquire('job', ttl);
-        expect(await other.tryAcquire('job', ttl)).toBeNull();
-        tokens.push(lease.token);
-        await lease.release();
-      }
-      expect(tokens).toEqual([1n, 2n, 3n]);
-    },
-  );
+  it('U3: Redlock shares locks and tokens with the previous release on the oldest ioredis', async () => {
+    const driver = drivers['the oldest ioredis'];
+    const old = await locks(driver('app:'), (await PREVIOUS.load('pawl/engines/redlock')).redlock);
+    const today = await locks(driver('app:'));
+    const tokens = [];
+    for (const [one, other] of [
+      [today, old],
+      [old, today],
+      [today, old],
+    ]) {
+      const lease = await one.acquire('job', ttl);
+      expect(await other.tryAcquire('job', ttl)).toBeNull();
+      tokens.push(lease.token);
+      await lease.release();
+    }
+    expect(tokens).toEqual([1n, 2n, 3n]);
+  });
 });

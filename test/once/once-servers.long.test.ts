@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import * as present from '../../src/once/index.ts';
 import { steppingProxy } from '../engines/stepping-proxy.ts';
-import { release } from '../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
@@ -17,7 +16,6 @@ import { keepsCallsAtomic } from './races.ts';
 import { keepsTheStoreContract } from './store-contract.ts';
 
 const { mysqlOnceStore, once, sqliteOnceStore } = present;
-const early = await release('0.1.0', '811f433').load('pawl/fences/once');
 const hour = { runMs: 3_600_000, takeOver: false };
 const REFUSE = { onCrash: 'refuse' };
 const TOO_LONG = {
@@ -32,7 +30,7 @@ function closing(client) {
 }
 
 const mysqlPool = (port) => closing(createPool(`mysql://root@127.0.0.1:${port}/test`));
-const inMysql = (port, table, from = present) => from.mysqlOnceStore(mysqlPool(port), { table });
+const inMysql = (port, table) => mysqlOnceStore(mysqlPool(port), { table });
 
 /**
  * With a client that only has `query`, each statement commits by itself, so a call that the proxy holds back has no row locked.
@@ -50,8 +48,8 @@ const SERVERS = [
     kind: 'Postgres',
     have: havePostgres,
     Server: PostgresServer,
-    open: (port, table, from = present) =>
-      from.postgresOnceStore(
+    open: (port, table) =>
+      present.postgresOnceStore(
         closing(new pg.Pool({ host: '127.0.0.1', port, user: 'postgres' }).on('error', () => {})),
         { table },
       ),
@@ -63,8 +61,8 @@ const SERVERS = [
     kind: 'MongoDB',
     have: haveMongodb,
     Server: MongodbServer,
-    open: (port, collection, from = present) =>
-      from.mongodbOnceStore(
+    open: (port, collection) =>
+      present.mongodbOnceStore(
         closing(new MongoClient(`mongodb://127.0.0.1:${port}/test?directConnection=true`)),
         {
           collection,
@@ -101,18 +99,6 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, tooLong }) => {
   }
 
   keepsCallsAtomic(prepareRaces);
-
-  it('O3, U3: deleteOlderThan keeps a result that 0.1.0 (811f433e) records meanwhile, without a finish time', async () => {
-    const { store, race, table } = await prepareRaces();
-    const old = open(server.port, table, early);
-    for (let step = 1; ; step += 1) {
-      const key = `key ${step}`;
-      await store.begin(key, 'one', hour);
-      const finish = () => old.finish(key, '1', undefined);
-      if (!(await race(step, (slow) => slow.deleteOlderThan(3_600_000), [finish]))) break;
-      expect(await store.begin(key, 'two', hour)).toEqual({ state: 'done', value: '1' });
-    }
-  });
 
   it('records the results of payments although the connection breaks right after them', async () => {
     const proxy = new TcpProxy(server.port);

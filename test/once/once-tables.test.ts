@@ -10,7 +10,8 @@ import { mysqlOnceSql } from '../../src/once/mysql-store.ts';
 import { postgresOnceSql } from '../../src/once/postgres-table.ts';
 import { sqliteOnceSql } from '../../src/once/sqlite-store.ts';
 import { resetWarnings } from '../../src/runtime/warnings.ts';
-import { release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
+import { readSaved, restore } from '../releases/saved.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
@@ -18,9 +19,12 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 import { expectWarning, warningsOf } from '../support/warnings.ts';
 
 const { mongodbOnceStore, mysqlOnceStore, postgresOnceStore, sqliteOnceStore } = present;
-const previous = await release('0.1.0', '811f433').load('pawl/fences/once');
+const previous = await PREVIOUS.load('pawl/fences/once');
 const pay = (store, value, key = 'order 7', { once } = present) =>
   once(store, key, () => value, { onCrash: 'refuse' });
+/** Restores a table of 811f433, in which the run `slow` has recorded the result 1 for `key`. */
+const restoreOld = (store, key = 'order 7') =>
+  restore('once', '811f433', store, (text) => text.replace('order 7', key));
 const GONE = 'PAWL_ONCE_RECORDS_GONE';
 
 const mariadb = new MariadbServer();
@@ -42,7 +46,9 @@ async function inPostgres() {
     pool,
     connect,
     name: database.name,
+    address: database.url,
     open: (release = present) => release.postgresOnceStore(pool),
+    restoreOld: (key) => restoreOld({ kind: 'postgres', address: database.url }, key),
     empty: () => pool.query('TRUNCATE pawl_once.pawl_once'),
     drop: () => pool.query('DROP TABLE pawl_once.pawl_once CASCADE'),
     migrate: () => pool.query(postgresOnceSql()),
@@ -55,6 +61,7 @@ async function inMariadb() {
   return {
     pool,
     open: (release = present) => release.mysqlOnceStore(pool),
+    restoreOld: () => restoreOld({ kind: 'mariadb', address: mariadb.address }),
     empty: () => pool.query('TRUNCATE pawl_once'),
     drop: () => pool.query('DROP TABLE pawl_once'),
     migrate: () => pool.query(mysqlOnceSql()),
@@ -66,6 +73,7 @@ function inSqlite() {
   return {
     db,
     open: (release = present) => release.sqliteOnceStore(db),
+    restoreOld: () => db.exec(readSaved('once', '811f433', 'sqlite').dump),
     empty: () => db.exec('DELETE FROM pawl_once'),
     drop: () => db.exec('DROP TABLE pawl_once'),
     migrate: () => db.exec(sqliteOnceSql()),
@@ -78,6 +86,7 @@ async function inMongodb() {
   await records.deleteMany({});
   return {
     open: (release = present) => release.mongodbOnceStore(client),
+    restoreOld: () => restoreOld({ kind: 'mongodb', address: mongodb.address }),
     empty: () => records.deleteMany({}),
     drop: () => records.drop(),
     migrate: () => mongodbOnceStore(client).unfinished(),
@@ -114,7 +123,7 @@ describe.each([
   });
 
   it.each(['the release', 'a migration'])(
-    'U3: are shared with 0.1.0 (811f433e), if %s created the table',
+    'U3: are shared with the previous release, if %s created the table',
     async (maker) => {
       const { open, migrate } = await make();
       if (maker === 'a migration') await migrate();
@@ -125,7 +134,9 @@ describe.each([
       await migrate();
       for (const each of [old, open(previous)]) expect(await pay(each, 'old', 'b', previous)).toBe('new');
       await pay(store, 5n, 'no JSON').catch(() => {});
-      expect(await pay(old, 'again', 'no JSON', previous)).toBeNull();
+      await expect(pay(old, 'again', 'no JSON', previous)).rejects.toMatchObject({
+        name: 'OnceUnrecordedError',
+      });
       await old.deleteExpired();
       expect(await old.unfinished()).toEqual([]);
       expect(await store.deleteOlderThan(60_000)).toBe(0);
@@ -134,12 +145,20 @@ describe.each([
     },
   );
 
-  it('O3, U3: keep a result that 0.1.0 (811f433e) has recorded, if its run then gives up or is forgotten', async () => {
-    const { open } = await make();
+  it('O3, U2: count as recent if 811f433 stored them without a finish time', async () => {
+    const { open, restoreOld, migrate } = await make();
+    await restoreOld();
+    await migrate();
     const store = open();
-    await store.begin('order 7', 'slow', { runMs: 3_600_000, takeOver: false });
+    expect([await store.deleteOlderThan(60_000), await pay(store, 2)]).toEqual([0, 1]);
+    await expect.poll(() => store.deleteOlderThan(0)).toBe(1);
+  });
+
+  it('O3, U2: keep a result that 811f433 has recorded, if its run then gives up or is forgotten', async () => {
+    const { open, restoreOld } = await make();
     // In SQL, that release leaves the run's id in the finished record.
-    await open(previous).finish('order 7', '1', 3_600_000);
+    await restoreOld();
+    const store = open();
     await store.giveUp('order 7', 'slow');
     await store.forget('order 7', 'slow');
     expect(await pay(store, 2)).toBe(1);
@@ -148,7 +167,7 @@ describe.each([
 
 describe.skipIf(!havePostgres())('once in Postgres', () => {
   it('keeps its records if a schema tool drops everything in the public schema', async () => {
-    const { pool, open } = await inPostgres();
+    const { pool, open, restoreOld } = await inPostgres();
     const running = open();
     await pay(running, 1);
     expect((await pool.query("SELECT FROM pg_tables WHERE schemaname = 'public'")).rowCount).toBe(0);
@@ -157,22 +176,26 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
       expect(await pay(store, 2)).toBe(1);
     }
     await pool.query('DROP VIEW pawl_once');
-    await pay(open(previous), 3, 'order 8', previous);
-    expect([await pay(running, 4), await pay(running, 4, 'order 8')]).toEqual([1, 3]);
+    await restoreOld('order 8');
+    expect([await pay(running, 4), await pay(running, 4, 'order 8')]).toEqual([1, 1]);
   });
 
-  it('O3: keeps the first valid result of each key when it merges a table that 0.1.0 (811f433e) has made in place of the view', async () => {
-    const { pool, open } = await inPostgres();
+  it('O3: keeps the first valid result of each key when it merges a table that 811f433 has made in place of the view', async () => {
+    const { pool, open, restoreOld } = await inPostgres();
     const [store, keys] = [open(), ['finished', 'running', 'expired']];
     await pay(store, 'first', 'finished');
     await store.begin('running', 'one', { runMs: 7_200_000, takeOver: false });
     await store.finish('expired', '"first"', 1);
     await delay(5);
     await pool.query('DROP VIEW pawl_once');
-    for (const key of keys) await open(previous).finish(key, '"second"', 3_600_000);
+    await restoreOld();
+    await pool.query(
+      'INSERT INTO pawl_once SELECT unnest($1::text[]), run, runs, done, value, $2 FROM pawl_once',
+      [keys, Date.now() + 3_600_000],
+    );
     const merging = open();
     const results = await Promise.all(keys.map((key) => pay(merging, 'third', key)));
-    expect(results).toEqual(['first', 'second', 'second']);
+    expect(results).toEqual(['first', 1, 1]);
   });
 
   it('keeps the records of two search paths apart', async () => {
@@ -183,11 +206,11 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
   });
 
   it("names the privileges that it lacks, and keeps those granted on an earlier release's table", async () => {
-    const { pool, connect, open, migrate, name } = await inPostgres();
+    const { pool, connect, restoreOld, migrate, name } = await inPostgres();
     await pool.query(`CREATE ROLE ${name}; REVOKE CREATE ON SCHEMA public FROM PUBLIC`);
     const store = postgresOnceStore(connect({ options: `-c role=${name}` }));
     await expect(pay(store, 1)).rejects.toThrow(/pawl migrate.*grant SELECT/);
-    await pay(open(previous), 1, 'order 7', previous);
+    await restoreOld();
     await pool.query(`GRANT SELECT, INSERT, UPDATE, DELETE ON pawl_once TO ${name}`);
     expect(await pay(store, 2)).toBe(1);
     await migrate();
@@ -208,9 +231,9 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     (await pool.query("SELECT relkind FROM pg_class WHERE oid = 'public.pawl_once'::regclass")).rows[0]
       .relkind;
 
-  it('U4: never replaces the table of 0.1.0 (811f433e) with a view, even if it is dropped while clients run', async () => {
-    const { pool, open, migrate } = await inPostgres();
-    await pay(open(previous), 1, 'order 7', previous);
+  it('U4: never replaces the table of 811f433 with a view, even if it is dropped while clients run', async () => {
+    const { pool, open, restoreOld, migrate } = await inPostgres();
+    await restoreOld();
     await migrate();
     const stores = [open(), open(), open()];
     expect(await Promise.all(stores.map((store) => pay(store, 2)))).toEqual([1, 1, 1]);
@@ -221,13 +244,10 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     expect(await kindOf(pool)).toBe('r');
   });
 
-  it('U3: keeps working if 0.2.0 moves the table, and if the user moves it back (docs/reference/once.md)', async () => {
-    const { pool, open } = await inPostgres();
-    await pay(open(previous), 1, 'order 7', previous);
+  it('U2: keeps working after 0.2.0 has moved the table, and if the user moves it back (docs/reference/once.md)', async () => {
+    const { pool, open, address } = await inPostgres();
+    await restore('moved-once', '0.2.0', { kind: 'postgres', address });
     const running = open();
-    await pay(running, 2, 'order 8');
-    const mover = await release('0.2.0').load('pawl/fences/once');
-    expect(await pay(open(mover), 3, 'order 8', mover)).toBe(2);
     expect([await pay(running, 3), await kindOf(pool)]).toEqual([1, 'v']);
     const page = readFileSync(new URL('../../docs/reference/once.md', import.meta.url), 'utf8');
     await pool.query(/`(BEGIN; DROP VIEW[^`]+)`/.exec(page)[1]);
@@ -235,7 +255,7 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
   });
 
   it('applies the default privileges to a new table, and restores no revoked privilege when it recreates the view (docs/reference/once.md)', async () => {
-    const { pool, connect, open, migrate, name } = await inPostgres();
+    const { pool, connect, open, restoreOld, migrate, name } = await inPostgres();
     const [app, guest] = ['app', 'guest'].map((role) => `${name}_${role}`);
     await pool.query(`CREATE ROLE ${app}; CREATE ROLE ${guest};
       ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO ${app}, ${guest}`);
@@ -244,7 +264,7 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     // pg_dump fails as a whole if it cannot read one table.
     expect((await asGuest.query("SELECT FROM pawl_once.pawl_once WHERE key <> ''")).rowCount).toBe(1);
     await pool.query(`REVOKE ALL ON pawl_once, pawl_once.pawl_once FROM ${guest}`);
-    for (const meanwhile of [() => {}, () => pay(open(previous), 1, 'order 8', previous)]) {
+    for (const meanwhile of [() => {}, () => restoreOld('order 8')]) {
       await pool.query('DROP VIEW pawl_once');
       await meanwhile();
       await migrate();

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
-import { release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { ask, running, until } from './setup.ts';
 
 function routes(url: string) {
@@ -140,9 +140,9 @@ describe('S5: retries of a sessionless HTTP acquire with the same request ID', (
     expect(store.size).toBe(0);
   });
 
-  it('U3: work when a server of 0.1.0 (e9f8702) handles the first attempt or the retry', async () => {
+  it('U3: work when a server of the previous release handles the first attempt or the retry', async () => {
     const { clock, one } = await setup();
-    const server = await (await release('0.1.0', 'e9f8702').load('pawl/server')).serve({
+    const server = await (await PREVIOUS.load('pawl/server')).serve({
       engine: one.engine,
       port: 0,
       graceMs: 0,

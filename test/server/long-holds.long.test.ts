@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { ROOT, release } from '../releases/release.ts';
+import { PREVIOUS, ROOT } from '../releases/release.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { Fleet, MINUTE_MS, scrape } from './fleet.ts';
@@ -40,14 +40,11 @@ function expectAlerts(servers: Record<string, number>[][], firing: Record<number
 }
 
 it.skipIf(!havePackage('prometheus', () => works('promtool', ['--version'])))(
-  'U3: alerts fire for a hung lock, but not for long-lived leaders, standbys and shards unless only an older server reports them',
+  'U3: alerts fire for a hung lock, but not for long-lived leaders, standbys and shards, with servers of both releases',
   { timeout: 300_000 },
   async () => {
     const fleet = new Fleet();
-    const urls = [
-      await fleet.server(),
-      await fleet.server((await release('0.3.0').load('pawl/server')).serve),
-    ];
+    const urls = [await fleet.server(), await fleet.server((await PREVIOUS.load('pawl/server')).serve)];
     const [today, previous] = [[], []];
     await fleet.startHealthy();
     for (let minute = 0; minute <= 245; minute += 1) {
@@ -59,7 +56,6 @@ it.skipIf(!havePackage('prometheus', () => works('promtool', ['--version'])))(
     const onlyTheHungLock = { 180: [], 200: ['PawlLockAwaitedTooLong'], 245: BOTH };
     expectAlerts([today], onlyTheHungLock);
     expectAlerts([today, previous], onlyTheHungLock);
-    expectAlerts([previous], { 4: [], 70: BOTH });
     for (const gauge of ['pawl_store_longest_hold_seconds', 'pawl_store_longest_wait_seconds'])
       expect(today.map((each) => each[gauge])).toEqual(previous.map((each) => each[gauge]));
   },

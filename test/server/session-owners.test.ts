@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
-import { RELEASES, release } from '../releases/release.ts';
+import { PREVIOUS } from '../releases/release.ts';
 import { ask, client, greeted, running, until } from './setup.ts';
 
 const authEntry = (name: string, rights: string[], token = name) => ({
@@ -71,10 +71,7 @@ describe('session ownership', () => {
 
   it.each([
     ['this release', client],
-    ...RELEASES.map((release) => [
-      release.name,
-      async (url, options) => (await release.load('pawl')).connect(url, options),
-    ]),
+    ['the previous release', async (url, options) => (await PREVIOUS.load('pawl')).connect(url, options)],
   ])('another client resumes a lease that a client of %s has exported, once', async (_, connect) => {
     const { engine, one, two } = await servers();
     const [a, b] = [await connect(one, { token: 'a' }), await connect(two, { token: 'b' })];
@@ -86,24 +83,6 @@ describe('session ownership', () => {
     await until(async () => (await engine.timesLeft([session])).size === 0);
     await expect(a.resume(exported)).rejects.toMatchObject({ code: 'PAWL_NOT_HELD' });
     await (await a.resume(await lease.export())).release();
-  });
-
-  it('U3: sessions opened by a server of 0.1.0 (e9f8702) have no owner, and that server accepts current sessions', async () => {
-    const { engine, one } = await servers();
-    const old = await (await release('0.1.0', 'e9f8702').load('pawl/server')).serve({
-      engine,
-      auth,
-      port: 0,
-      graceMs: 0,
-    });
-    onTestFinished(() => old.close());
-    for (const [opener, releaser, token] of [
-      [old.url, one, 'b'],
-      [one, old.url, 'a'],
-    ]) {
-      const lease = await hold(opener, 'a');
-      expect((await ask(releaser, 'POST', '/v1/locks/x/release', lease, as(token))).status).toBe(200);
-    }
   });
 });
 

@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { installGuard, postgresFence } from '../../../src/fences/postgres/index.ts';
 import { once, postgresOnceStore } from '../../../src/once/index.ts';
-import { release } from '../../releases/release.ts';
 import { CHECKOUT } from '../../samples/assemble.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
@@ -114,14 +113,9 @@ describe.skipIf(!havePostgres())('while Postgres rewrites a table', () => {
     expect(await duringRewrite('payment', 'runs', () => pay('second'))).toBe('first');
   });
 
-  it('U2: on Postgres 19, check names the statement that repairs a store of 0.9.2 (docs/reference/early-releases.md)', async () => {
-    const { open, schema } = postgres.newStore();
-    const old = await (await release('0.9.2').load('pawl/engines/postgres')).postgresEngine({
-      pool: admin,
-      schema,
-    });
-    await old.openSession('a', 600_000);
-    await old.commit([put('key', 'a')]);
+  it('U2: on Postgres 19, check names the statement that repairs a store of 0.9.2 (docs/upgrading.md)', async () => {
+    const { open, schema, restore } = postgres.newStore();
+    await restore('entries', '0.9.2');
     const engine = await open();
     const repair = async () =>
       (await engine.check()).flatMap(({ warning }) => warning?.match(/ALTER FUNCTION .*/) ?? []);
@@ -134,13 +128,9 @@ describe.skipIf(!havePostgres())('while Postgres rewrites a table', () => {
     await reportVersion('19rc1');
     const statements = await repair();
     expect(statements).toEqual([`ALTER FUNCTION ${schema}.pawl_5_read VOLATILE`]);
-    expect(CHECKOUT.read('docs/reference/early-releases.md')).toContain(
-      statements[0].replace(schema, 'pawl'),
-    );
+    expect(CHECKOUT.read('docs/upgrading.md')).toContain(statements[0].replace(schema, 'pawl'));
     await admin.query(statements[0]);
     expect(await repair()).toEqual([]);
-    for (const each of [old, engine])
-      expect(await duringRewrite(`${schema}.entry`, 'version', () => each.list('k', 9))).toHaveLength(1);
-    await old.close();
+    expect(await duringRewrite(`${schema}.entry`, 'version', () => engine.list('a', 9))).toHaveLength(1);
   });
 });

@@ -2,7 +2,7 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { open } from '../../../src/client/open.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
-import { release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
 import { RedisCluster } from '../../support/servers/redis-cluster.ts';
 import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
 import { freePort } from '../../support/servers/server-tools.ts';
@@ -114,10 +114,7 @@ it.skipIf(!have)(
     const first = engine();
     for (let i = 0; i < 10; i += 1) expect((await first.check())[0].setting).toBe('appendonly no');
     expect(await first.list('', 10)).toEqual([]);
-    await seeEachOther(
-      first,
-      (await release('0.1.0', 'e9f8702').load('pawl/engines/redis')).redisEngine({ client }),
-    );
+    await seeEachOther(first, (await PREVIOUS.load('pawl/engines/redis')).redisEngine({ client }));
 
     const slot = await cluster.beginMove('{pawl}');
     await seeEachOther(engine(), engine());

@@ -2,7 +2,7 @@ import type { Redis } from 'ioredis';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { redlock } from '../../../src/engines/redlock/index.ts';
 import { withRedis } from '../../fences/redis/with-redis.ts';
-import { RELEASES, release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 
 describe.skipIf(!haveRedis())('the keys of Redlock', () => {
@@ -13,18 +13,19 @@ describe.skipIf(!haveRedis())('the keys of Redlock', () => {
   const ttl = { ttlMs: 60_000 };
   const locks = (more = {}, using = redlock) =>
     using({ clients, instanceTimeoutMs: 5000, retryDelayMs: 5, ...more });
-  const released = async (release, more = {}) =>
-    locks(more, (await release.load('pawl/engines/redlock')).redlock);
   const tokenOf = async (from, name: string) => {
     const lease = await from.acquire(name, ttl);
     await lease.release();
     return lease.token;
   };
 
-  it.each([...RELEASES.map((release) => [release, {}]), [release('0.1.0', '4c317ed'), { prefix: 'mine' }]])(
-    'U3: are shared with the release %s, options %j',
-    async (release, options) => {
-      const [old, today] = [await released(release, options), locks(options)];
+  it.each([{}, { prefix: 'mine' }])(
+    'U3: are shared with the previous release, with the options %j',
+    async (options) => {
+      const [old, today] = [
+        locks(options, (await PREVIOUS.load('pawl/engines/redlock')).redlock),
+        locks(options),
+      ];
       const tokens = [];
       for (const [one, other] of [
         [old, today],

@@ -45,14 +45,6 @@ export const LONG_QUEUES: Scenarios = {
     create: longQueue({ holdMs: 990 }),
   },
 
-  /** The same, where the server would release a late grant instead of keeping it. A has to give up in the usual way. */
-  'unsupported late grant': {
-    setups: ['a server of 0.7.0'],
-    reaches: 'A gets PAWL_ACQUIRE_TIMEOUT',
-    given: () => "lose the store's first granted notification to S1",
-    create: longQueue({ holdMs: 990 }),
-  },
-
   'late grant of a list': {
     setups: EVERYWHERE,
     reaches: 'A has a late grant',

@@ -18,7 +18,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Bearer } from '../../../src/fences/bearer.ts';
 import { fileFence } from '../../../src/fences/files/index.ts';
-import { PREVIOUS, release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
 import { fencedValue } from '../fenced-value.ts';
 
 let folder: string;
@@ -246,17 +246,14 @@ describe('the state file of fileFence', () => {
     db.close();
   };
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'U3: can be shared with release %s, even at a higher revision',
-    async (release) => {
-      const old = (await release.load('pawl/fences/files')).fileFence(path);
-      await fileFence(path).write(5n, 'new');
-      change('PRAGMA user_version = 1007');
-      await expect(old.write(4n, 'late')).rejects.toThrow(stale);
-      await old.write(6n, 'old');
-      await expect(fileFence(path).write(5n, 'late')).rejects.toThrow(stale);
-    },
-  );
+  it('U3: can be shared with the previous release, even at a higher revision', async () => {
+    const old = (await PREVIOUS.load('pawl/fences/files')).fileFence(path);
+    await fileFence(path).write(5n, 'new');
+    change('PRAGMA user_version = 1007');
+    await expect(old.write(4n, 'late')).rejects.toThrow(stale);
+    await old.write(6n, 'old');
+    await expect(fileFence(path).write(5n, 'late')).rejects.toThrow(stale);
+  });
 
   it.each([
     ['PRAGMA user_version = 2000', 'PAWL_FENCE_VERSION'],

@@ -4,7 +4,8 @@ import { memoryEngine } from '../../../src/engines/memory/index.ts';
 import { documentFence, mongodbFence } from '../../../src/fences/mongodb/index.ts';
 import { connect } from '../../../src/index.ts';
 import { DRIVER_URL, MongoClient, Mongoose } from '../../libraries/mongodb-packages.ts';
-import { release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
+import { restore } from '../../releases/saved.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../../support/servers/mongodb-server.ts';
 import { documentedPrograms, runProgram } from '../../support/servers/server-tools.ts';
 import { fencedValue } from '../fenced-value.ts';
@@ -179,22 +180,6 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await total()).toBe(0);
   }, 30_000);
 
-  it("U3: shares tokens with 0.1.0 (811f433e), and warns if it can't abort a transaction of that release", async () => {
-    const [old, warnings] = [
-      (await release('0.1.0', '811f433').load('pawl/fences/mongodb')).mongodbFence(),
-      watchWarnings(),
-    ];
-    const resume = await startStalled((work) => old.transaction(client, 'a', 1n, work));
-    const raised = fence.raise(connectWith(STRICT), 'a', 2n);
-    await expect.poll(warnings, { timeout: 20_000 }).toContain('PAWL_FENCE_STALLED');
-    await Promise.all([resume(), raised]);
-    await expect(old.transaction(client, 'a', 1n, add(10))).rejects.toThrow(stale);
-    const again = await startStalled((work) => fence.transaction(client, 'a', 2n, work));
-    await old.transaction(client, 'a', 3n, add(100));
-    await expect(again()).rejects.toThrow(stale);
-    expect(await total()).toBe(101);
-  }, 60_000);
-
   it('S8: raise stores its token again if the primary has lost it before a majority had it', async () => {
     await fence.raise(client, 'a', 7n);
     const lossy = connectWith({});
@@ -242,9 +227,9 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     expect(await tokens.findOne({ _id: '' })).toMatchObject({ layout: '1.2' });
   });
 
-  it('S7, U3: a useDb connection shares one fence among all kinds of call, and with 0.1.0 (811f433e)', async () => {
+  it('S7, U3: a useDb connection shares one fence among all kinds of call, and with the previous release', async () => {
     const tenant = mongoose.connection.useDb('tenant');
-    const old = (await release('0.1.0', '811f433').load('pawl/fences/mongodb')).mongodbFence();
+    const old = (await PREVIOUS.load('pawl/fences/mongodb')).mongodbFence();
     const calls = [
       (token) => tenant.transaction((session) => fence.fenced(session, 'a', token)),
       (token) => old.transaction(tenant, 'a', token, () => {}),
@@ -259,12 +244,11 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     }
   });
 
-  it("U3, S7: upgrades the layout of 0.2.0, and doesn't mistake a later token from 0.2.0 for a tenant's copy", async () => {
+  it("U2, S7: upgrades the layout of 0.2.0, and doesn't mistake a later token from 0.2.0 for a tenant's copy", async () => {
     const [options, tenant] = [{ collection: 'revised' }, mongoose.connection.useDb('tenant')];
     const shared = mongoose.connection.db.collection('revised');
     const layout = async () => (await shared.findOne({ _id: '' })).layout;
-    const previous = await release('0.2.0').load('pawl/fences/mongodb');
-    await previous.mongodbFence(options).migrate(tenant);
+    await restore('fence', '0.2.0', { kind: 'mongodb', address: set.address }, () => 'revised');
     expect(await layout()).toBe('1.1');
     await using pawl = await connect(memoryEngine());
     const lease = await pawl.acquire('a');
@@ -272,7 +256,8 @@ describe.skipIf(!haveMongodb())('the fence in a MongoDB replica set', () => {
     await today.raise(tenant, 'a', lease);
     expect(await shared.findOne({ _id: 'a' })).toHaveProperty('copied');
 
-    await previous.mongodbFence(options).raise(mongoose.connection, 'a', lease.token + 1n);
+    // 0.2.0 raises the token, and leaves `copied` as it is.
+    await shared.updateOne({ _id: 'a' }, { $set: { token: `${lease.token + 1n}`.padStart(19, '0') } });
     expect(await layout()).toBe('1.2');
     await expect(today.raise(tenant, 'a', lease)).rejects.toThrow(stale);
     await shared.updateOne({ _id: '' }, { $set: { layout: '1.10' } });

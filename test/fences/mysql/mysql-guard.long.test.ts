@@ -3,7 +3,7 @@ import { createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { guardReport, installGuard, mysqlFence, removeGuard } from '../../../src/fences/mysql/index.ts';
 import { Bench } from '../../cli/cli.ts';
-import { release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { havePackage, works } from '../../support/servers/server-tools.ts';
@@ -180,11 +180,9 @@ describe.for([
     expect((await db.pool.query('SHOW TRIGGERS'))[0]).toEqual([]);
   });
 
-  it('U3: accepts the fenced writes of 0.1.0 (811f433e), and rejects an unfenced write after them', async () => {
+  it('U3: accepts the fenced writes of the previous release, and rejects an unfenced write after them', async () => {
     await db.guard({ resource: 'ledger' });
-    await (await release('0.1.0', '811f433').load('pawl/fences/mysql'))
-      .mysqlFence()
-      .transaction(db.pool, 'ledger', 7n, pay);
+    await (await PREVIOUS.load('pawl/fences/mysql')).mysqlFence().transaction(db.pool, 'ledger', 7n, pay);
     await expect(pay(db.pool)).rejects.toThrow(noToken);
     expect(await db.paid()).toBe(1);
   });

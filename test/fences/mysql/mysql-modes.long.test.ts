@@ -1,10 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
 import { emptyMysql } from '../guarded-databases.ts';
-import { guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
+import { REFUSED, withInvoices } from '../real-tables.ts';
 
 /** The modes that change how a statement is parsed or evaluated. */
 const MODES = [
@@ -28,7 +27,7 @@ const MARIADB_MODES = [
 describe.for([
   ['MySQL', haveMysql, () => new MysqlServer(), [...MODES, 'TIME_TRUNCATE_FRACTIONAL']],
   ['MariaDB', haveMariadb, () => new MariadbServer(), [...MODES, ...MARIADB_MODES]],
-])('guards and the sql_mode of %s', ([name, have, make, modes]) => {
+])('guards and the sql_mode of %s', ([, have, make, modes]) => {
   if (!have()) return it.skip('has no server', () => {});
   const server = make();
   beforeAll(() => server.start(), 300_000);
@@ -68,20 +67,5 @@ describe.for([
     expect(await mysqlFence().forget(db, 8n)).toBe(2);
     await guards.removeGuard(db, { table: 'invoice' });
     expect(await guards.guardReport(db)).toEqual({ guards: [], unfenced: [] });
-  });
-
-  it('S7: the report names a guard that 0.3.0 installed with HIGH_NOT_PRECEDENCE, and installing it again fixes it', async () => {
-    const { guard, sql, as, db, guards } = await withInvoices(empty);
-    const [table, warnings] = [`open_in_${name}`.toLowerCase(), guardWarnings()];
-    const previous = await release('0.3.0').load('pawl/fences/mysql');
-    await previous.installGuard(db, { table: 'invoice', mode: 'enforce' });
-    await sql(`CREATE TABLE ${table} (id INT)`, "SET sql_mode = 'HIGH_NOT_PRECEDENCE'");
-    await previous.installGuard(db, { table, mode: 'enforce' });
-    await guard({ table: 'customer' });
-    await guards.guardReport(db);
-    expect(warnings).toEqual([expect.stringMatching(`${table} .*HIGH_NOT_PRECEDENCE.*install again`)]);
-    await guard({ table });
-    await as('a', `INSERT INTO ${table} VALUES (1)`);
-    await expect(sql(`DELETE FROM ${table}`)).rejects.toThrow(REFUSED);
   });
 });

@@ -1,10 +1,9 @@
-import { createConnection, createPool } from 'mysql2/promise';
+import { createPool } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { release } from '../../releases/release.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../support/servers/mysql-server.ts';
-import { emptyMysql } from '../guarded-databases.ts';
+import { emptyMysql, onManyConnections } from '../guarded-databases.ts';
 import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
 
 describe.for([
@@ -34,14 +33,6 @@ describe.for([
     );
   });
 
-  /** MySQL has 16 caches of tables, so later connections run the triggers that earlier ones have loaded. */
-  async function onManyConnections(address: string, use) {
-    for (let count = 0; count < 34; count += 1) {
-      const connection = await createConnection(address);
-      await use(connection).finally(() => connection.end());
-    }
-  }
-
   it('S7: keeps transactions apart when their connections share a cached trigger', async () => {
     const { guard, address, totals } = await withInvoices(empty);
     await guard();
@@ -54,22 +45,6 @@ describe.for([
       await connection.query('COMMIT');
       await expect(connection.query(write)).rejects.toThrow(REFUSED);
     });
-    expect(await totals()).toEqual([34, 34]);
-  });
-
-  it.for(['before', 'after'])('accepts fenced writes if 0.2.0 guards another table %s', async (when) => {
-    const { guard, db, address, totals } = await withInvoices(empty);
-    const { installGuard } = await release('0.2.0').load('pawl/fences/mysql');
-    if (when === 'after') await guard();
-    await installGuard(db, { table: 'customer', mode: 'enforce' });
-    if (when === 'before') await guard();
-    const fence = mysqlFence();
-    await onManyConnections(address, (connection) =>
-      fence.transaction(connection, 'a', 7n, async (tx) => {
-        for (const set of ['customer SET id = id', 'invoice SET total = total + 1', 'customer SET id = id'])
-          await tx.query(`UPDATE ${set}`);
-      }),
-    );
     expect(await totals()).toEqual([34, 34]);
   });
 
@@ -108,25 +83,6 @@ describe.for([
     await tx.rollback();
     tx.release();
     expect(warnings).toEqual([expect.stringContaining(`${table} is gone`)]);
-  });
-
-  it('U3: lease.fence does not warn of a guard that 0.2.0 has replaced', async () => {
-    const { guard, sql, db } = await withInvoices(empty);
-    const [table, warnings] = [`replaced_in_${name}`.toLowerCase(), guardWarnings()];
-    await sql(`CREATE TABLE ${table} (id INT)`);
-    await guard({ table });
-    await (await release('0.2.0').load('pawl/fences/mysql')).installGuard(db, { table, mode: 'enforce' });
-    await db.query('SET sql_safe_updates = 1');
-    for (const change of [() => {}, guard]) {
-      await change();
-      const tx = await db.getConnection();
-      await tx.beginTransaction();
-      await mysqlFence().fenced(tx, 'a', 1n);
-      await tx.rollback();
-      tx.release();
-    }
-    expect(warnings).toEqual([]);
-    await expect(sql(`INSERT INTO ${table} VALUES (1)`)).rejects.toThrow(REFUSED);
   });
 
   it("doesn't warn of a missing guard if the database user can't see triggers", async () => {

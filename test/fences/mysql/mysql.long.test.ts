@@ -7,7 +7,8 @@ import mysql, {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MAX_TOKEN } from '../../../src/fences/index.ts';
 import { columnFence, mysqlFence } from '../../../src/fences/mysql/index.ts';
-import { PREVIOUS, release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
+import { restore } from '../../releases/saved.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
 import { hasSnapshotIsolation, RECORD_CHANGED } from '../../support/servers/snapshot-isolation.ts';
@@ -204,28 +205,33 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
     expect(await get(id)).toBe(0);
   });
 
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'S7: shares its table with release %s, and rejects a newer format',
-    async (release) => {
-      await pool.query('DROP TABLE IF EXISTS by_old, by_new');
-      const old = await release.load('pawl/fences/mysql');
-      for (const [table, makers] of Object.entries({
-        by_old: [old.mysqlFence, mysqlFence],
-        by_new: [mysqlFence, old.mysqlFence],
-      })) {
-        const [first, second] = makers.map(
-          (make) => (token: bigint) => make({ table }).transaction(pool, 'é?', token, () => {}),
-        );
-        await first(5n);
-        await expect(second(4n)).rejects.toMatchObject({ highest: 5n });
-        await second(6n);
-        await expect(first(5n)).rejects.toMatchObject({ highest: 6n });
-      }
-      await pool.query("ALTER TABLE by_new COMMENT = 'pawl format 2 revision 0'");
-      const write = mysqlFence({ table: 'by_new' }).transaction(pool, 'a', 9n, () => expect.unreachable());
-      await expect(write).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION', found: 2 });
-    },
-  );
+  it('U2, S7: keeps the tokens in a table of e9f8702', async () => {
+    const saved = { kind: 'mariadb', address: server.address };
+    await restore('fence', 'e9f8702', saved, (sql) => sql.replaceAll('pawl_fence', 'saved'));
+    const write = (token: bigint) => mysqlFence({ table: 'saved' }).transaction(pool, 'é?', token, () => {});
+    await expect(write(4n)).rejects.toMatchObject({ highest: 5n });
+    await write(6n);
+  });
+
+  it('S7: shares its table with the previous release, and rejects a newer format', async () => {
+    await pool.query('DROP TABLE IF EXISTS by_old, by_new');
+    const old = await PREVIOUS.load('pawl/fences/mysql');
+    for (const [table, makers] of Object.entries({
+      by_old: [old.mysqlFence, mysqlFence],
+      by_new: [mysqlFence, old.mysqlFence],
+    })) {
+      const [first, second] = makers.map(
+        (make) => (token: bigint) => make({ table }).transaction(pool, 'é?', token, () => {}),
+      );
+      await first(5n);
+      await expect(second(4n)).rejects.toMatchObject({ highest: 5n });
+      await second(6n);
+      await expect(first(5n)).rejects.toMatchObject({ highest: 6n });
+    }
+    await pool.query("ALTER TABLE by_new COMMENT = 'pawl format 2 revision 0'");
+    const write = mysqlFence({ table: 'by_new' }).transaction(pool, 'a', 9n, () => expect.unreachable());
+    await expect(write).rejects.toMatchObject({ code: 'PAWL_FENCE_VERSION', found: 2 });
+  });
 
   it.each([0, 1])('leaves autocommit as it was (%i)', async (autocommit) => {
     const { id, resource } = await newAccount();

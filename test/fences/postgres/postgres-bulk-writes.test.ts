@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
+import { restore } from '../../releases/saved.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
-import { expectWarning } from '../../support/warnings.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
-import { guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
+import { guardWarnings, REFUSED, withInvoices, withSavedInvoices } from '../real-tables.ts';
 import { newRole, WRITER_GRANTS } from './postgres-roles.ts';
 
 const UPDATE = 'UPDATE invoice SET total = total + 1';
@@ -219,11 +219,11 @@ describe.skipIf(!havePostgres())('a Postgres guard whose resources name no colum
     expect((await invoices.guards.guardReport(invoices.db)).unfenced).toMatchObject([{ count: 1 }]);
   });
 
-  it("U1: checks each row in a fence of 0.3.0 until the fence's owner has migrated it", async () => {
+  it("U2: checks each row in a fence of 0.3.0 until the fence's owner has migrated it", async () => {
     const invoices = await withInvoices(emptyPostgres);
     const { db, guards } = invoices;
     const warnings = guardWarnings();
-    await (await release('0.3.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
+    await restore('fence', '0.3.0', { kind: 'postgres', address: invoices.address });
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     const install = () =>
       guards.installGuard(owner, { table: 'invoice', mode: 'enforce', resource: ['a', 'b'] });
@@ -237,25 +237,18 @@ describe.skipIf(!havePostgres())('a Postgres guard whose resources name no colum
     expect(warnings).toEqual([]);
   });
 
-  it('U3: stays correct after 0.3.0 has recreated the functions of the fence', async () => {
-    const invoices = await withInvoices(emptyPostgres);
-    await invoices.guard({ resource: 'ledger' });
-    await invoices.sql('DROP TABLE pawl_fence.unfenced');
-    await (await release('0.3.0').load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
+  it('U2: stays correct after 0.3.0 has recreated the functions of the fence', async () => {
+    const invoices = await withSavedInvoices(emptyPostgres, 'recreated-fence', '0.3.0', 'postgres');
     await invoices.as('ledger', UPDATE);
     await invoices.sql(`${UPDATE} WHERE id = 99`);
     await expectRejected(invoices, 'no token', UPDATE);
     await expectRejected(invoices, 'another resource', honour('other'), UPDATE);
   });
 
-  it('U3: 0.3.0 removes all its triggers from partitions, and what 0.2.0 leaves rejects nothing', async () => {
-    expectWarning('PAWL_GUARD_LIMITED', 'public.event is gone');
-    const { guards, sql, as, db, forms } = await withPartitions();
-    const previous = await release('0.3.0').load('pawl/fences/postgres');
+  it('U3: the previous release reports a guard on partitions, and removes all its triggers', async () => {
+    const { guards, sql, db, forms } = await withPartitions();
+    const previous = await PREVIOUS.load('pawl/fences/postgres');
     expect(await previous.guardReport(db)).toEqual(await guards.guardReport(db));
-    await (await release('0.2.0').load('pawl/fences/postgres')).removeGuard(db, { table: 'event' });
-    await as('other', 'UPDATE event_1 SET year = 1');
-    await guards.installGuard(db, { table: 'event', mode: 'enforce' });
     for (const table of ['event', 'invoice']) await previous.removeGuard(db, { table });
     expect(await sql(forms.triggers)).toEqual([]);
   });

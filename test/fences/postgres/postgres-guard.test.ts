@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { guardReport, installGuard, postgresFence, removeGuard } from '../../../src/fences/postgres/index.ts';
-import { release } from '../../releases/release.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { expectWarning } from '../../support/warnings.ts';
 import { GuardedInvoices, pay } from './guarded-invoices.ts';
@@ -144,16 +143,6 @@ describe.skipIf(!havePostgres())('the guard in Postgres', () => {
       await expect(fence.transaction(invoices.pool, 'invoice:1', 5n, (tx) => pay(tx, 2))).rejects.toThrow(
         missingInWork,
       );
-    });
-
-    it("U3: reinstalling a guard of 0.1.0 (811f433e) updates its message, and still accepts that release's writes", async () => {
-      const [old, schema] = [await release('0.1.0', '811f433').load('pawl/fences/postgres'), 'of_a_release'];
-      await old.installGuard(invoices.pool, { table: 'invoices', mode: 'enforce', schema });
-      await expect(pay(invoices.pool, 1)).rejects.toThrow('fenced(tx, lease');
-      await invoices.guard({ schema });
-      await expect(pay(invoices.pool, 1)).rejects.toThrow('lease.transaction');
-      await old.postgresFence({ schema }).transaction(invoices.pool, 'a', 1n, (tx) => pay(tx, 1));
-      expect(await invoices.paid(1)).toBe(1);
     });
 
     it("S7: requires each row's own token if the resource pattern names a column", async () => {

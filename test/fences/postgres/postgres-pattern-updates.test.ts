@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { release } from '../../releases/release.ts';
+import { restore } from '../../releases/saved.ts';
 import { serverHas } from '../../support/servers/pinned-build.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
-import { REFUSED, withInvoices } from '../real-tables.ts';
+import { REFUSED, withInvoices, withSavedInvoices } from '../real-tables.ts';
 import { newRole, WRITER_GRANTS } from './postgres-roles.ts';
 
 const UPDATE = 'UPDATE invoice SET total = total + 1';
@@ -69,33 +69,19 @@ describe.skipIf(!havePostgres())('an update under a Postgres guard with a patter
     await as('note:x', 'UPDATE invoice SET customer = 1');
   });
 
-  it.each(['migrate', 'installGuard'])(
-    'U3: %s updates the guard of 0.4.0, which keeps working with it',
-    async (call) => {
-      const invoices = await withInvoices(emptyPostgres);
-      const { db, guards, guard } = invoices;
-      const old = await release('0.4.0').load('pawl/fences/postgres');
-      await old.installGuard(db, GUARD);
-      await invoices.as('customer:1', UPDATE);
-      expect(await tokenLookups(invoices)).toBe(4);
-      await (call === 'migrate' ? postgresFence().migrate(db) : guard({ table: 'customer' }));
-      expect(await tokenLookups(invoices)).toBe(2);
+  it.each(['migrate', 'installGuard'])('U2: %s updates the guard of 0.4.0', async (call) => {
+    const invoices = await withSavedInvoices(emptyPostgres, 'guards', '0.4.0', 'postgres');
+    const { db, guard } = invoices;
+    await invoices.as('customer:1', UPDATE);
+    expect(await tokenLookups(invoices)).toBe(4);
+    await (call === 'migrate' ? postgresFence().migrate(db) : guard({ table: 'customer' }));
+    expect(await tokenLookups(invoices)).toBe(2);
+    await expect(invoices.as('customer:1', 'UPDATE invoice SET customer = 2')).rejects.toThrow(REFUSED);
+  });
 
-      await old.postgresFence().migrate(db);
-      await old.installGuard(db, GUARD);
-      expect(await tokenLookups(invoices)).toBe(2);
-      const write = (text) => old.postgresFence().transaction(db, 'customer:1', 7n, (tx) => tx.query(text));
-      await write(UPDATE);
-      await expect(write('UPDATE invoice SET customer = 2')).rejects.toMatchObject({
-        code: 'PAWL_MISSING_TOKEN',
-      });
-      expect(await old.guardReport(db)).toEqual(await guards.guardReport(db));
-    },
-  );
-
-  it("U1: a user who can't update the function of 0.4.0 still installs both kinds of guard", async () => {
+  it("U2: a user who can't update the function of 0.4.0 still installs both kinds of guard", async () => {
     const invoices = await withInvoices(emptyPostgres);
-    await (await release('0.4.0').load('pawl/fences/postgres')).postgresFence().migrate(invoices.db);
+    await restore('fence', '0.4.0', { kind: 'postgres', address: invoices.address });
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     await postgresFence().migrate(owner);
     await invoices.guards.installGuard(owner, GUARD);

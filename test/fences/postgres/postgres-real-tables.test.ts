@@ -1,13 +1,18 @@
 import { execFileSync } from 'node:child_process';
 import { Pool } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import * as inPostgres from '../../../src/fences/postgres/index.ts';
 import { postgresFence } from '../../../src/fences/postgres/index.ts';
-import { release } from '../../releases/release.ts';
+import { restore } from '../../releases/saved.ts';
 import { serverHas } from '../../support/servers/pinned-build.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { emptyPostgres } from '../guarded-databases.ts';
-import { guardsFitRealTables, guardWarnings, REFUSED, withInvoices } from '../real-tables.ts';
+import {
+  guardsFitRealTables,
+  guardWarnings,
+  REFUSED,
+  withInvoices,
+  withSavedInvoices,
+} from '../real-tables.ts';
 import { newRole, WRITER_GRANTS } from './postgres-roles.ts';
 
 describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
@@ -59,33 +64,28 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     await install();
     await expect(sql('TRUNCATE part_2')).rejects.toThrow(REFUSED);
     await sql('ALTER TABLE part DETACH PARTITION part_2', 'TRUNCATE part_2');
-    await (await release('0.2.0').load('pawl/fences/postgres')).removeGuard(db, { table: 'part' });
+    await guards.removeGuard(db, { table: 'part' });
     await sql('TRUNCATE part');
   });
 
-  it.each([
-    ['this release', async () => inPostgres],
-    ['0.2.0', () => release('0.2.0').load('pawl/fences/postgres')],
-  ])(
+  it.each(['0.2.0', '0.9.10'])(
     'says what to do if a partition already has a guard from %s (docs/reference/guards.md)',
-    async (_, load) => {
-      const { guard, sql, guards, db } = await withInvoices(emptyPostgres);
-      await sql('CREATE TABLE event_old (year int)');
-      await (await load()).installGuard(db, { table: 'event_old', mode: 'enforce' });
+    async (layout) => {
+      const { guard, sql, guards, db } = await withSavedInvoices(emptyPostgres, 'guards', layout, 'postgres');
       await sql(
         'CREATE TABLE event (year int) PARTITION BY LIST (year)',
         'CREATE TABLE event_new PARTITION OF event FOR VALUES IN (2)',
-        'ALTER TABLE event ATTACH PARTITION event_old FOR VALUES IN (1)',
+        'ALTER TABLE event ATTACH PARTITION ledger FOR VALUES IN (1)',
       );
       await expect(guard({ table: 'event' })).rejects.toMatchObject({
         code: 'PAWL_FENCE_USAGE',
-        message: expect.stringContaining('their own guard: event_old. Remove'),
+        message: expect.stringContaining('their own guard: ledger. Remove'),
         cause: { code: '42710' },
       });
-      await expect(sql('INSERT INTO event_old VALUES (1)')).rejects.toThrow(REFUSED);
-      await guards.removeGuard(db, { table: 'event_old' });
+      await expect(sql('INSERT INTO ledger VALUES (1)')).rejects.toThrow(REFUSED);
+      await guards.removeGuard(db, { table: 'ledger' });
       await guard({ table: 'event' });
-      await expect(sql('INSERT INTO event_old VALUES (1)')).rejects.toThrow('public.event is fenced');
+      await expect(sql('INSERT INTO ledger VALUES (1)')).rejects.toThrow('public.event is fenced');
     },
   );
 
@@ -139,17 +139,14 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
     expect((await invoices.guards.guardReport(invoices.db)).unfenced).toMatchObject([{ count: 1 }]);
   });
 
-  it("U1: a table's owner can install a guard in a fence that another role created, even with 0.2.0", async () => {
+  it("U2: a table's owner can install a guard in another role's fence of 0.2.0 once that is migrated", async () => {
     const invoices = await withInvoices(emptyPostgres);
-    const { db, sql, as, guards } = invoices;
-    const warnings = guardWarnings();
-    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
+    const { db, address, as, guards } = invoices;
+    await restore('fence', '0.2.0', { kind: 'postgres', address });
     const owner = await newRole(invoices, 'owner', ...WRITER_GRANTS, 'ALTER TABLE invoice OWNER');
     const install = (resource) => guards.installGuard(owner, { table: 'invoice', mode: 'enforce', resource });
-    await expect(install(['a', 'b'])).rejects.toThrow('Run pawl migrate');
-    await install('invoice:{id}');
-    expect(warnings).toEqual([expect.stringContaining('gets a guard of Pawl 0.2')]);
-    await expect(sql('DELETE FROM invoice')).rejects.toThrow(REFUSED);
+    for (const resource of ['invoice:{id}', ['a', 'b']])
+      await expect(install(resource)).rejects.toThrow('Run pawl migrate');
     await postgresFence().migrate(db);
     await install(['a', 'b']);
     await as('b', 'DELETE FROM invoice');
@@ -162,19 +159,21 @@ describe.skipIf(!havePostgres())('guards on real tables in Postgres', () => {
       'app',
       `GRANT CREATE ON DATABASE ${new URL(invoices.address).pathname.slice(1)}`,
     );
-    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(app);
+    await restore('fence', '0.2.0', { kind: 'postgres', address: app.options.connectionString });
     await invoices.guard();
     const owners =
       "SELECT DISTINCT proowner FROM pg_proc WHERE pronamespace = 'pawl_fence'::regnamespace AND prosecdef";
     expect(await invoices.sql(owners)).toHaveLength(1);
   });
 
-  it('S7: rejects unfenced writes after 0.2.0 has recreated the fence, and the report says to reinstall', async () => {
-    const { guard, sql, as, guards, db } = await withInvoices(emptyPostgres);
+  it('U2, S7: rejects unfenced writes after 0.2.0 has recreated the fence, and the report says to reinstall', async () => {
+    const { guard, sql, as, guards, db } = await withSavedInvoices(
+      emptyPostgres,
+      'recreated-fence',
+      '0.2.0',
+      'postgres',
+    );
     const warnings = guardWarnings();
-    await guard({ resource: 'ledger' });
-    await sql('DROP TABLE pawl_fence.unfenced');
-    await (await release('0.2.0').load('pawl/fences/postgres')).postgresFence().migrate(db);
     await expect(sql('DELETE FROM invoice')).rejects.toThrow(REFUSED);
     await guards.guardReport(db);
     expect(warnings).toEqual([expect.stringMatching(/an earlier release.*install again/)]);

@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { redisFence } from '../../../src/fences/redis/index.ts';
-import { PREVIOUS, RELEASES, release } from '../../releases/release.ts';
+import { PREVIOUS } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { withRedis } from './with-redis.ts';
 
@@ -13,32 +13,16 @@ describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
     redis = client;
   });
   beforeEach(() => redis.flushall());
-  const released = async (release) => (await release.load('pawl/fences/redis')).redisFence(redis);
   const write = (client = redis) => redisFence(client).commands('a', 500n, [['SET', 'data', 1]]);
 
-  it.each(RELEASES)('U2: includes the tokens stored by the release %s', async (release) => {
-    for (const resource of ['cart', '{user:1}:cart']) {
-      await (await released(release)).raise(resource, 10n);
-      expect(await redisFence(redis).highest(resource)).toBe(10n);
-      await expect(redisFence(redis).raise(resource, 9n)).rejects.toThrow(failure('STALE_TOKEN'));
-      await redisFence(redis).raise(resource, 11n);
-      await expect((await released(release)).raise(resource, 10n)).rejects.toMatchObject({
-        code: 'PAWL_STALE_TOKEN',
-      });
-    }
+  it('U3: can be shared with the previous release, even if it calls forget', async () => {
+    const [old, fence] = [(await PREVIOUS.load('pawl/fences/redis')).redisFence(redis), redisFence(redis)];
+    await fence.raise('{a}', 10n);
+    await expect(old.raise('{a}', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
+    expect(await old.forget(20n)).toBe(1);
+    await expect(fence.raise('{a}', 19n)).rejects.toThrow(failure('STALE_TOKEN'));
+    expect(await redis.get('pawl-fence:layout')).toBe('1.1');
   });
-
-  it.each([release('0.1.0', 'e9f8702'), PREVIOUS])(
-    'U3: can be shared with release %s, even one that calls forget',
-    async (release) => {
-      const [old, fence] = [await released(release), redisFence(redis)];
-      await fence.raise('{a}', 10n);
-      await expect(old.raise('{a}', 9n)).rejects.toThrow(failure('STALE_TOKEN'));
-      expect(await old.forget(20n)).toBe(1);
-      await expect(fence.raise('{a}', 19n)).rejects.toThrow(failure('STALE_TOKEN'));
-      expect(await redis.get('pawl-fence:layout')).toBe('1.1');
-    },
-  );
 
   it('may have a higher revision, but no higher format', async () => {
     await redis.set('pawl-fence:layout', '2.0');

@@ -1,5 +1,5 @@
 import { postgresFence } from 'pawl/fences/postgres';
-import { Pool, type PoolClient } from 'pg';
+import { Pool } from 'pg';
 
 const pool = new Pool();
 

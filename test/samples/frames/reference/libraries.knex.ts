@@ -1,5 +1,4 @@
-import knex, { type Knex } from 'knex';
-import { connect } from 'pawl';
+import knex from 'knex';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = knex({ client: 'pg', connection: connectionString });

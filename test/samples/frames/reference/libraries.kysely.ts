@@ -1,5 +1,4 @@
-import { Kysely, PostgresDialect, type Transaction } from 'kysely';
-import { connect } from 'pawl';
+import { Kysely, PostgresDialect } from 'kysely';
 import { Pool } from 'pg';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';

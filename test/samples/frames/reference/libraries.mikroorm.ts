@@ -1,5 +1,4 @@
-import { type EntityManager, EntitySchema, MikroORM } from '@mikro-orm/postgresql';
-import { connect } from 'pawl';
+import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const Invoice = new EntitySchema<{ id: number; total: number }>({

@@ -1,5 +1,4 @@
-import mongoose, { type ClientSession } from 'mongoose';
-import { connect } from 'pawl';
+import mongoose from 'mongoose';
 
 const url = process.env.MONGO_URL ?? 'mongodb://localhost/shop?replicaSet=rs0';
 await mongoose.connect(url);

@@ -1,5 +1,4 @@
-import { connect } from 'pawl';
-import { DataTypes, Sequelize, type Transaction } from 'sequelize';
+import { DataTypes, Sequelize } from 'sequelize';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = new Sequelize(connectionString, { logging: false });

@@ -1,5 +1,4 @@
-import { connect } from 'pawl';
-import { DataSource, type EntityManager, EntitySchema } from 'typeorm';
+import { DataSource, EntitySchema } from 'typeorm';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const Invoice = new EntitySchema<{ id: number; total: number }>({
