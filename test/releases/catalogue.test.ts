@@ -60,7 +60,7 @@ describe.each(['sqlite', 'postgres', 'mysql', 'mariadb'])('the schema objects in
       const today = await openWith(TODAY, store);
       try {
         await today.pawl.withLock('new', ({ token }) => today.raise('new', token));
-        await today.pawl.oncePer('report', Date.now(), () => {});
+        await today.pawl.oncePer('report', Date.UTC(2026, 1, 1), () => {});
         expect([await today.once('order 1', () => 2), await today.once('new', () => 2)]).toEqual([
           'first',
           2,
