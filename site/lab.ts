@@ -4,7 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MarkdownRenderer } from 'vitepress';
 
-export const LAB_LESSONS = 'docs/lab/index.md';
+export const LAB_INDEX = 'docs/lab/index.md';
+const PAGES_WITH_BUTTON = ['index.md', LAB_INDEX, 'docs/lab/lessons.md'];
 
 export const LAB_LINK = { text: 'Interactive lab', link: '/lab.html' };
 
@@ -17,11 +18,11 @@ export function writeLab(root: string, folder: string): void {
   writeFileSync(file, readFileSync(file, 'utf8').replace('<h1>', `${backLink}<h1>`));
 }
 
-/** Puts a button that opens the lab after the title of the home page and of the lab's lessons. */
+/** Puts a button that opens the lab after the title of the home page and of the lab's pages. */
 export function linkToLab(markdown: MarkdownRenderer, base: string): void {
   markdown.core.ruler.push('lab-link', ({ tokens, env, Token }) => {
     const titleEnd = tokens.findIndex(({ type }) => type === 'heading_close');
-    if (titleEnd === -1 || !['index.md', LAB_LESSONS].includes(env.relativePath)) return;
+    if (titleEnd === -1 || !PAGES_WITH_BUTTON.includes(env.relativePath)) return;
     const link = `<a href="${base}${LAB_LINK.link.slice(1)}">`;
     const button = new Token('html_block', '', 0);
     button.content = `<div class="lab-link">${link}Interactive lab: why a lock is not enough</a></div>\n`;

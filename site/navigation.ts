@@ -10,7 +10,7 @@ export interface Section {
 export interface Entry {
   readonly label: string;
   readonly page: Page;
-  /** If the page is the index of a folder in `docs`, the pages in that folder that aren't listed elsewhere. */
+  /** If the page is the index of a folder in `docs`, the pages that it links to or contains, unless they are listed elsewhere. */
   readonly below: readonly Page[];
 }
 
@@ -24,8 +24,10 @@ export function sectionsOf(pages: ReadonlyMap<string, Page>): Section[] {
   const unlisted = new Set(pages.values());
   const take = (routes: readonly string[]) =>
     routes.flatMap((route) => byRoute.get(route) ?? []).filter((page) => unlisted.delete(page));
-  const inFolder = (folder: string, first: readonly string[] = []) =>
-    [...first, ...byRoute.keys()].filter((route) => route.startsWith(`${folder}/`));
+  const inFolder = (folder: string, first: readonly string[] = []) => [
+    ...first,
+    ...[...byRoute.keys()].filter((route) => route.startsWith(`${folder}/`)),
+  ];
 
   const listed = index.text
     .split(/^## /m)

@@ -20,6 +20,8 @@ export interface Site {
 
 /** A link to a file of the repository. Code comes first, so that a link in it stays text. */
 const LINK = /^```[\s\S]*?^```|`[^`\n]*`|\]\((?![a-z]+:|#)([^)#\s]+)(#[^)]*)?\)/gm;
+/** The indexes of the folders that the npm package leaves out. They name their pages in code, because links would break there. */
+const UNLINKED_INDEXES = ['docs/internals/README.md', 'docs/lab/README.md'];
 const PICTURE = /\.(png|svg)$/;
 
 /** @throws if a link leads to no file */
@@ -63,6 +65,8 @@ function routeOf(root: string, path: string): string {
 
 function markdownOf(root: string, path: string): string {
   const text = readFileSync(join(root, path), 'utf8');
+  if (UNLINKED_INDEXES.includes(path))
+    return text.replace(/^- `(.+?)`/gm, (_, file: string) => `- [${file.replaceAll('../', '')}](${file})`);
   if (path.endsWith('.md')) return text;
   const language = /^\.(ts|js|json|yaml|sql|py|sh)$/.test(extname(path)) ? extname(path).slice(1) : 'text';
   return `# \`${path}\`\n\n\`\`\`\`${language}\n${text}\`\`\`\`\n`;

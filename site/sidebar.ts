@@ -1,5 +1,5 @@
 import type { DefaultTheme } from 'vitepress';
-import { LAB_LESSONS, LAB_LINK } from './lab.ts';
+import { LAB_INDEX, LAB_LINK } from './lab.ts';
 import type { Entry, Section } from './navigation.ts';
 
 export function sidebarOf(sections: readonly Section[]): DefaultTheme.SidebarItem[] {
@@ -7,7 +7,7 @@ export function sidebarOf(sections: readonly Section[]): DefaultTheme.SidebarIte
     text: title,
     collapsed: title === 'Internals',
     items: entries.flatMap((entry) =>
-      entry.page.route === LAB_LESSONS ? [groupOf(entry), LAB_LINK] : groupOf(entry),
+      entry.page.route === LAB_INDEX ? [groupOf(entry), LAB_LINK] : groupOf(entry),
     ),
   }));
 }

@@ -43,7 +43,8 @@ describe('ten times the size reads at most 15 times as much', () => {
       async (size: number) => {
         const { world, measure, process } = countingWorld();
         const { pawl, clock } = process();
-        const call = () => pawl.withLock('chat', { preemptAfterMs: 60_000 }, () => sleep(clock, 20));
+        const call = () =>
+          pawl.withLock('chat', { preemptAfterMs: 60_000, ttlMs: 600_000 }, () => sleep(clock, 20));
         // The node caches the first 16 waiters, which would make a shorter queue look almost free.
         return measure(() => world.settle(Promise.all(times(60 * size, call)), 60_000));
       },

@@ -212,8 +212,15 @@ describe('the documentation', { timeout: 180_000 }, () => {
 
   it('the pages in the package link only to files in the package', () => {
     const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-    const patterns = files.filter((each) => !each.startsWith('!')).flatMap((each) => [each, `${each}/**`]);
-    const isShipped = (path) => [...patterns, 'LICENSE'].some((pattern) => matchesGlob(path, pattern));
+    const covers = (path, pattern) => [pattern, `${pattern}/**`].some((each) => matchesGlob(path, each));
+    // The last pattern that covers a file decides. A link to a folder leads to its README.
+    const isShipped = (path) => {
+      const file = existsSync(join(root, path, 'README.md')) ? join(path, 'README.md') : path;
+      const pattern = [...files, 'README.md', 'LICENSE'].findLast((each) =>
+        covers(file, each.replace(/^!/, '')),
+      );
+      return pattern !== undefined && !pattern.startsWith('!');
+    };
     const links = pages.filter(isShipped).flatMap(linksOf);
     expect(links).toContainEqual({ page: 'README.md', target: 'docs/tasks/entity.md' });
     expect(links.filter(({ target }) => !isShipped(target))).toEqual([]);

@@ -180,8 +180,8 @@ describe.skipIf(CHROMIUM === undefined)('the site in a browser', () => {
 
   it.for([
     ['the home page', '', 'main'],
-    ["the lab's lessons", 'docs/lab/', 'main'],
-    ['the link to the next page', 'docs/lab/', '.VPDocFooter'],
+    ["the lab's lessons", 'docs/lab/lessons.html', 'main'],
+    ['the link to the next page', 'docs/lab/lessons.html', '.VPDocFooter'],
     ['the top bar', 'docs/tasks/once.html', '.VPNavBar'],
     ['the sidebar', 'docs/tasks/once.html', '.VPSidebar'],
   ])('opens the interactive lab from %s', async ([, path, area]) => {
@@ -216,13 +216,14 @@ describe.skipIf(CHROMIUM === undefined)('the site in a browser', () => {
     ).toEqual([]);
   });
 
-  it('collapses the internals in the sidebar, and leaves out the details of old releases', async () => {
+  it('collapses the internals in the sidebar, and lists their pages', async () => {
     const page = await open();
     expect(await textsOf(page, '.VPSidebarItem.level-0.collapsed > .item .text')).toEqual(['Internals']);
     const links = await inPage(page, () =>
       [...document.querySelectorAll('.VPSidebar a')].map((link) => link.href),
     );
-    expect(links).toContain(`${url}docs/reference/limits.html`);
+    for (const page of ['docs/reference/limits', 'docs/internals/testing', 'ARCHITECTURE'])
+      expect(links).toContain(`${url}${page}.html`);
   });
 
   it("adds a new page to the sidebar, and doesn't interpret its text as a Vue template", async () => {

@@ -3,7 +3,7 @@ import { blocks } from './blocks/index.ts';
 import type { Chapter, Measured, Shown, Table } from './lesson.ts';
 import { sentence, textOf } from './render.ts';
 
-const INTRODUCTION = `# The lab
+const INTRODUCTION = `# The lab's lessons
 
 The lab shows why a correct lock is not enough to protect your data. Each lesson asks a question, runs an experiment, and explains the result. Click a question to see its answer.
 

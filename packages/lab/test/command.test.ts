@@ -190,10 +190,12 @@ it('docs/lab is what the lab prints and draws', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-docs-'));
   try {
     const drawn = (await lab({ plot: folder })).text.trimEnd().split('\n');
-    expect(readdirSync(docs).sort()).toEqual(['README.md', ...drawn.map((path) => basename(path))].sort());
+    expect(readdirSync(docs).sort()).toEqual(
+      ['README.md', 'lessons.md', ...drawn.map((path) => basename(path))].sort(),
+    );
     for (const path of drawn)
       expect(readFileSync(new URL(basename(path), docs), 'utf8')).toBe(readFileSync(path, 'utf8'));
-    expect(readFileSync(new URL('README.md', docs), 'utf8')).toBe((await lab({ markdown: true })).text);
+    expect(readFileSync(new URL('lessons.md', docs), 'utf8')).toBe((await lab({ markdown: true })).text);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -43,7 +43,7 @@ const RENEWAL_FRACTION = 1 / 3;
 
 /**
  * Simulates holders of a lock, and calculates what each TTL costs. With a long TTL, other clients wait longer for dead holders.
- * With a short TTL, more operations last longer than their lease, and clients renew more often. Section 5 of `docs/lab/README.md`
+ * With a short TTL, more operations last longer than their lease, and clients renew more often. Section 5 of `docs/lab/lessons.md`
  * explains the model.
  *
  * @param sweepMs how long the store takes to notice that a client's session has ended, in ms.

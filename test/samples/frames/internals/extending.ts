@@ -1,5 +1,5 @@
 import { postgresFence } from 'pawl/fences/postgres';
-import { Pool } from 'pg';
+import { Pool, type PoolClient } from 'pg';
 
 const pool = new Pool();
 

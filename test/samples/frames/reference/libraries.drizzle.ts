@@ -1,5 +1,7 @@
-import { drizzle } from 'drizzle-orm/node-postgres';
+import { eq } from 'drizzle-orm';
+import { drizzle, type NodePgDatabase } from 'drizzle-orm/node-postgres';
 import { integer, pgTable } from 'drizzle-orm/pg-core';
+import { connect } from 'pawl';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = drizzle(connectionString);

@@ -1,4 +1,5 @@
-import { Kysely, PostgresDialect } from 'kysely';
+import { Kysely, PostgresDialect, type Transaction } from 'kysely';
+import { connect } from 'pawl';
 import { Pool } from 'pg';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';

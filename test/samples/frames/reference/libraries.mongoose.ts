@@ -1,4 +1,5 @@
-import mongoose from 'mongoose';
+import mongoose, { type ClientSession } from 'mongoose';
+import { connect } from 'pawl';
 
 const url = process.env.MONGO_URL ?? 'mongodb://localhost/shop?replicaSet=rs0';
 await mongoose.connect(url);

@@ -1,5 +1,6 @@
 import { PrismaPg } from '@prisma/adapter-pg';
-import { PrismaClient } from './generated/client.ts';
+import { connect } from 'pawl';
+import { type Prisma, PrismaClient } from './generated/client.ts';
 
 const url = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });

@@ -1,4 +1,5 @@
-import { DataTypes, Sequelize } from 'sequelize';
+import { connect } from 'pawl';
+import { DataTypes, Sequelize, type Transaction } from 'sequelize';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = new Sequelize(connectionString, { logging: false });

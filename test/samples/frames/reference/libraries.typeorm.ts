@@ -1,4 +1,5 @@
-import { DataSource, EntitySchema } from 'typeorm';
+import { connect } from 'pawl';
+import { DataSource, type EntityManager, EntitySchema } from 'typeorm';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const Invoice = new EntitySchema<{ id: number; total: number }>({
