@@ -1,4 +1,3 @@
-import { warnOnce } from '../runtime/warnings.ts';
 import { type Adapter, has } from './adapter.ts';
 import { ignoreErrorEvents } from './pg.ts';
 import type { SqlHandle, WithConnection } from './sql.ts';
@@ -48,14 +47,4 @@ export function spareOfExternalPool(
       );
     return spare(use);
   };
-}
-
-/** The locks have to stay in the default database, because running processes of earlier releases look for them there. */
-export function warnOfDefaultDatabase(): void {
-  warnOnce(
-    'PAWL_CONNECTION_STRING',
-    `This Knex client uses "connectionPool", so Pawl stores its locks in the driver's default database, which may not be the pool's. ` +
-      "A client of the pool's database could then hold the same lock. Pass the pool itself to Pawl instead of Knex. " +
-      'If you already have locks in another database, first stop every process that uses them, and run "pawl move --from OLD --to NEW" (docs/operations.md).',
-  );
 }

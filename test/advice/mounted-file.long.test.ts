@@ -7,7 +7,6 @@ import { works } from '../support/servers/server-tools.ts';
 import { quoted } from '../support/shell.ts';
 
 const bench = new Bench();
-const WARNING = 'mounted without its directory';
 const [LAST_NIGHT, TONIGHT] = ['2025-03-03T03:00Z', '2025-03-04T03:00Z'];
 const AS_NOBODY = 'setpriv --reuid=65534 --regid=65534 --clear-groups';
 const canChangeUser = works('sh', ['-c', `${AS_NOBODY} ${process.execPath} --check ${PAWL}`]);
@@ -18,8 +17,10 @@ const SERVICE = `
   import { DatabaseSync } from 'node:sqlite';
   import { connect } from 'pawl';
   import { once, sqliteOnceStore } from 'pawl/fences/once';
+  import { openEngine } from '${new URL('../../src/engines/sqlite/engine.ts', import.meta.url)}';
 
-  const pawl = await connect(process.env.PAWL_DB);
+  const { PAWL_DB: path, UNCHECKED } = process.env;
+  const pawl = await connect(UNCHECKED ? await openEngine({ path }) : path);
   let db;
   const data = () => (db ??= new DatabaseSync(process.env.DATA));
   const take = async () => (await pawl.tryAcquire('invoice', { ttlMs: 600_000 })) !== null;
@@ -48,15 +49,20 @@ function newVolume(name: string): string {
  *
  * @param locks the lock file on the host
  * @param options `data`: a file on the host for the service's data, whose directory is mounted. By default, it shares the lock file.
+ *   `unchecked`: set this to skip the check of the mount, as earlier releases did.
  */
-function startContainer(mounted: 'file' | 'directory', locks: string, { data = '', asUser = '' } = {}) {
+function startContainer(
+  mounted: 'file' | 'directory',
+  locks: string,
+  { data = '', asUser = '', unchecked = '' } = {},
+) {
   const inside = newVolume(`container-${++containers}`);
   const volumes = mounted === 'file' ? { [locks]: inside } : { [dirname(locks)]: dirname(inside) };
   const dataInside = data ? newVolume(`container-${containers}-data`) : inside;
   if (data) volumes[dirname(data)] = dirname(dataInside);
   const node = `${process.execPath} --conditions=pawl-source --input-type=module -e ${quoted(SERVICE)}`;
   const service = bench.shell(
-    inContainer(volumes, `${asUser} env PAWL_DB=${inside} DATA=${dataInside} ${node}`),
+    inContainer(volumes, `${asUser} env PAWL_DB=${inside} DATA=${dataInside} UNCHECKED=${unchecked} ${node}`),
   );
   return {
     async ask(call: string): Promise<boolean> {
@@ -77,35 +83,33 @@ function startContainer(mounted: 'file' | 'directory', locks: string, { data = '
 const job = (tick: string) => `job(new Date('${tick}'))`;
 
 describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite', () => {
-  describe.each([
-    ['directory', false],
-    ['file', true],
-  ])('that mount the %s (docs/databases/sqlite.md)', (mounted, isSplit) => {
-    it(isSplit ? 'both get a lock, and warn' : 'S2: have one holder of a lock, and no warning', async () => {
+  it('S2: are rejected if they only mount the file', async () => {
+    expect(await startContainer('file', newVolume('host')).end()).toContain('mounted without its directory');
+  });
+
+  describe('that mount the directory (docs/databases/sqlite.md)', () => {
+    it('S2: have one holder of a lock', async () => {
       const locks = newVolume('host');
-      const first = startContainer(mounted, locks);
-      expect(await first.ask('take()')).toBe(true);
-      const second = startContainer(mounted, locks);
-      expect(await second.ask('take()')).toBe(isSplit);
-      for (const each of [first, second]) expect((await each.end('killed')).includes(WARNING)).toBe(isSplit);
+      expect(await startContainer('directory', locks).ask('take()')).toBe(true);
+      expect(await startContainer('directory', locks).ask('take()')).toBe(false);
     });
 
-    it(isSplit ? 'repeat a tick in a new container' : 'J1: remember a tick in a new container', async () => {
+    it('J1: remember a tick in a new container', async () => {
       const locks = newVolume('host');
-      const old = startContainer(mounted, locks);
+      const old = startContainer('directory', locks);
       expect(await old.ask(job(LAST_NIGHT))).toBe(true);
       await old.end('killed');
-      expect(await startContainer(mounted, locks).ask(job(LAST_NIGHT))).toBe(isSplit);
+      expect(await startContainer('directory', locks).ask(job(LAST_NIGHT))).toBe(false);
     });
   });
 
-  describe('after the warning about a mounted file (docs/upgrading.md)', () => {
+  describe('that have mounted only the file so far (docs/upgrading.md)', () => {
     /** Makes these calls in a container that mounts only the file. @returns that file, and a new one in an empty directory */
     async function runOldContainer(how: 'stopped' | 'killed', ...calls: string[]) {
       const oldFile = newVolume('old');
-      const old = startContainer('file', oldFile);
+      const old = startContainer('file', oldFile, { unchecked: 'yes' });
       for (const call of calls) expect(await old.ask(call)).toBe(true);
-      expect(await old.end(how)).toContain(WARNING);
+      await old.end(how);
       mkdirSync(bench.path('new'));
       return { oldFile, newFile: bench.path('new/locks.db') };
     }
@@ -127,6 +131,11 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
         for (const each of pair) expect(await each.end()).not.toContain('PAWL_');
       },
     );
+
+    it('J1: keep their ticks in the old file, if they were stopped cleanly', async () => {
+      const { oldFile } = await runOldContainer('stopped', job(LAST_NIGHT));
+      expect(await startContainer('directory', oldFile).ask(job(LAST_NIGHT))).toBe(false);
+    });
 
     it('J1: skip the last tick of a job with everyMs', async () => {
       const [daily, ranAt] = ['job({ everyMs: 86_400_000 })', new Date().toISOString()];

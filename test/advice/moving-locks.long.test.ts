@@ -1,12 +1,12 @@
 import { MongoClient } from 'mongodb';
 import { describe, expect, it } from 'vitest';
+import { mongodbEngine } from '../../src/engines/mongodb/index.ts';
 import { documentFence } from '../../src/fences/mongodb/index.ts';
 import { connect } from '../../src/index.ts';
 import { mongodbOnceStore, once } from '../../src/once/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
-import { expectWarning } from '../support/warnings.ts';
 import { AHEAD, closing, newShop, STALE, started, succeeds } from './database-setup.ts';
 
 const bench = new Bench();
@@ -15,13 +15,12 @@ const runsJob = async (pawl, job = 'report') => (await pawl.oncePer(job, new Dat
 
 describe.skipIf(!haveMongodb())('MongoDB', () => {
   it('J1, O2: an application that leaves the test database repeats no job or payment (docs/databases/mongodb.md)', async () => {
-    expectWarning('PAWL_SHARED_STORE', 'keep its once store on the database that has its records now');
     const { address } = await started(new MongodbReplicaSet());
     const [from, to] = ['/', '/shop'].map((path) => address.replace('/test', path));
     const [unnamed, named] = [from, to].map((url) => closing(new MongoClient(url)));
     let charges = 0;
     const pay = (store) => once(store, 'order', () => ++charges, { onCrash: 'refuse' });
-    const before = await connect(unnamed);
+    const before = await connect(await mongodbEngine({ client: unnamed, database: 'test' }));
     await runsJob(before);
     await pay(mongodbOnceStore(unnamed));
     await before.close();

@@ -71,8 +71,8 @@ describe.skipIf(!haveRedis())('a connection string for Redis', () => {
     },
   );
 
-  it("S2: doesn't end another's lease after Redis has rejected SELECT, as the application's client does (docs/databases/redis.md)", async () => {
-    quote('databases/redis', /(In a database other than 0, give Pawl a connection string)/);
+  it("S2: doesn't end another's lease after Redis has rejected SELECT, and neither does an ioredis client (docs/databases/redis.md)", async () => {
+    quote('databases/redis', /(With `ioredis`, that doesn't affect the locks)/);
 
     /** Asks for a rival's lock before, during and after the fault. @returns whether the rival still holds it */
     async function survives(open: (url: string) => string | Redis): Promise<boolean> {
@@ -87,13 +87,13 @@ describe.skipIf(!haveRedis())('a connection string for Redis', () => {
       relay.failure = { step: 'SELECT', fault: 'rejected' };
       await relay.cut();
       await expect.poll(() => relay.hits).toBeGreaterThan(0);
-      await ask();
+      expect(await ask()).not.toBe('granted');
       relay.failure = undefined;
       await relay.cut();
       await expect.poll(ask).toMatch(/PAWL_HELD|granted/);
       return (await rival.inspect('invoice')).holders.length === 1;
     }
 
-    expect([await survives((url) => url), await survives(newClient)]).toEqual([true, false]);
+    expect([await survives((url) => url), await survives(newClient)]).toEqual([true, true]);
   });
 });

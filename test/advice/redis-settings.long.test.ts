@@ -24,13 +24,13 @@ async function startPair() {
 }
 
 describe.skipIf(!haveRedis())('Redis', () => {
-  it('S2: only a client with failoverDetector leaves an old primary that still accepts writes (docs/databases/redis.md)', async () => {
+  it('S2: requires failoverDetector, with which a client leaves an old primary that still accepts writes (docs/databases/redis.md)', async () => {
     const { primary, replica, admin } = await startPair();
     const sentinel = await started(new RedisSentinel(), primary.port);
     const options = { name: 'main', sentinels: [{ host, port: sentinel.port }] };
     const detecting = newClient(sentinel, { ...options, failoverDetector: true });
     await using following = await connect(detecting);
-    await using staying = await connect(newClient(sentinel, options));
+    await expect(connect(newClient(sentinel, options))).rejects.toThrow('failoverDetector: true');
     // Sentinel would demote the old primary after about 10 seconds. Prevent that, so that the test needn't hurry.
     await admin.acl('SETUSER', 'default', '-slaveof', '-replicaof');
     const operator = newClient(sentinel);
@@ -40,7 +40,6 @@ describe.skipIf(!haveRedis())('Redis', () => {
     await using holder = await connect(newClient(replica));
     await holder.acquire('invoice');
     expect(await following.tryAcquire('invoice')).toBeNull();
-    expect(await staying.tryAcquire('invoice')).not.toBeNull();
   });
 
   it('min-replicas-to-write stops a primary that is cut off from granting locks (docs/databases/redis.md)', async () => {

@@ -43,9 +43,9 @@ describe('an empty environment variable', () => {
   });
 });
 
-it('--db opens an existing file even if its name looks like HOST:PORT', async () => {
+it('--db opens a file whose name looks like HOST:PORT if it begins with ./', async () => {
   writeFileSync(bench.path('locks:1'), '');
-  const { stdout } = await bench.shell(`cd ${bench.folder}; $PAWL run x --db locks:1 -- echo held`).ended;
+  const { stdout } = await bench.shell(`cd ${bench.folder}; $PAWL run x --db ./locks:1 -- echo held`).ended;
   expect(stdout).toBe('held\n');
 });
 

@@ -127,7 +127,7 @@ describe.skipIf(!haveRedis())('Redis connection strings', () => {
   afterAll(() => admin.disconnect());
 
   testRows(REDIS, 'redis://default:s3cret@HOST?', () => server().port, command);
-  testRows([['ssl=True', /rediss:.*"ssl"/]], 'redis://HOST?', () => server().tlsPort, command);
+  testRows([['ssl=True', /"ssl".*rediss:/]], 'redis://HOST?', () => server().tlsPort, command);
   testRows(
     [['ssl_cert_reqs=none', /"ssl_cert_reqs".*NODE_EXTRA_CA_CERTS/]],
     'rediss://HOST?',
@@ -146,6 +146,10 @@ describe.skipIf(!haveRedis())('Redis connection strings', () => {
     expect(stderr.includes('PAWL_CONNECTION_STRING')).toBe(warns);
   });
 
+  it('C5: rejects an empty tls, which would turn off the TLS of rediss://', async () => {
+    await expect(lockAt(`rediss://127.0.0.1:${server().port}?tls=`)).rejects.toThrow('the empty "tls"');
+  });
+
   it('U1: keeps a keyPrefix that looks like a number', async () => {
     await lockAt(`redis://127.0.0.1:${server().port}?keyPrefix=007&connectTimeout=60000`);
     expect(await admin.keys('007*')).not.toEqual([]);
@@ -159,17 +163,3 @@ it.each(['etcd', 'zookeeper'])(
     await expect(connect(`${scheme}://127.0.0.1:99999`)).rejects.toThrow('port up to 65535');
   },
 );
-
-it.each([
-  ['postgres', 1],
-  ['None', 1],
-  ['DATABASE_URL', 1],
-  ['./locks.db?mode=rwc', 1],
-  ['./postgres', 0],
-  ['locks', 0],
-])('U1: opens %s as a SQLite file, with %i warnings', async (path, count) => {
-  const folder = process.cwd();
-  process.chdir(bench.folder);
-  await lockAt(path).finally(() => process.chdir(folder));
-  expect(warnings).toHaveLength(count);
-});

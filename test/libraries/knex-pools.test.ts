@@ -1,8 +1,6 @@
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/index.ts';
-import { resetWarnings } from '../../src/runtime/warnings.ts';
-import { expectWarning, warningsOf } from '../support/warnings.ts';
-import { mysql2, pgPool } from './clients/drivers.ts';
+import { mysql2 } from './clients/drivers.ts';
 import { knex, knexOnPool } from './clients/knex.ts';
 import { HOST, newName } from './databases/database.ts';
 import { newMariadb } from './databases/mysql.ts';
@@ -12,11 +10,6 @@ import { setUp } from './set-up.ts';
 const mariadb = newMariadb();
 /** The default of `pg`, `mysql2` and Knex. */
 const POOL_SIZE = 10;
-
-function expectAdvice() {
-  resetWarnings();
-  expectWarning('PAWL_CONNECTION_STRING', /connectionPool.*Pass the pool itself.*pawl move/);
-}
 
 const onTarnPool = (address) => knexOnPool(address, knex, (owner) => owner.client.pool);
 const onCallbackPool = (address) => knexOnPool(address, mysql2, ({ pool }) => pool);
@@ -78,7 +71,7 @@ describe.each([
   );
 
   if (deployment === mariadb) {
-    it('S2: connect warns and rejects Knex, and accepts its pool, even with a password (docs/reference/libraries.md)', async () => {
+    it('S2: connect rejects Knex, and accepts its pool, even with a password (docs/reference/libraries.md)', async () => {
       const { db: admin, address } = await setUp(mariadb, mysql2);
       const user = newName();
       await admin.query(`GRANT ALL ON *.* TO ${user}@'${HOST}' IDENTIFIED BY 'secret'`);
@@ -89,8 +82,7 @@ describe.each([
       onTestFinished(close);
       // Knex hides the password of each connection that it borrows.
       await db.raw('SELECT 1');
-      expectAdvice();
-      await expect(connect(db)).rejects.toThrow('no database');
+      await expect(connect(db)).rejects.toThrow('Pass the pool itself');
       await using pawl = await connect(db.client.config.connectionPool);
       await pawl.withLock('a', (lease) => db.transaction((tx) => lease.fence(tx)));
     });
@@ -118,25 +110,9 @@ describe.skipIf(!postgres.have())("Knex's connectionPool from pg", () => {
     },
   );
 
-  it("U3: connect keeps the locks in the driver's default database, and warns even if that is missing", async () => {
-    const [{ db }, { address }] = [await setUp(postgres, knexOnPool), await setUp(postgres, pgPool)];
-    const { port, pathname } = new URL(address.url);
-    onTestFinished(() => void vi.unstubAllEnvs());
-    for (const [name, value] of Object.entries({
-      PGHOST: HOST,
-      PGPORT: port,
-      PGUSER: 'postgres',
-      PGDATABASE: 'missing',
-    }))
-      vi.stubEnv(name, value);
-    const warnings = warningsOf('PAWL_CONNECTION_STRING');
-    expectAdvice();
-    await expect(connect(db)).rejects.toThrow('missing');
-    expect(warnings).toHaveLength(1);
-    vi.stubEnv('PGDATABASE', pathname.slice(1));
-    await using throughKnex = await connect(db);
-    await using direct = await connect(address.url);
-    await using _lease = await throughKnex.acquire('a');
-    expect(await direct.tryAcquire('a')).toBeNull();
+  it("S2: connect rejects Knex, whose locks would be in the driver's default database", async () => {
+    const { db } = await setUp(postgres, knexOnPool);
+    await expect(connect(db)).rejects.toThrow(/connectionPool.*Pass the pool itself.*pawl move/);
+    await (await connect(db.client.config.connectionPool)).close();
   });
 });

@@ -4,7 +4,6 @@ import oldestPostgres from 'postgres-oldest';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
-import { expectWarning, warningsOf } from '../support/warnings.ts';
 
 describe.skipIf(!havePostgres()).each([
   [4, postgres],
@@ -25,15 +24,12 @@ describe.skipIf(!havePostgres()).each([
     expect(await rival.tryAcquire('a')).toBeNull();
   }
 
-  it('U3: warns if path and port name different servers, and leaves the locks where they are', () => {
-    expectWarning('PAWL_CONNECTION_STRING', `Add port: ${other.port}`);
-    return expectLocksOn(one, { path: socket(other) });
+  it('S2: rejects a client whose path and port name different servers', async () => {
+    await expect(expectLocksOn(one, { path: socket(other) })).rejects.toThrow(`Add port: ${other.port}`);
   });
 
-  it("doesn't warn if they agree, or if the host is the directory", async () => {
-    const warnings = warningsOf('PAWL_CONNECTION_STRING');
+  it('accepts it if they agree, or if the host is the directory', async () => {
     await expectLocksOn(other, { path: socket(other) });
     await expectLocksOn(other, { host: one.folder });
-    expect(warnings).toEqual([]);
   });
 });

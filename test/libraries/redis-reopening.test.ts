@@ -172,8 +172,7 @@ describe.skipIf(!haveRedis())("Pawl's own connections to Redis", () => {
     const pawl = await pawlThrough('ioredis-5 without a ready check');
     await look(pawl);
     await Promise.all([admin.script('KILL'), script]);
-    // This is the limit that docs/reference/stores.md states.
-    context.expect(await look(pawl)).toBe('free');
+    context.expect(await look(pawl)).toBe('held');
     relay.silence();
     await lookUntil(pawl);
   });

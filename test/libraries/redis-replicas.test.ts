@@ -113,13 +113,14 @@ describe.skipIf(!haveRedis())('with a Redis replica that lags', () => {
       [{}, ['PAWL_NO_FAILOVER_DETECTOR']],
       [{ failoverDetector: true }, []],
     ])(
-      'gives a Sentinel client with %j the warnings %j, for locks and for a fence',
+      'S2: a Sentinel client with %j gets the warnings %j for a fence, and only holds locks without them',
       async (options, codes) => {
         const Redis = await load(name);
         const client = await connected(new Redis({ name: 'main', sentinels: sentinels(), ...options }));
-        const ofLocks = collectWarnings();
-        await (await connect(client)).close();
-        expect(ofLocks).toEqual(codes);
+        const error = await connect(client).then((pawl) => pawl.close(), String);
+        expect(error).toEqual(
+          codes.length > 0 ? expect.stringContaining('failoverDetector: true') : undefined,
+        );
         const ofFence = collectWarnings();
         expect(await throughTx(client, (tx) => tx.get(KEY))).toBe('new');
         expect(ofFence).toEqual(codes);

@@ -1,10 +1,17 @@
-import type { EngineGuarantees, Finding } from '../../engines/engine.ts';
+import type { Engine, EngineGuarantees, Finding } from '../../engines/engine.ts';
 import { allGuarantees } from '../../engines/guarantees.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { paint, print, widthOf, wrap } from '../output/terminal.ts';
 import { printable, toJson } from '../output/text.ts';
-import { withStore } from '../stores/store.ts';
+import { openToRead } from '../stores/lock-reader.ts';
+import { type StoreLocation, withStore } from '../stores/store.ts';
+
+interface Report {
+  /** `null` if Pawl rejects the setup, and it has no store yet. */
+  readonly guarantees: EngineGuarantees | null;
+  readonly findings: readonly Finding[];
+}
 
 /** Runs `pawl engines`: shows what each kind of store guarantees, or checks the store of `--db`. @returns the exit code. */
 export async function engines({ options }: Parsed<'engines'>): Promise<number> {
@@ -18,13 +25,30 @@ export async function engines({ options }: Parsed<'engines'>): Promise<number> {
       );
     return EXIT.ok;
   }
-  return withStore(options, async (_pawl, engine) => {
-    const { guarantees } = engine;
-    const findings = (await engine.check?.()) ?? [];
-    const text = `${table(guarantees)}\n\n${findingLines(findings)}\n`;
-    process.stdout.write(json ? toJson({ guarantees, findings }) : text);
-    return EXIT.ok;
+  const { guarantees, findings } = await check({ db, schema: options.schema });
+  const text = [...(guarantees ? [table(guarantees)] : []), findingLines(findings)].join('\n\n');
+  process.stdout.write(json ? toJson({ guarantees, findings }) : `${text}\n`);
+  return EXIT.ok;
+}
+
+/** Checks a store. A setup that Pawl rejects becomes a finding, and no store is created for it. */
+async function check(location: StoreLocation): Promise<Report> {
+  const rejections: Finding[] = [];
+  const reportOn = async (engine: Engine | undefined): Promise<Report> => ({
+    guarantees: engine?.guarantees ?? null,
+    findings: [...rejections, ...((await engine?.check?.()) ?? [])],
   });
+  const onUnsafe = (error: Error) => {
+    rejections.push({ setting: 'Pawl rejects this setup', warning: error.message });
+    throw error;
+  };
+  try {
+    return await withStore({ ...location, onUnsafe }, (_pawl, engine) => reportOn(engine));
+  } catch (error) {
+    if (rejections.length === 0) throw error;
+    const store = await openToRead({ ...location, onUnsafe: () => {} });
+    return reportOn(store?.engine).finally(() => store?.close());
+  }
 }
 
 function table(each: EngineGuarantees): string {

@@ -3,6 +3,7 @@ import type { Finding, Version } from '../engine.ts';
 import { clockFindings } from '../store-clock.ts';
 import { wholeNumber } from '../versions.ts';
 import type { ScriptRunner } from './connection.ts';
+import { evictionOf } from './eviction.ts';
 import { PRELUDE } from './scripts.ts';
 
 /**
@@ -10,19 +11,20 @@ import { PRELUDE } from './scripts.ts';
  * settings.
  */
 export async function redisFindings(connection: ScriptRunner, clock: Clock): Promise<readonly Finding[]> {
-  const [appendonly, appendfsync, policy, maxmemory, info, clocks] = await Promise.all([
+  const [appendonly, appendfsync, memory, info, clocks] = await Promise.all([
     setting(connection, 'appendonly'),
     setting(connection, 'appendfsync'),
-    setting(connection, 'maxmemory-policy'),
-    setting(connection, 'maxmemory'),
+    connection.call('INFO', 'memory').then(String, () => ''),
     connection.call('INFO', 'replication').then(String, () => ''),
     lastVersion(connection).then((last) => clockFindings('Redis', clock, () => timeOf(connection), last)),
   ]);
   const findings = [persistence(appendonly, appendfsync), ...clocks];
-  const evicts = policy?.startsWith('allkeys') && maxmemory !== '0';
+  const { policy, evictsLocks } = evictionOf(memory);
   findings.push({
-    setting: `maxmemory-policy ${policy ?? 'unknown'}`,
-    warning: evicts ? 'when memory is full, Redis deletes locks and tokens. Use noeviction' : null,
+    setting: `maxmemory-policy ${policy}`,
+    warning: evictsLocks
+      ? 'when memory is full, Redis deletes locks and tokens, so Pawl rejects it. Use noeviction'
+      : null,
   });
   const replicas = Number(/connected_slaves:(\d+)/.exec(info)?.[1] ?? 0);
   if (replicas > 0) {

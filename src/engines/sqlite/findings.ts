@@ -1,8 +1,9 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreUnusableError } from '../../errors/index.ts';
+import { nameOf } from '../../sqlite/mounts.ts';
 import type { Finding } from '../engine.ts';
 import { tokensAheadFindings } from '../tokens-ahead.ts';
-import { checkAccess, nameOf } from './opening.ts';
+import { checkAccess } from './opening.ts';
 
 /**
  * Checks SQLite's version, and what another program can change: the journal mode and the file's permissions. The engine sets

@@ -11,10 +11,11 @@ import type {
 } from '../engine.ts';
 import { sqliteGuarantees } from '../guarantees.ts';
 import type { InboxListener } from '../inboxes.ts';
+import type { SetupChecks } from '../setup-checks.ts';
 import { FileChangedError } from './failures.ts';
 
 /** The engine of one open file. */
-export type FileEngine = Engine & Required<Pick<Engine, 'timesLeft' | 'check'>>;
+export type FileEngine = Engine & Required<Pick<SetupChecks, 'timesLeft' | 'check' | 'storeId'>>;
 
 interface Registration {
   readonly start: (engine: Engine) => () => void;
@@ -84,6 +85,10 @@ export class ReopeningEngine implements Engine {
 
   check(): Promise<readonly Finding[]> {
     return this.#call((engine) => engine.check());
+  }
+
+  storeId(): string | undefined {
+    return this.#engine.storeId();
   }
 
   close(): Promise<void> {

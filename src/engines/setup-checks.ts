@@ -1,0 +1,23 @@
+import type { Engine } from './engine.ts';
+
+/** What Pawl's own engines offer beyond the public interface, so that clients and servers can notice an unsafe setup. */
+export interface SetupChecks extends Engine {
+  /** @throws StoreUnusableError if the store's settings can lose locks */
+  rejectIfUnsafe?(): Promise<void>;
+  /**
+   * Identifies a store that only one machine can reach, as `ORIGIN.COPY`. The origin survives a reboot and a restore, and the whole
+   * ID is only the same for engines that see the same locks right now. Returns `undefined` if it can't tell at the moment.
+   */
+  storeId?(): string | undefined;
+}
+
+/** Reports at startup what the first lock would. @throws StoreUnusableError */
+export async function rejectIfUnsafe(engine: SetupChecks): Promise<void> {
+  await engine.rejectIfUnsafe?.();
+}
+
+/** What a server tells its clients about its store: the ID of a local one, and otherwise just the kind of database. */
+export function storeIdOf(engine: SetupChecks): string | undefined {
+  const kind = engine.guarantees.engine;
+  return kind === 'sqlite' || kind === 'memory' ? engine.storeId?.() : /^\w+$/.exec(kind)?.[0];
+}

@@ -1,0 +1,60 @@
+import { Redis } from 'ioredis';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { redisEngine } from '../../../src/engines/redis/index.ts';
+import { connect, createPawl } from '../../../src/index.ts';
+import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
+
+const EVICTS = {
+  code: 'PAWL_STORE_UNUSABLE',
+  retryable: false,
+  message: expect.stringContaining('allkeys-lru'),
+};
+const limited = (policy: string) => ['--maxmemory', '100mb', '--maxmemory-policy', policy];
+
+/** Starts a server. @returns a function that creates clients for it */
+async function start(flags: readonly string[] = []) {
+  const server = new RedisServer();
+  await server.start(false, flags);
+  onTestFinished(() => server.stop());
+  return (options = {}) => {
+    const client = new Redis({ host: '127.0.0.1', port: server.port, enableReadyCheck: false, ...options });
+    onTestFinished(() => client.disconnect());
+    return client.on('error', () => {});
+  };
+}
+
+describe.skipIf(!haveRedis())('Redis', () => {
+  it('S2: is rejected if it can evict locks, even if it hides CONFIG, unless the engine allows that', async () => {
+    const open = await start([...limited('allkeys-lru'), '--rename-command', 'CONFIG', '']);
+    const client = open();
+    await client.ping();
+    await expect(connect(client)).rejects.toMatchObject(EVICTS);
+    await using lazy = createPawl(open({ lazyConnect: true }));
+    await expect(lazy.acquire('a')).rejects.toMatchObject(EVICTS);
+    await using cache = await connect(redisEngine({ client, allowEviction: true }));
+    await cache.acquire('a');
+  });
+
+  it.each([
+    ['only evicts keys that expire', limited('volatile-lru')],
+    ['has no memory limit', ['--maxmemory-policy', 'allkeys-lru']],
+    ['hides INFO', ['--rename-command', 'INFO', '']],
+  ])('is accepted if it %s', async (_, flags) => {
+    await using pawl = await connect((await start(flags))());
+    await pawl.acquire('a');
+  });
+
+  it('S2: keeps the locks in the database of an ioredis client whose SELECT was rejected', async () => {
+    const open = await start();
+    const [admin, client] = [open(), open({ db: 3 })];
+    await using holder = await connect(open({ db: 3 }));
+    await using pawl = await connect(client);
+    await holder.acquire('invoice', { ttlMs: 60_000 });
+    const id = await client.client('ID');
+    await admin.acl('SETUSER', 'default', '-select');
+    await admin.client('KILL', 'ID', id);
+    await expect.poll(() => client.client('ID')).not.toBe(id);
+    await admin.acl('SETUSER', 'default', '+select');
+    expect(await pawl.tryAcquire('invoice')).toBeNull();
+  });
+});
