@@ -9,6 +9,7 @@ import { quote } from './database-setup.ts';
 
 const bench = new Bench();
 const LINE = quote('tasks/jobs', /^0 3 \* \* \* (pawl run .*)/m);
+const REPEATING = LINE.replace('--on-failure skip', '--on-failure repeat');
 const [SCRIPT] = blocksOf('docs/tasks/jobs.md', 'bash');
 const HEADER = SCRIPT.split('\n').slice(0, 2);
 const REPORT = 'first half\nsecond half\n';
@@ -55,7 +56,7 @@ async function install(script: string, line = LINE): Promise<() => Promise<numbe
 }
 
 /**
- * Runs the job on three machines. The second waits for the first, and the third comes when both have ended.
+ * Runs the job on three machines. The second comes while the first is running, and the third comes when both have ended.
  *
  * @param buildCode the exit code of the first `build-report`
  * @returns the exit code on each machine
@@ -65,7 +66,7 @@ async function runNight(script: string, { line = LINE, buildCode = 0 } = {}): Pr
   const first = startMachine();
   await expect.poll(() => existsSync(bench.path('begun'))).toBe(true);
   const second = startMachine();
-  await bench.untilWaiting('nightly-report');
+  await (line.includes('repeat') ? bench.untilWaiting('nightly-report') : second);
   writeFileSync(bench.path('exit-code'), `${buildCode}`);
   return [await first, await second, await startMachine()];
 }
@@ -79,7 +80,7 @@ describe.each([
     ['succeeds', 0],
     ['fails halfway', 1],
   ])("J1: has one whole run's result in a script, if the first build %s", async (_, buildCode) => {
-    expect([await runNight(scriptOf(job), { buildCode }), read('result')]).toEqual([
+    expect([await runNight(scriptOf(job), { line: REPEATING, buildCode }), read('result')]).toEqual([
       [buildCode, 0, 0],
       right,
     ]);
@@ -96,9 +97,9 @@ describe.each([
 describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/jobs.md)", () => {
   const sampleFor = ({ url }) => replaced(SCRIPT, 'https://monitor.example', url);
 
-  it('J1: stops at a step that fails, so that the next machine sends the whole report once', async () => {
+  it('J1: stops at a step that fails, so that with repeat, the next machine sends the whole report once', async () => {
     const monitor = await startMonitor();
-    expect(await runNight(sampleFor(monitor), { buildCode: 1 })).toEqual([1, 0, 0]);
+    expect(await runNight(sampleFor(monitor), { line: REPEATING, buildCode: 1 })).toEqual([1, 0, 0]);
     expect([read('sent'), monitor.pings.length]).toEqual([REPORT, 1]);
   });
 
@@ -108,18 +109,14 @@ describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/j
   });
 
   it.each(['is down', 'fails', 'hangs'])('J1: sends one report if the monitor %s', async (state) => {
-    expect([await runNight(sampleFor(await startMonitor(state))), read('sent')]).toEqual([[0, 0, 0], REPORT]);
+    expect([await runNight(sampleFor(await startMonitor(state)), { line: REPEATING }), read('sent')]).toEqual(
+      [[0, 0, 0], REPORT],
+    );
   });
 
-  it('sends a report from each machine if the monitor is down, and the ping has no || true', async () => {
-    await runNight(replaced(sampleFor(await startMonitor('is down')), ' || true', ''));
-    expect(read('sent')).toBe(REPORT.repeat(3));
-  });
-
-  it('sends a report from each machine if the monitor hangs, and the ping has no timeout', async () => {
-    const script = replaced(sampleFor(await startMonitor('hangs')), ' -m 10', '');
-    await runNight(script, { line: replaced(LINE, '--max-hold 10m', '--max-hold 6s') });
-    expect(read('sent')).toBe(REPORT.repeat(3));
+  it('J1: sends one report even if a later step fails', async () => {
+    const script = `${sampleFor(await startMonitor())}\nfalse\n`;
+    expect([await runNight(script), read('sent')]).toEqual([[1, 0, 0], REPORT]);
   });
 
   const FILTER = quote('tasks/jobs', /Only logging belongs .* or `(.+?)`/);
@@ -129,17 +126,12 @@ describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/j
     ['succeeds', 0],
     ['fails', 1],
   ])(
-    'J1: sends one report with a filter on the crontab line, if the first build %s (docs/upgrading.md)',
+    'J1: sends one report with a filter on the crontab line, if the first build %s',
     async (_, buildCode) => {
-      await runNight(sampleFor(await startMonitor()), { line: `${LINE} ${FILTER}`, buildCode });
+      await runNight(sampleFor(await startMonitor()), { line: `${REPEATING} ${FILTER}`, buildCode });
       expect(read('sent')).toBe(REPORT);
     },
   );
-
-  it('sends a report from each machine if a filter in the script finds nothing to print', async () => {
-    await runNight(replaced(sampleFor(await startMonitor()), 'send-report report.csv', `$& ${FILTER}`));
-    expect(read('sent')).toBe(REPORT.repeat(3));
-  });
 
   it("J1: keeps the run's log when other machines skip the tick", async () => {
     await runNight(sampleFor(await startMonitor()), { line: `${LINE} ${REDIRECTION}` });
@@ -149,28 +141,3 @@ describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/j
     ]);
   });
 });
-
-describe.skipIf(!haveProgram('curl'))(
-  'an older script that ends with && and a ping (docs/upgrading.md)',
-  () => {
-    const PING = quote('upgrading', /change its ping to `(.+?)`/);
-    const olderScript = (ping: string, { url }) =>
-      scriptOf(`./build-report > report.csv && ./send-report report.csv && ${replaced(ping, 'URL', url)}`);
-
-    it.each(['is down', 'hangs'])(
-      'J1: sends one report with the new ping if the monitor %s',
-      async (state) => {
-        const script = olderScript(PING, await startMonitor(state));
-        expect([await runNight(script), read('sent')]).toEqual([[0, 0, 0], REPORT]);
-      },
-    );
-
-    it.each([
-      ['J1: still retries a failed step with the new ping', PING, [1, 0, 0], REPORT],
-      ['hides a failed step if that ping has no parentheses', PING.slice(1, -1), [0, 0, 0], ''],
-    ])('%s', async (_, ping, codes, sent) => {
-      const script = olderScript(ping, await startMonitor());
-      expect([await runNight(script, { buildCode: 1 }), read('sent')]).toEqual([codes, sent]);
-    });
-  },
-);

@@ -40,7 +40,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     expect(limit).toBeGreaterThan(Number(/--wait (\d+)m/.exec(script)[1]));
   });
 
-  const withFlag = (flag: string) => script.replace(' -- ', ` ${flag} -- `);
+  const withTick = (tick: string) => script.replace(' -- ', ` --tick ${tick} --on-failure repeat -- `);
   const succeeds = async ({ ended }) => expect(await ended).toMatchObject({ code: 0 });
   /** A reader adds `--tick` with the time of the build if the page shows one. */
   const isTickAdvised = /`--tick \d/.test(CHECKOUT.read(page));
@@ -55,7 +55,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
       const { url, select } = await databaseFor(page);
       const deploy = (builtAt: string, table: string) => {
         const migration = `psql ${url} -c 'CREATE TABLE IF NOT EXISTS ${table} ()'`;
-        return succeeds(startInstance(hasTick ? withFlag(`--tick ${builtAt}`) : script, url, migration));
+        return succeeds(startInstance(hasTick ? withTick(builtAt) : script, url, migration));
       };
       const hasCoupons = async () => (await select("SELECT to_regclass('coupon') IS NOT NULL"))[0];
       return { deploy, select, hasCoupons };
@@ -81,7 +81,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
   it("U1, J1: with --tick, one instance migrates, and an older build's instance skips the command", async () => {
     const { url, select } = await databaseFor(page, 'CREATE TABLE item AS SELECT 5 AS price');
     const migration = `psql ${url} -c 'UPDATE item SET price = price * 100'`;
-    const start = (builtAt: string) => succeeds(startInstance(withFlag(`--tick ${builtAt}`), url, migration));
+    const start = (builtAt: string) => succeeds(startInstance(withTick(builtAt), url, migration));
     await Promise.all([TUESDAY, TUESDAY, TUESDAY].map(start));
     await start(MONDAY);
     expect(await select('SELECT price FROM item')).toEqual([500]);
@@ -89,7 +89,7 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
 
   it('S2: instances with and without --tick take turns while it is being removed (CHANGELOG.md)', async () => {
     const { url, newClient } = await databaseFor(page);
-    const older = startInstance(withFlag(`--tick ${MONDAY}`), url, `sh -c 'echo migrating; read done'`);
+    const older = startInstance(withTick(MONDAY), url, `sh -c 'echo migrating; read done'`);
     await older.prints('migrating');
     const newer = startInstance(script, url, 'echo migrating');
     const pawl = newClient();

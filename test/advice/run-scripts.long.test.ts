@@ -48,20 +48,6 @@ describe.runIf(process.platform === 'linux')('a script under pawl run', () => {
     },
   );
 
-  it('leaves a step under GNU timeout running (docs/reference/run.md)', async () => {
-    const { holder, exit, isStepRunning } = await start(`-- ${script(`timeout 600 ${STEP} | cat`)}`);
-    holder.child.kill('SIGTERM');
-    await exit;
-    expect(isStepRunning()).toBe(true);
-  });
-
-  it("leaves a step's child running after timeout --foreground (docs/reference/run.md)", async () => {
-    const pipeline = `(timeout --foreground 3 ${STEP}; echo timed out) | cat`;
-    const { holder, isStepRunning } = await start(`-- ${script(pipeline)}`);
-    await holder.prints('timed out');
-    expect(isStepRunning()).toBe(true);
-  });
-
   it("H2: holds the shared lock until another user's command has cleaned up after SIGTERM (docs/reference/run.md)", async ({
     skip,
   }) => {

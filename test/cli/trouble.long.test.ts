@@ -5,6 +5,7 @@ import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { serveConfig } from '../../src/cli/serve/serve-config.ts';
 import { serve } from '../../src/server/index.ts';
 import { memoryEngine } from '../../src/testing/index.ts';
+import { freePort } from '../support/servers/server-tools.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -60,6 +61,18 @@ describe("output that can't be written", () => {
       await expect.poll(() => server.stdout, { timeout: 30_000 }).toContain('Serving');
       const url = /at (\S+)/.exec(server.stdout)?.[1] ?? '';
       for (let i = 0; i < 3; i += 1) expect((await fetch(`${url}/livez`)).status).toBe(200);
+      server.child.kill('SIGTERM');
+      expect(await server.ended).toMatchObject({ code: 0 });
+    },
+  );
+
+  it.skipIf(process.platform !== 'linux')(
+    'pawl serve keeps running when its standard output is full',
+    async () => {
+      const port = await freePort();
+      const server = bench.shell(`exec $PAWL serve --port ${port} > /dev/full`);
+      const isUp = async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;
+      await expect.poll(isUp, { timeout: 30_000 }).toBe(true);
       server.child.kill('SIGTERM');
       expect(await server.ended).toMatchObject({ code: 0 });
     },
