@@ -4,7 +4,6 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { UnauthenticatedError } from '../errors/index.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { warnOnce } from '../runtime/warnings.ts';
 import { checkClients } from './known-clients.ts';
 import { Principal, type Rights } from './principal.ts';
 
@@ -103,23 +102,12 @@ function updatePrincipals(
 ): ReadonlyMap<string, Principal> {
   const known = new Map<string, Principal>();
   for (const [key, client] of clients) {
-    if (known.has(key))
-      warnOfDuplicates(clients.filter(([other]) => other === key).map(([, duplicate]) => duplicate));
     const principal = before.get(key) ?? new Principal(client);
     principal.change(client);
     known.set(key, principal);
   }
   for (const [key, principal] of before) if (!known.has(key)) principal.forget();
   return known;
-}
-
-function warnOfDuplicates(duplicates: readonly KnownClient[]): void {
-  const what = duplicates.some((each) => 'sha256' in each) ? 'access token' : 'certificate';
-  const names = duplicates.map(({ name }) => JSON.stringify(name)).join(', ');
-  warnOnce(
-    'PAWL_DUPLICATE_AUTH',
-    `The entries ${names} in auth have the same ${what}, so only the last one takes effect. Merge their permissions into one entry, or give each its own ${what}.`,
-  );
 }
 
 /**

@@ -39,6 +39,7 @@ export function checkClients(clients: unknown): void {
       'a list of at least one entry as pawl token prints it',
       redacted(clients),
     );
+  const firstWith = new Map<string, number>();
   for (const [i, client] of clients.entries()) {
     const hasCertificate = isObject(client) && 'certificate' in client;
     if (hasCertificate && 'sha256' in client)
@@ -50,6 +51,14 @@ export function checkClients(clients: unknown): void {
     checkFields(client, hasCertificate ? WITH_CERTIFICATE : WITH_TOKEN, `auth[${i}]`);
     for (const [j, permission] of client.permissions.entries())
       checkFields(permission, PERMISSION, `auth[${i}].permissions[${j}]`, 'auth.permissions');
+    const what = hasCertificate ? 'certificate' : 'access token';
+    const key = `${what} ${client.certificate ?? client.sha256.toLowerCase()}`;
+    if (firstWith.has(key))
+      throw invalidArgument(
+        'auth',
+        `auth[${firstWith.get(key)}] and auth[${i}] have the same ${what}, so only one of them could apply. Merge their permissions into one entry, or give each its own ${what}.`,
+      );
+    firstWith.set(key, i);
   }
 }
 

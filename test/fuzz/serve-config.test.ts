@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { COMMANDS, type Parsed } from '../../src/cli/options.ts';
 import { type ServeConfig, serveConfig } from '../../src/cli/serve/serve-config.ts';
@@ -13,7 +13,6 @@ import { UnknownOptionError } from '../../src/errors/unknown-option.ts';
 import { DEFAULT_LIMITS } from '../../src/server/limits.ts';
 import { checkServeOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serve.ts';
-import { allowWarning } from '../support/warnings.ts';
 import { anyJson, mutatedBytes, mutatedText } from './mutations.ts';
 
 let folder: string;
@@ -67,7 +66,7 @@ const config = fc.record(
     db: fc.constant('locks.db'),
     host: fc.constantFrom('127.0.0.1', '::1', 'localhost'),
     port: fc.integer({ min: 0, max: 65_535 }),
-    auth: fc.array(token, { minLength: 1, maxLength: 2 }),
+    auth: fc.uniqueArray(token, { minLength: 1, maxLength: 2, selector: ({ sha256 }) => sha256 }),
     insecure: fc.boolean(),
     trace: fc.boolean(),
     limits: fc.dictionary(
@@ -82,8 +81,6 @@ const config = fc.record(
 );
 
 describe('the configuration of a server', () => {
-  beforeEach(() => allowWarning('PAWL_DUPLICATE_AUTH', 'have the same access token'));
-
   it('is read unchanged from a valid file', () => {
     fc.assert(
       fc.property(config, (given) => {
