@@ -20,9 +20,9 @@ RIGHTS = {"all": {"prefix": "", "rights": ["admin"]}, "ci": {"prefix": "ci:", "r
 
 
 class Server:
-    """`pawl serve` on a free port, over a database of its own."""
+    """`pawl serve` on a free port, over a database of its own, unless the test names them."""
 
-    def __init__(self) -> None:
+    def __init__(self, db: str = "", port: int = 0) -> None:
         self.folder = tempfile.TemporaryDirectory(prefix="pawl-python-")
         auth = Path(self.folder.name, "auth.json")
         sha256 = {token: hashlib.sha256(token.encode()).hexdigest() for token in RIGHTS}
@@ -30,8 +30,8 @@ class Server:
         auth.write_text(json.dumps(entries))
         config = Path(self.folder.name, "config.json")
         config.write_text(json.dumps({"limits": {"reconnectMs": 30_000}}))
-        command = [os.environ.get("NODE", "node"), str(ROOT / "bin/pawl.js"), "serve", "--port", "0"]
-        command += ["--db", f"{self.folder.name}/locks.db", "--log", "none", "--auth", str(auth), "--config", str(config)]
+        command = [os.environ.get("NODE", "node"), str(ROOT / "bin/pawl.js"), "serve", "--port", str(port)]
+        command += ["--db", db or f"{self.folder.name}/locks.db", "--log", "none", "--auth", str(auth), "--config", str(config)]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         self.url = re.search(r"http://\S+", self.process.stdout.readline())[0]
         self.port = int(self.url.rsplit(":", 1)[1])

@@ -254,6 +254,8 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
                 until(lambda: json.loads(self.server.get(f"/v1/locks/{self.lock}"))["waiting"] == 1)
                 time.sleep(1.2 * POLL)
             waiter.join(LIMIT)
+            with other.accept()[0] as probe:
+                self.assertIn(b"GET /livez", probe.recv(100))
             self.assertRaises(BlockingIOError, other.accept)
 
     def test_l5_another_server_is_asked(self) -> None:

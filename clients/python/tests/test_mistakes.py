@@ -30,7 +30,7 @@ class MistakesTest(unittest.TestCase):
     def test_c5_a_time_above_30_days_and_a_broken_name_are_invalid_arguments(self) -> None:
         for option in ("ttl", "wait", "max_hold"):
             with self.subTest(option), self.assertRaisesRegex(pawl.InvalidArgumentError, "30 days"):
-                self.client.acquire("limits", **{option: 31 * 24 * 3600})
+                self.client.acquire("limits", **{option: 31 * 24 * 3600})  # type: ignore[arg-type]
         self.assertRaises(pawl.InvalidArgumentError, self.client.acquire, "half \ud83d")
 
     def test_c5_an_unusable_ca_file_is_named_with_its_variable(self) -> None:

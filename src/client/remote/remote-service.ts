@@ -6,6 +6,7 @@ import {
   InvalidArgumentError,
   type PawlError,
   ProtocolVersionError,
+  StoreUnusableError,
   UnauthenticatedError,
 } from '../../errors/index.ts';
 import { retry } from '../../leases/retries.ts';
@@ -53,6 +54,8 @@ export interface RemoteServiceOptions {
   readonly clock: Clock;
   /** The guarantees of the server's store. Set this only if you know them before the first connection. */
   readonly guarantees?: EngineGuarantees;
+  /** Rejects a server whose store isn't that of the others, with a StoreUnusableError. */
+  readonly checkStore?: ((url: string, store: string) => Promise<void>) | undefined;
 }
 
 interface Listener {
@@ -99,7 +102,7 @@ export class RemoteService implements LockService {
   /**
    * Resolves when the client is connected to a server.
    *
-   * @throws UnauthenticatedError, ForbiddenError, ProtocolVersionError, InvalidArgumentError, ClosedError
+   * @throws UnauthenticatedError, ForbiddenError, ProtocolVersionError, InvalidArgumentError, StoreUnusableError, ClosedError
    */
   ready(): Promise<void> {
     return this.#firstHello.promise;
@@ -196,7 +199,7 @@ export class RemoteService implements LockService {
         const dialing = new AbortController();
         this.#stopConnecting = () => dialing.abort();
         transport = await dialer.dial(url, dialing.signal);
-        await this.#awaitHello(transport);
+        await this.#awaitHello(url, transport);
         return;
       } catch (error) {
         this.lastFailure = error;
@@ -212,6 +215,7 @@ export class RemoteService implements LockService {
         if (
           noneFits ||
           noneAccepts ||
+          error instanceof StoreUnusableError ||
           error instanceof UnauthenticatedError ||
           error instanceof ForbiddenError
         ) {
@@ -246,7 +250,7 @@ export class RemoteService implements LockService {
   }
 
   /** Waits for the server's first message, then uses this connection. */
-  #awaitHello(transport: Transport): Promise<void> {
+  #awaitHello(url: string, transport: Transport): Promise<void> {
     const { promise, resolve, reject } = withResolvers<void>();
     const onTimeout = () => {
       transport.cut();
@@ -262,6 +266,19 @@ export class RemoteService implements LockService {
       timer.cancel();
       if (this.#current !== transport) transport.close(1000, '');
     };
+    let isOpen = true;
+    const onHello = (hello: Hello) => {
+      const use = () => {
+        if (isOpen) this.#use(transport, hello);
+        resolve();
+      };
+      const { checkStore } = this.#options;
+      if (checkStore === undefined || hello.store === undefined) return use();
+      checkStore(url, hello.store).then(use, (error) => {
+        reject(error);
+        transport.close(1000, '');
+      });
+    };
     const onMessage = (message: Message) => {
       // Ignore late responses on an old connection, because each connection numbers its calls from 0.
       const isCurrent = this.#current === transport;
@@ -271,8 +288,7 @@ export class RemoteService implements LockService {
         this.#listeners.get(String(message.session))?.onEvent(readSessionEvent(message));
       } else if (message.event === 'hello') {
         timer.cancel();
-        this.#use(transport, readHello(message));
-        resolve();
+        onHello(readHello(message));
       } else if (message.event === 'goaway') {
         // The server will stop soon. Keep using this connection until the client is connected to another server.
         if (!isCurrent) return;
@@ -299,6 +315,7 @@ export class RemoteService implements LockService {
         }
       },
       onClose: (closing) => {
+        isOpen = false;
         timer.cancel();
         const reason = reasonOf(closing);
         reject(reason);

@@ -35,6 +35,8 @@ export class Router {
     const peer = { protocol: 'http', remoteAddress: request.socket.remoteAddress } as const;
     const caller: Caller = {};
     try {
+      const store = this.#context.storeId();
+      if (store !== undefined) response.setHeader('pawl-store', store);
       await this.#serve(exchange, exchange.path(), caller);
     } catch (error) {
       const { metrics, log, rejections } = this.#context;
