@@ -142,10 +142,10 @@ describe('the log of a client', () => {
       log: ({ code }) => codes.push(code) && Promise.reject(new Error('mine')),
     });
     for (const _ of [1, 2]) {
-      await world.settle(pawl.elect('x', { waitMs: 0 }, () => {}));
+      await world.settle(pawl.withLock('x', () => {}));
       warnOnce('PAWL_OF_A_FENCE', 'A warning of a test.');
     }
-    expect(codes).toEqual(['PAWL_IGNORED_OPTION', 'PAWL_OF_A_FENCE']);
+    expect(codes).toEqual(['PAWL_OF_A_FENCE']);
     expect(() => world.process({ log: console })).toThrow(expect.objectContaining({ parameter: 'log' }));
   });
 });

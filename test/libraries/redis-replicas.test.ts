@@ -109,23 +109,15 @@ describe.skipIf(!haveRedis())('with a Redis replica that lags', () => {
       expect(values).toEqual(['old', 'new', [[null, 'new']]]);
     });
 
-    it.each([
-      [{}, ['PAWL_NO_FAILOVER_DETECTOR']],
-      [{ failoverDetector: true }, []],
-    ])(
-      'S2: a Sentinel client with %j gets the warnings %j for a fence, and only holds locks without them',
-      async (options, codes) => {
-        const Redis = await load(name);
-        const client = await connected(new Redis({ name: 'main', sentinels: sentinels(), ...options }));
-        const error = await connect(client).then((pawl) => pawl.close(), String);
-        expect(error).toEqual(
-          codes.length > 0 ? expect.stringContaining('failoverDetector: true') : undefined,
-        );
-        const ofFence = collectWarnings();
-        expect(await throughTx(client, (tx) => tx.get(KEY))).toBe('new');
-        expect(ofFence).toEqual(codes);
-      },
-    );
+    it('S2, S7: a Sentinel client needs failoverDetector, both for locks and for a fence', async () => {
+      const Redis = await load(name);
+      const open = (options) => connected(new Redis({ name: 'main', sentinels: sentinels(), ...options }));
+      const [without, withDetector] = [await open({}), await open({ failoverDetector: true })];
+      await expect(connect(without)).rejects.toThrow('failoverDetector: true');
+      await expect(throughTx(without, (tx) => tx.get(KEY))).rejects.toThrow('failoverDetector: true');
+      await (await connect(withDetector)).close();
+      expect(await throughTx(withDetector, (tx) => tx.get(KEY))).toBe('new');
+    });
   });
 
   it.each(['redis', 'redis-5', 'redis-4', 'redis-oldest'])(

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../src/leases/lease.ts';
 import { World } from '../client/world.ts';
-import { expectWarning } from '../support/warnings.ts';
 
 function stopped({ signal }: Lease): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
@@ -103,27 +102,10 @@ describe('an election', () => {
     expect(await world.settle(leading)).toEqual([stored, { ...defaults, ...owner }]);
   });
 
-  it('S2: has one leader, whatever settings of an acquire a candidate passes', async () => {
-    expectWarning('PAWL_IGNORED_OPTION', /elect ignores (mode|requestId|waitMs)/);
+  it.each([{ mode: 'shared' }, { waitMs: 0 }, { requestId: 'one' }])('S2: rejects %j', async (settings) => {
     const world = new World();
-    let leaders = 0;
-    const stop = new AbortController();
-    const settings = { mode: 'shared', waitMs: 0, requestId: 'one', signal: stop.signal } as const;
-    const campaigns = [world.process(), world.process()].map(({ pawl }) =>
-      world.failure(
-        pawl.elect('leader', settings, async (lease) => {
-          leaders += 1;
-          expect(leaders).toBe(1);
-          await stopped(lease);
-          leaders -= 1;
-          lease.signal.throwIfAborted();
-        }),
-      ),
-    );
-    await world.advance(5000);
-    expect(leaders).toBe(1);
-    stop.abort();
-    for (const campaign of campaigns) expect(await campaign).toMatchObject({ code: 'PAWL_ACQUIRE_ABORTED' });
+    const error = await world.failure(world.process().pawl.elect('leader', settings, () => {}));
+    expect(error).toMatchObject({ code: 'PAWL_INVALID_ARGUMENT', parameter: Object.keys(settings)[0] });
   });
 
   it('L1: a leader whose own signal aborts hands over at once, however long its TTL', async () => {
