@@ -38,3 +38,14 @@ export function preparingOnce(prepare: () => Promise<void>): () => Promise<void>
     return prepared;
   };
 }
+
+/** Makes a function whose concurrent calls share one attempt. A call after that attempt has ended starts another. */
+export function sharingAttempts(attempt: () => Promise<void>): () => Promise<void> {
+  let running: Promise<void> | undefined;
+  return () => {
+    running ??= attempt().finally(() => {
+      running = undefined;
+    });
+    return running;
+  };
+}

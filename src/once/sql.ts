@@ -4,24 +4,28 @@ import { FenceUsageError } from '../errors/fence-errors.ts';
 import { unknownOption } from '../objects/option-names.ts';
 import { withoutQuery } from '../runtime/query-text.ts';
 import { warnOnce } from '../runtime/warnings.ts';
+import { hashField } from './note.ts';
+import { finishedHash, readNote } from './sql-note.ts';
 import type { BeginOptions, OnceState } from './store.ts';
 
 /*
  * A row's `until` is a time in ms since 1970. While the operation runs, it is when the run counts as crashed. Afterwards, it is
  * when the result expires. In a finished record, `run` holds `@` and the time that it finished. The row with the empty key is
- * the marker (see `marker.ts`), whose id is in `run`.
+ * the marker (see `marker.ts`), whose id is in `run`. `sql-note.ts` explains where a run's note and hash are.
  */
 
 export const DEFAULT_TABLE = 'pawl_once';
-/** A table of revision 1 was created with its marker. */
-export const REVISION = 1;
+/** A table of revision 2 was created with the column `input_hash`. */
+export const REVISION = 2;
+/** From this revision on, a table was created with its marker. */
+export const MARKED_REVISION = 1;
 /** How many times a step tries if the record keeps changing under it. After that, we stop trusting the client's results. */
 export const MAX_ATTEMPTS = 20;
 /** A new pool can have another `search_path` or database, where the store would start again with an empty table. */
 const KEEP_THE_TABLE =
   'If you already have records, it must reach the same table, or old operations run again (docs/upgrading.md#move-once-to-a-separate-pool).';
-/** Names a separate pool, because on the application's pool, transactions that each need a second connection can hang forever. */
-export const USE_SEPARATE_POOL = `Give the store a separate pool or connection, on which your program opens no transactions. ${KEEP_THE_TABLE}`;
+/** Names `onceStore`, because on the application's pool, transactions that each need a second connection can hang forever. */
+export const USE_SEPARATE_POOL = `Use onceStore(url), which opens its own connections. ${KEEP_THE_TABLE}`;
 
 /** Reads the options of a store. @throws FenceUsageError */
 export function tableOf(options: { readonly table?: string }): string {
@@ -47,7 +51,7 @@ export function checkOutsideTransaction(table: string, client: SqlHandle): void 
   if (client.inTransaction !== true) return;
   throw new FenceUsageError(
     table,
-    `A once store needs a client without a transaction, because a rollback would lose its records. Pass a separate pool instead of tx. ${KEEP_THE_TABLE}`,
+    `A once store needs a client without a transaction, because a rollback would lose its records. Use onceStore(url), which opens its own connections. ${KEEP_THE_TABLE}`,
   );
 }
 
@@ -72,6 +76,8 @@ export interface OnceRow {
   readonly run: string;
   readonly done: number | bigint;
   readonly value: string | null;
+  /** The column `input_hash`, if the statement has read it. */
+  readonly hash?: string | null | undefined;
   /** Whether the time in the column `until` has passed. */
   readonly over: number | bigint;
 }
@@ -83,9 +89,11 @@ export interface OnceRow {
 export function stateOf(row: OnceRow | undefined, { takeOver }: BeginOptions): OnceState | undefined {
   if (row === undefined) return undefined;
   const over = Number(row.over) === 1;
-  if (Number(row.done) === 1) return over ? undefined : { state: 'done', value: row.value ?? '' };
-  if (!over) return { state: 'running' };
-  return takeOver ? undefined : { state: 'unfinished', run: row.run };
+  const isDone = Number(row.done) === 1;
+  const hash = hashField(isDone ? finishedHash(row.hash, row.run) : readNote(row.value).hash);
+  if (isDone) return over ? undefined : { state: 'done', value: row.value ?? '', ...hash };
+  if (!over) return { state: 'running', ...hash };
+  return takeOver ? undefined : { state: 'unfinished', run: row.run, ...hash };
 }
 
 /** Prefixes each query result, so that no plugin parses it as JSON, a number or a date. */

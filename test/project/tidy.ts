@@ -28,7 +28,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   node: ['core', 'engines', 'protocol', 'errors'],
   database: ['adapters', 'sqlite', 'errors'],
   fences: ['database', 'adapters', 'sqlite', 'errors'],
-  once: ['database', 'adapters', 'sqlite', 'errors'],
+  once: ['database', 'adapters', 'engines', 'input', 'sqlite', 'errors'],
   leases: ['database', 'adapters', 'input', 'core', 'engines', 'node', 'protocol', 'fences', 'errors'],
   recipes: ['leases', 'adapters', 'core', 'protocol', 'fences', 'once', 'errors'],
   client: [

@@ -6,7 +6,9 @@ import { tableStatements } from '../../fences/mysql/table.ts';
 import { DEFAULT_SCHEMA, migration } from '../../fences/postgres/schema.ts';
 import { DEFAULT_TABLE } from '../../fences/sql.ts';
 import { readAddress } from '../../input/address.ts';
+import { mysqlHashColumnSql } from '../../once/mysql-hash-column.ts';
 import { mysqlOnceSql } from '../../once/mysql-store.ts';
+import { postgresHashColumnSql } from '../../once/postgres-hash-column.ts';
 import { postgresOnceSql } from '../../once/postgres-table.ts';
 import { UsageError } from '../arguments/usage-error.ts';
 import type { StoreLocation } from '../stores/store.ts';
@@ -24,7 +26,7 @@ export function migrationSql({ db, schema }: StoreLocation): string {
     const parts = script({
       locks: postgresStoreSql(schema),
       fence: migration(DEFAULT_SCHEMA),
-      once: postgresOnceSql(),
+      once: `${postgresOnceSql()}\n${postgresHashColumnSql()}`,
     });
     // A single DO block is atomic whether or not a migration tool wraps it in a transaction.
     return `DO $migration$ BEGIN\n\n${parts}\nEND $migration$;\n`;
@@ -33,7 +35,11 @@ export function migrationSql({ db, schema }: StoreLocation): string {
   if (scheme === undefined) return script({ locks: sqliteStoreSql() });
   if (['mysql', 'mariadb'].includes(scheme)) {
     const fence = tableStatements(DEFAULT_TABLE).join(';\n');
-    return script({ locks: mysqlStoreSql(), fence, once: `${mysqlOnceSql()}\nCOMMIT` });
+    return script({
+      locks: mysqlStoreSql(),
+      fence,
+      once: `${mysqlOnceSql()}\n${mysqlHashColumnSql()}\nCOMMIT`,
+    });
   }
   throw new UsageError(
     `--sql needs a store in Postgres, MySQL or SQLite. For ${scheme}://, run pawl migrate without it.`,

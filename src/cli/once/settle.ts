@@ -1,4 +1,5 @@
 import { OnceRunningError } from '../../errors/once-errors.ts';
+import type { OpenRun } from '../../once/open-runs.ts';
 import type { UnfinishedRun } from '../../once/store.ts';
 import { UsageError } from '../arguments/usage-error.ts';
 import { escaped, unescaped } from '../output/escapes.ts';
@@ -16,19 +17,24 @@ import type { OnceTable } from './records.ts';
 export async function settle(
   tables: readonly OnceTable[],
   given: UnfinishedRun,
-  change: (table: OnceTable, run: UnfinishedRun) => Promise<boolean>,
+  change: (table: OnceTable, run: OpenRun) => Promise<boolean>,
 ): Promise<UnfinishedRun> {
   const printed = { key: unescaped(given.key), run: unescaped(given.run) };
   const readings = printed.key === given.key && printed.run === given.run ? [given] : [printed, given];
   const places = readings.flatMap((run) => tables.map((table) => ({ table, run })));
-  for (const { table, run } of places) if (await change(table, run)) return run;
+  for (const { table, run } of places) {
+    const [found] = await table.find(run.key);
+    if (found?.run === run.run && (await change(table, found))) return run;
+  }
 
   const rejection = (key: string, why: string) => `Nothing was changed: '${escaped(key)}' ${why}`;
   for (const { table, run } of places) {
     const { key } = run;
-    const record = await table.look(key);
-    if (record === undefined) continue;
-    if (Number(record.done) === 1) throw new UsageError(rejection(key, 'already has a result.'));
+    const [record] = await table.find(key);
+    if (record === undefined) {
+      if (await table.has(key)) throw new UsageError(rejection(key, 'already has a result.'));
+      continue;
+    }
     if (record.run !== run.run) {
       const why = `belongs to another run, ${escaped(record.run)}. That run may have had a different outcome, so check it first.`;
       throw new UsageError(rejection(key, why));
