@@ -1,5 +1,5 @@
 import { createServer } from 'node:http';
-import { accessToken, oncePool, pawl, pool, profile, tokenPool } from './tokens.js';
+import { accessToken, attempts, pawl, pool, profile, tokenPool } from './tokens.js';
 
 /** With a 401, the refresh token is refused, or may be spent and its result is lost. The user must sign in again. */
 const STATUS = { NO_ACCOUNT: 404, invalid_grant: 401, PAWL_ONCE_UNFINISHED: 401 };
@@ -24,5 +24,5 @@ server.close();
 // A refresh that is under way stores its result first, even if its caller has left.
 await pawl.close({ drainMs: 40_000 });
 await pool.end();
-await oncePool.end();
+await attempts.close();
 await tokenPool.end();

@@ -59,100 +59,106 @@ describe.skipIf(!havePostgres())('a 429 that an SDK returns', () => {
   });
 });
 
-describe.skipIf(!havePostgres())('a retry after a lost response (docs/tasks/once.md)', () => {
-  const order = { id: 7 };
-  const search = quote('tasks/once', /await payments\.(find\w+)/);
-  /** The statuses that a reader of the page lets the search accept. */
-  const advised = CHECKOUT.read('docs/tasks/once.md').includes('or is still pending')
-    ? ['paid', 'pending']
-    : ['paid'];
+describe.skipIf(!havePostgres())(
+  'a retry after a lost response (docs/tasks/once.md, docs/reference/once.md)',
+  () => {
+    const order = { id: 7 };
+    const search = quote('reference/once', /await payments\.(find\w+)/);
+    /** The statuses that a reader of the page lets the search accept. */
+    const advised = CHECKOUT.read('docs/reference/once.md').includes('or is still pending')
+      ? ['paid', 'pending']
+      : ['paid'];
 
-  /** Runs a sample for the first time. Its provider handles the charge with this `status`, but the response is lost. */
-  async function loseResponse(name: string, status = 'paid', accepted = advised) {
-    const charges = [];
-    const byKey = new Map();
-    const payments = {
-      charge: vi.fn(async (_, { idempotencyKey }) => {
-        if (idempotencyKey && byKey.has(idempotencyKey)) return byKey.get(idempotencyKey);
-        const isFirst = charges.length === 0;
-        charges.push({ id: charges.length + 1, status: isFirst ? status : 'paid' });
-        byKey.set(idempotencyKey, charges.at(-1));
-        if (isFirst) throw new Error('The response is lost.');
-        return charges.at(-1);
-      }),
-      [search]: vi.fn(async () => charges.find((each) => accepted.includes(each.status))),
-    };
-    const sample = { page: 'docs/tasks/once.md', declares: `function ${name}` };
-    const pay = await loadSample(sample, { once, store: await newStore(), payments });
-    await expect(pay(order)).rejects.toThrow('is lost');
-    const { charge, [search]: findCharge } = payments;
-    return { retry: () => pay(order), forgetKeys: () => byKey.clear(), charges, charge, findCharge };
-  }
+    /** Runs a sample for the first time. Its provider handles the charge with this `status`, but the response is lost. */
+    async function loseResponse(name: string, status = 'paid', accepted = advised) {
+      const charges = [];
+      const byKey = new Map();
+      const payments = {
+        charge: vi.fn(async (_, { idempotencyKey }) => {
+          if (idempotencyKey && byKey.has(idempotencyKey)) return byKey.get(idempotencyKey);
+          const isFirst = charges.length === 0;
+          charges.push({ id: charges.length + 1, status: isFirst ? status : 'paid' });
+          byKey.set(idempotencyKey, charges.at(-1));
+          if (isFirst) throw new Error('The response is lost.');
+          return charges.at(-1);
+        }),
+        [search]: vi.fn(async () => charges.find((each) => accepted.includes(each.status))),
+      };
+      const sample = {
+        page: `docs/${name === 'chargeOrder' ? 'tasks' : 'reference'}/once.md`,
+        declares: `function ${name}`,
+      };
+      const pay = await loadSample(sample, { once, store: await newStore(), payments });
+      await expect(pay(order)).rejects.toThrow('is lost');
+      const { charge, [search]: findCharge } = payments;
+      return { retry: () => pay(order), forgetKeys: () => byKey.clear(), charges, charge, findCharge };
+    }
 
-  it.each([
-    ['chargeOrder', 2],
-    ['chargeUnlessPaid', 1],
-  ])('with %s, returns charge %i if the provider has forgotten the key', async (name, count) => {
-    const { retry, forgetKeys, charges } = await loseResponse(name);
-    forgetKeys();
-    expect([await retry(), charges.length]).toEqual([{ id: count, status: 'paid' }, count]);
-  });
+    it.each([
+      ['chargeOrder', 2],
+      ['chargeUnlessPaid', 1],
+    ])('with %s, returns charge %i if the provider has forgotten the key', async (name, count) => {
+      const { retry, forgetKeys, charges } = await loseResponse(name);
+      forgetKeys();
+      expect([await retry(), charges.length]).toEqual([{ id: count, status: 'paid' }, count]);
+    });
 
-  it.each([
-    ['charges a second order if it searches by order', 'id', [7, 8]],
-    ['leaves a second order unpaid if it searches by customer', 'customer', [7]],
-  ])('%s', async (_, field, paid) => {
-    const charges = [{ id: 7, customer: 'ada' }];
-    const payments = {
-      charge: vi.fn(async (each) => charges.push(each)).mockRejectedValueOnce(new Error('503')),
-      [search]: async (wanted) => charges.find((each) => each[field] === wanted[field]),
-    };
-    const sample = { page: 'docs/tasks/once.md', declares: 'function chargeUnlessPaid' };
-    const pay = await loadSample(sample, { once, store: await newStore(), payments });
-    await expect(pay({ id: 8, customer: 'ada' })).rejects.toThrow('503');
-    await pay({ id: 8, customer: 'ada' });
-    expect(charges.map(({ id }) => id)).toEqual(paid);
-  });
+    it.each([
+      ['charges a second order if it searches by order', 'id', [7, 8]],
+      ['leaves a second order unpaid if it searches by customer', 'customer', [7]],
+    ])('%s', async (_, field, paid) => {
+      const charges = [{ id: 7, customer: 'ada' }];
+      const payments = {
+        charge: vi.fn(async (each) => charges.push(each)).mockRejectedValueOnce(new Error('503')),
+        [search]: async (wanted) => charges.find((each) => each[field] === wanted[field]),
+      };
+      const sample = { page: 'docs/reference/once.md', declares: 'function chargeUnlessPaid' };
+      const pay = await loadSample(sample, { once, store: await newStore(), payments });
+      await expect(pay({ id: 8, customer: 'ada' })).rejects.toThrow('503');
+      await pay({ id: 8, customer: 'ada' });
+      expect(charges.map(({ id }) => id)).toEqual(paid);
+    });
 
-  it.each([
-    ["doesn't debit a customer again while the first debit is pending", advised, 1],
-    ['debits a customer twice if the search only accepts a successful charge', ['paid'], 2],
-  ])('%s', async (_, accepted, count) => {
-    const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending', accepted);
-    forgetKeys();
-    await retry();
-    expect(charges).toHaveLength(count);
-  });
+    it.each([
+      ["doesn't debit a customer again while the first debit is pending", advised, 1],
+      ['debits a customer twice if the search only accepts a successful charge', ['paid'], 2],
+    ])('%s', async (_, accepted, count) => {
+      const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending', accepted);
+      forgetKeys();
+      await retry();
+      expect(charges).toHaveLength(count);
+    });
 
-  it('O3: keeps returning a pending charge after it has failed', async () => {
-    const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending');
-    forgetKeys();
-    await retry();
-    charges[0].status = 'declined';
-    expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'pending' }, 1]);
-  });
+    it('O3: keeps returning a pending charge after it has failed', async () => {
+      const { retry, forgetKeys, charges } = await loseResponse('chargeUnlessPaid', 'pending');
+      forgetKeys();
+      await retry();
+      charges[0].status = 'declined';
+      expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'pending' }, 1]);
+    });
 
-  it('charges again if the first charge was declined', async () => {
-    const { retry, forgetKeys } = await loseResponse('chargeUnlessPaid', 'declined');
-    forgetKeys();
-    expect(await retry()).toEqual({ id: 2, status: 'paid' });
-  });
+    it('charges again if the first charge was declined', async () => {
+      const { retry, forgetKeys } = await loseResponse('chargeUnlessPaid', 'declined');
+      forgetKeys();
+      expect(await retry()).toEqual({ id: 2, status: 'paid' });
+    });
 
-  it('charges nothing while the search fails, and searches again in the next retry', async () => {
-    const { retry, forgetKeys, findCharge, charge } = await loseResponse('chargeUnlessPaid');
-    forgetKeys();
-    findCharge.mockRejectedValueOnce(new Error('The search is down.'));
-    await expect(retry()).rejects.toThrow('is down');
-    expect(await retry()).toEqual({ id: 1, status: 'paid' });
-    expect(charge).toHaveBeenCalledOnce();
-  });
+    it('charges nothing while the search fails, and searches again in the next retry', async () => {
+      const { retry, forgetKeys, findCharge, charge } = await loseResponse('chargeUnlessPaid');
+      forgetKeys();
+      findCharge.mockRejectedValueOnce(new Error('The search is down.'));
+      await expect(retry()).rejects.toThrow('is down');
+      expect(await retry()).toEqual({ id: 1, status: 'paid' });
+      expect(charge).toHaveBeenCalledOnce();
+    });
 
-  it("relies on the key if the search doesn't show the charge yet", async () => {
-    const { retry, findCharge, charges } = await loseResponse('chargeUnlessPaid');
-    findCharge.mockResolvedValue(undefined);
-    expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'paid' }, 1]);
-  });
-});
+    it("relies on the key if the search doesn't show the charge yet", async () => {
+      const { retry, findCharge, charges } = await loseResponse('chargeUnlessPaid');
+      findCharge.mockResolvedValue(undefined);
+      expect([await retry(), charges.length]).toEqual([{ id: 1, status: 'paid' }, 1]);
+    });
+  },
+);
 
 describe.skipIf(!havePostgres())(
   'a decline that is thrown (docs/tasks/once.md, docs/tasks/queues.md)',
@@ -171,7 +177,7 @@ describe.skipIf(!havePostgres())(
         if (responses.get(idempotencyKey) === undefined) throw new CardDeclined('declined');
         return 'paid';
       }
-      const replace = { "onCrash: 'repeat'": `onCrash: 'repeat', ${options}` };
+      const replace = { "onCrash: 'repeat'": `${options && `${options},`} onCrash: 'repeat'` };
       const sample = { page: 'docs/tasks/once.md', declares: 'function chargeOrder', replace };
       const store = await newStore();
       const chargeOrder = await loadSample(sample, { once, store, payments: { charge }, CardDeclined });

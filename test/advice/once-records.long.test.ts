@@ -1,5 +1,5 @@
 import { createPool } from 'mysql2/promise';
-import { mysqlOnceStore, once, patientOnce, postgresOnceStore } from 'pawl/fences/once';
+import { mysqlOnceStore, once, postgresOnceStore } from 'pawl/fences/once';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { plainPostgres } from '../libraries/databases/plain-postgres.ts';
 import { relayTo } from '../libraries/databases/relay.ts';
@@ -64,9 +64,8 @@ describe.skipIf(!server.have)('once on Postgres', { timeout: 180_000 }, () => {
     const calls = Promise.all([
       once(store, 'short', deliverAgain, { onCrash, runMs: 1000 }),
       once(store, 'long', deliverAgain, { onCrash, runMs: 120_000 }),
-      patientOnce(store, 'patient', deliverAgain, { onCrash, runMs: 1000, onUnrecorded() {} }),
     ]);
-    expect(await calls).toEqual(['repeated', 'PAWL_ONCE_RUNNING', 'PAWL_ONCE_RUNNING']);
+    expect(await calls).toEqual(['repeated', 'PAWL_ONCE_RUNNING']);
   });
 
   it('O5: the result reaches a catch inside the callback if an outage also ends the lease (docs/reference/once.md)', async () => {
@@ -78,9 +77,12 @@ describe.skipIf(!server.have)('once on Postgres', { timeout: 180_000 }, () => {
       postgresOnceStore(server.pool({ connectionString: url.href })),
     ];
     const caught = [];
+    // A short keepMs ends the wait for the database.
     const charge = () => relay.close() && 'paid';
     const call = pawl.withLock('order', { ttlMs: 4000 }, () =>
-      once(store, 'outage', charge, REFUSE).catch((error) => caught.push(error.value)),
+      once(store, 'outage', charge, { ...REFUSE, keepMs: 6000, onUnrecorded() {} }).catch((error) =>
+        caught.push(error.value),
+      ),
     );
     await expect(call).rejects.toMatchObject({ code: 'PAWL_LEASE_LOST' });
     expect(caught).toEqual(['paid']);

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
-import { once, postgresOnceStore } from 'pawl/fences/once';
-import { Pool } from 'pg';
+import { once, onceStore } from 'pawl/fences/once';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { TokenEndpoint } from '../examples/token-endpoint.ts';
 import { installed } from '../guides/scene.ts';
@@ -35,20 +34,20 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
         console: { error() {} },
       },
     );
-    const oncePool = new Pool({ connectionString: url, max: 5 }).on('error', () => {});
+    const store = onceStore(url);
     onTestFinished(async () => {
       relay.close();
-      await Promise.all([tokenPool.end(), oncePool.end()]);
+      await Promise.all([tokenPool.end(), store.close()]);
     });
     const refresh = vi.fn(async () => FRESH);
     const accessTokenOn = (pawl) =>
       loadSample(
         { page, declares: 'function accessToken', replace },
-        { pawl, pool, oncePool, tokenPool, provider: { refresh }, console: { error() {} } },
+        { pawl, pool, store, tokenPool, provider: { refresh }, console: { error() {} } },
       );
     const accessToken = await accessTokenOn(newClient());
     const stored = () => select('SELECT DISTINCT refresh_token FROM credential');
-    return { ...database, relay, tokenPool, oncePool, refresh, accessToken, accessTokenOn, stored };
+    return { ...database, relay, tokenPool, store, refresh, accessToken, accessTokenOn, stored };
   }
 
   it('saves the new tokens after old and new connections have gone silent (docs/tasks/token-refresh.md)', async () => {
@@ -79,7 +78,7 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
   });
 
   it("doesn't hold up a payment while a migration blocks its saves (docs/tasks/token-refresh.md)", async () => {
-    const { pool, select, oncePool, accessToken, stored } = await start();
+    const { pool, select, store, accessToken, stored } = await start();
     await select(`INSERT INTO credential SELECT n, 'r1' FROM generate_series(1, 4) n`);
     const migration = await pool.connect();
     await migration.query('BEGIN; CREATE INDEX ON credential (expires_at)');
@@ -88,9 +87,7 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
       const blocked = `SELECT pid FROM pg_stat_activity WHERE datname = current_database()
         AND wait_event_type = 'Lock' AND query LIKE 'UPDATE credential%'`;
       await expect.poll(() => select(blocked)).toHaveLength(5);
-      const pay = vi.fn(() =>
-        once(postgresOnceStore(oncePool), 'charge-1', () => 'paid', { onCrash: 'refuse' }),
-      );
+      const pay = vi.fn(() => once(store, 'charge-1', () => 'paid', { onCrash: 'refuse' }));
       pay();
       await expect.poll(() => pay).toHaveResolvedWith('paid');
     } finally {

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
-import { memoryOnceStore, once, patientOnce } from '../../src/once/index.ts';
+import { memoryOnceStore, once } from '../../src/once/index.ts';
 import { missingValueIn } from '../../src/runtime/suspicious-names.ts';
 
 const REPEAT = { onCrash: 'repeat' };
@@ -21,14 +21,10 @@ describe('a name that was built from a missing value', () => {
     'orders/null',
     'user:null:profile',
     'tenant:7:charge-null',
-  ])('O3: once and patientOnce reject the key %s, unless any key is allowed', async (key) => {
+  ])('O3: once rejects the key %s, unless any key is allowed', async (key) => {
     const store = memoryOnceStore();
-    for (const [call, more] of [[once], [patientOnce, { onUnrecorded() {} }]]) {
-      await expect(call(store, key, expect.unreachable, { ...REPEAT, ...more })).rejects.toThrow(
-        'allowAnyKey: true',
-      );
-      expect(await call(store, key, run, { ...REPEAT, ...more, allowAnyKey: true })).toBe('ran');
-    }
+    await expect(once(store, key, expect.unreachable, REPEAT)).rejects.toThrow('allowAnyKey: true');
+    expect(await once(store, key, run, { ...REPEAT, allowAnyKey: true })).toBe('ran');
   });
 
   it.each([

@@ -107,16 +107,6 @@ describe('the documentation', { timeout: 180_000 }, () => {
     expect(CHECKOUT.list(FRAMES).filter((path) => !pages.some((page) => isFrameOf(page, path)))).toEqual([]);
   });
 
-  it('every page and example gives the pool of once the settings that the tests of stalls use', () => {
-    const settingsIn = (path: string) =>
-      /oncePool = new (?:pg\.)?Pool\(\{\n.*\n([^}]*)/
-        .exec(CHECKOUT.read(path))?.[1]
-        .replace('  allowExitOnIdle: true,\n', '');
-    const copies = [...pages, ...globSync('examples/*/*.js', { cwd: root })].filter(settingsIn);
-    expect(copies).toEqual(expect.arrayContaining(['docs/tutorial.md', 'examples/payment/server.js']));
-    expect(copies.filter((path) => settingsIn(path) !== settingsIn('docs/tasks/once.md'))).toEqual([]);
-  });
-
   it('pages and messages name releases by their versions', () => {
     const commit =
       /\b(4c317ed|e9f8702|811f433|1562bbf|c519c6a|638dca6|736cbad|13f8cbd|1ae82f8|feae8e4|843559a|bfa14a0|0e5bfee|fa984ef|a7877c0|4ffb71a|da68ac7|e36ee85|ff838fc|70cffb2)/;

@@ -178,7 +178,7 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
     async ([, where], test) => {
       const program = changed(bullmqWorker(), {
         'const pawl = createPawl(process.env.LOCKS_URL)': `import { Redis } from 'ioredis';\nlet locks;\nconst pawl = createPawl(${where})`,
-        'oncePool.end()': '$&, locks?.quit()',
+        'store.close()': '$&, locks?.quit()',
       });
       const scene = await new QueueScene(program, test).start();
       const old = await deployment(scene);

@@ -1,15 +1,24 @@
 /** The parts of a worker that the guide to queues leaves out. Every frame in queue-workers.ts gets them. */
+
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
+import { onceStore } from 'pawl/fences/once';
 import { openPool, outside } from './instance.ts';
 
 export const pool = openPool();
-export const oncePool = openPool();
+export const store = onceStore(process.env.DATABASE_URL);
 export const connection = { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) };
 export const sendReceipt = (_payment: unknown, key: string) => outside(key);
 
-// The first job uses this pool right after its transaction has committed.
-if (process.env.PAUSE_AFTER_COMMIT) oncePool.once('acquire', () => process.kill(process.pid, 'SIGSTOP'));
+// The first job calls `once` right after its transaction has committed.
+if (process.env.PAUSE_AFTER_COMMIT) {
+  const { begin } = store;
+  store.begin = (...args) => {
+    store.begin = begin;
+    process.kill(process.pid, 'SIGSTOP');
+    return begin(...args);
+  };
+}
 
 /** Lets the test call these functions. The server doesn't keep the process running. */
 export function serve(functions: Record<string, (argument: unknown) => unknown>): void {

@@ -39,7 +39,7 @@ export function changed(program: WorkerProgram, replacements: Replacements): Wor
 
 function withHandle(frame: string, packages = BULLMQ_PACKAGES): WorkerProgram {
   const start = `import { createPawl } from 'pawl';
-import { bullmqFunctions, connection, oncePool, pool, sendReceipt, serve } from '../guides/queue-instance.ts';
+import { bullmqFunctions, connection, pool, sendReceipt, serve, store } from '../guides/queue-instance.ts';
 // sample: function handle`;
   const text = assemble(`${start}\n${frame}\n`, PAGE);
   return changed({ text, packages }, { "onCrash: 'repeat'": '$&, runMs: 20_000' });
@@ -78,7 +78,7 @@ import { PawlModule } from 'pawl/nest';
     // sample: class Accounts
     class Pools {
       async onApplicationShutdown() {
-        await Promise.all([pool.end(), oncePool.end()]);
+        await Promise.all([pool.end(), store.close()]);
       }
     }
     @Module({
@@ -108,7 +108,7 @@ ${setup}
     process.once('SIGTERM', async () => {
       ${printed(/^ {2}(setTimeout.*)/m)}
       await Promise.all([${stop}, pawl.close({ drainMs: 25_000 })]);
-      await Promise.all([pool.end(), oncePool.end()]);
+      await Promise.all([pool.end(), store.close()]);
     });`;
   return withHandle(frame, OTHER_PACKAGES);
 }

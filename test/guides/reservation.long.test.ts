@@ -4,7 +4,7 @@ import { assemble } from '../samples/assemble.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { Scene } from './scene.ts';
 
-const ONCE_POOL = assemble('// sample: postgresOnceStore(oncePool)\n', 'docs/tasks/once.md');
+const ONCE_STORE = assemble('// sample: const store = onceStore\n', 'docs/tasks/once.md');
 
 /** Each instance buys seat 1 under its own name. Instance b also runs the job that settles reservations. */
 const frameWith = (declinedBuyer: string) => `import { writeSync } from 'node:fs';
@@ -21,8 +21,8 @@ const frameWith = (declinedBuyer: string) => `import { writeSync } from 'node:fs
       return { id: idempotencyKey, declined };
     },
   };
-${ONCE_POOL}
-  process.on('closed', () => oncePool.end());
+${ONCE_STORE}
+  process.on('closed', () => store.close());
   // sample: async function buySeat
   // sample: async function settleReservations
   // sample: const timer

@@ -152,14 +152,14 @@ const payment: Row = {
   kind: 'server',
   frame: `
     const { serve } = openClients();
-    // sample: postgresOnceStore(oncePool)
-    process.on('closed', () => oncePool.end());
+    // sample: const store = onceStore
+    process.on('closed', () => store.close());
     const payments = {
       charge: (_order, { idempotencyKey, timeoutMs }) => outside(idempotencyKey, AbortSignal.timeout(timeoutMs)),
     };
     // sample: function chargeOrder
     serve(() => chargeOrder({ id: 7 }));`,
-  shorten: { 'timeoutMs: 20_000': 'timeoutMs: 6000', "onCrash: 'repeat'": '$&, runMs: 18_000' },
+  shorten: { 'timeoutMs: 20_000': 'timeoutMs: 6000', 'waitMs: 3000': 'runMs: 18_000' },
   data: (scene) => callsOf(scene).length,
   always: (scene) => expect(new Set(callsOf(scene))).toEqual(new Set(['charge-order-7'])),
   cells: {
@@ -246,9 +246,9 @@ const token: Row = {
   sql: `INSERT INTO credential VALUES ('ada', 'r1', 'expired', '-infinity')`,
   frame: `
     const { pawl, pool, serve } = openClients();
-    const oncePool = openPool();
+    const store = (await import('pawl/fences/once')).onceStore(process.env.DATABASE_URL);
     // sample: const tokenPool
-    process.on('closed', () => Promise.all([oncePool.end(), tokenPool.end()]));
+    process.on('closed', () => Promise.all([store.close(), tokenPool.end()]));
     const fresh = { accessToken: 'fresh', refreshToken: 'r2', expiresAt: 'infinity' };
     const provider = { refresh: (token, { signal }) => outside(token, signal).then(() => fresh) };
     // sample: function accessToken

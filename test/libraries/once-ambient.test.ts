@@ -1,5 +1,5 @@
 import { createConnection } from 'mysql2/promise';
-import { mysqlOnceStore, once, patientOnce, postgresOnceStore } from 'pawl/fences/once';
+import { mysqlOnceStore, once, postgresOnceStore } from 'pawl/fences/once';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
@@ -24,7 +24,6 @@ import { inBun } from './run-in-bun.ts';
  */
 
 const REFUSE = { onCrash: 'refuse' } as const;
-const PATIENT = { ...REFUSE, onUnrecorded() {} };
 const WARNING = 'PAWL_ONCE_IN_TRANSACTION';
 const REFUSED = { code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('a separate pool') };
 const [BOTH, MYSQL, POSTGRES] = [['mysql', 'postgres'], ['mysql'], ['postgres']];
@@ -73,11 +72,11 @@ async function rollBackAndRepeat({ inside, pay }): Promise<void> {
   await inside(() => pay('order'));
 }
 
-/** Calls `patientOnce`, and fails its first attempt to record the result. @returns the result, or the error's code */
+/** Calls `once`, and fails its first attempt to record the result. @returns the result, or the error's code */
 function payDespiteOneFailure(store): Promise<string> {
   resetWarnings();
   const finish = vi.fn(store.finish).mockRejectedValueOnce(new Error('The database is read-only.'));
-  return patientOnce({ ...store, finish }, newName(), () => 'paid', PATIENT).catch(({ code }) => code);
+  return once({ ...store, finish }, newName(), () => 'paid', REFUSE).catch(({ code }) => code);
 }
 
 function itRefusesOrCommits(dialect: string, urlOf: () => string): void {
@@ -102,13 +101,12 @@ function itRefusesOrCommits(dialect: string, urlOf: () => string): void {
 
   for (const { name, open, joinsOn } of [...joining(dialect), ...separate(dialect)]) {
     const joins = joinsOn.includes(dialect);
-    it(`O6: with ${name}, patientOnce ${joins ? 'only runs outside' : 'also waits inside'} the transaction`, async () => {
-      const [app, ignored] = [await start(open, dialect, urlOf()), warningsOf('PAWL_IGNORED_OPTION')];
+    it(`O6: with ${name}, once ${joins ? 'only runs outside' : 'also waits inside'} the transaction`, async () => {
+      const app = await start(open, dialect, urlOf());
       expect(await payDespiteOneFailure(app.store)).toBe('paid');
       await app.inside(async () =>
         expect(await payDespiteOneFailure(app.store)).toBe(joins ? REFUSED.code : 'paid'),
       );
-      expect(ignored).toEqual([]);
     });
   }
 
@@ -148,11 +146,10 @@ describe.skipIf(!haveMysql())('in an ambient transaction on MySQL', () => {
 
   itRefusesOrCommits('mysql', urlOf);
 
-  it("O6: patientOnce warns and doesn't wait on a single connection", async () => {
-    const [connection, ignored] = [await createConnection(server.address), warningsOf('PAWL_IGNORED_OPTION')];
+  it("O6: once doesn't wait on a single connection", async () => {
+    const connection = await createConnection(server.address);
     onTestFinished(() => connection.end());
     expect(await payDespiteOneFailure(mysqlOnceStore(connection))).toBe('PAWL_ONCE_UNRECORDED');
-    expect(ignored).toEqual([expect.stringContaining('patientOnce ignores waitMs')]);
   });
 
   it("O1: with Nest's proxy of Kysely, once fails before it runs the operation", async () => {

@@ -2,26 +2,26 @@ import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
-import { mongodbOnceStore, mysqlOnceStore, once, patientOnce, postgresOnceStore } from 'pawl/fences/once';
+import { mongodbOnceStore, mysqlOnceStore, once, onceStore, postgresOnceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
-import { describe, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { MongodbTrio } from '../support/servers/mongodb-trio.ts';
 import { MysqlPair } from '../support/servers/mysql-pair.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
+import { warningsOf } from '../support/warnings.ts';
 import { HOST, newName } from './databases/database.ts';
 import { LEAN } from './databases/mysql.ts';
 import { forwardTo, relayTo } from './databases/relay.ts';
 import { eventually } from './eventually.ts';
 import { inBun } from './run-in-bun.ts';
-import { separatePool } from './samples.ts';
+import { shortenMysqlTimeout } from './short-mysql-timeout.ts';
 
-/* Runs `patientOnce` through outages of real servers. Each outage only ends after the call has reported its result. */
+/* Runs `once` through outages of real servers. Each outage only ends after the call has reported its result. */
 
 const REFUSE = { onCrash: 'refuse' } as const;
-const PATIENT = { ...REFUSE, waitMs: 300_000 };
 const CHARGE = { id: 'ch_1' };
 const UNRECORDED = { code: 'PAWL_ONCE_UNRECORDED', value: CHARGE };
 
@@ -34,7 +34,7 @@ async function payUntilWaiting(store, beginOutage: () => unknown, options = {}) 
     return CHARGE;
   }
   const onUnrecorded = vi.fn();
-  const payment = patientOnce(store, key, pay, { ...PATIENT, onUnrecorded, ...options });
+  const payment = once(store, key, pay, { ...REFUSE, onUnrecorded, ...options });
   await Promise.race([payment, vi.waitUntil(() => onUnrecorded.mock.lastCall, 300_000)]);
   expect(onUnrecorded.mock.calls).toEqual([[key, '{"id":"ch_1"}']]);
   return { key, payment, onUnrecorded };
@@ -62,15 +62,19 @@ async function relayedTo(port: number, cleanup: AsyncDisposableStack) {
   return cleanup.adopt(await relayTo(port), (relay) => void relay.close());
 }
 
+function ownStore(url: string, cleanup: AsyncDisposableStack) {
+  return cleanup.adopt(onceStore(url), (store) => store.close());
+}
+
 function postgresPool(port: number, database: string, cleanup: AsyncDisposableStack): Pool {
   const timeouts = { connectionTimeoutMillis: 10_000, query_timeout: 10_000 };
   const pool = new Pool({ host: HOST, port, database, user: 'postgres', ...timeouts }).on('error', () => {});
   return cleanup.adopt(pool, () => pool.end());
 }
 
-describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', () => {
+describe.concurrent('once (docs/tasks/once.md, docs/reference/once.md)', () => {
   it.skipIf(!havePostgres())(
-    'O7: records a result on a standby that is promoted after once has given up',
+    'O7: records a result on a standby that is promoted after the quick retries',
     async () => {
       await using cleanup = new AsyncDisposableStack();
       const primary = await started(new PostgresServer(), cleanup);
@@ -84,7 +88,7 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
         await standby.promote();
       }
       await expectRecordedAfter(
-        postgresOnceStore(postgresPool(relay.port, 'postgres', cleanup)),
+        ownStore(`postgres://postgres@${HOST}:${relay.port}/postgres`, cleanup),
         () => primary.shutDown(),
         promote,
       );
@@ -120,8 +124,7 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
       await using cleanup = new AsyncDisposableStack();
       const pair = await started(new MysqlPair(), cleanup);
       const relay = await relayedTo(pair.port, cleanup);
-      const { store, oncePool } = await separatePool(pair.address(relay.port));
-      cleanup.defer(() => oncePool.end());
+      const store = ownStore(pair.address(relay.port), cleanup);
       await expectRecordedAfter(
         store,
         () => pair.replicate().then(() => pair.failOver(async () => {})),
@@ -135,9 +138,8 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
     async () => {
       await using cleanup = new AsyncDisposableStack();
       const trio = await started(new MongodbTrio(), cleanup);
-      const client = cleanup.use(new MongoClient(trio.address(), { serverSelectionTimeoutMS: 6000 }));
       await expectRecordedAfter(
-        mongodbOnceStore(client),
+        ownStore(trio.address(), cleanup),
         () => trio.set.members[0].kill(),
         () => trio.elect(),
       );
@@ -162,33 +164,22 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
       url: `postgres://postgres@${HOST}:${relay.port}/${database.name}`,
       control: `http://${HOST}:${control.address().port}`,
     };
-    expect((await inBun('patient-once-in-bun.ts', JSON.stringify(urls))).stdout).toBe('paid\n');
-  });
-
-  it.skipIf(!havePostgres())('O7: sends the same statements as once to a healthy server', async () => {
-    await using cleanup = new AsyncDisposableStack();
-    async function statementsOf(call, options) {
-      const database = new PostgresDatabase();
-      await database.create();
-      const [pool, spies] = [postgresPool(database.port, database.name, cleanup), []];
-      pool.on('connect', (client) => spies.push(vi.spyOn(client, 'query')));
-      await call(postgresOnceStore(pool), 'order', () => CHARGE, options);
-      return spies.flatMap((spy) => spy.mock.calls.map(([query]) => query.text ?? query));
-    }
-    const expected = await statementsOf(once, REFUSE);
-    expect(expected.join()).toContain('INSERT');
-    expect(await statementsOf(patientOnce, { ...PATIENT, onUnrecorded() {} })).toEqual(expected);
+    expect((await inBun('once-failover-in-bun.ts', JSON.stringify(urls))).stdout).toBe('paid\n');
   });
 
   describe('when the server goes silent', () => {
-    /** Shortens the pool's timeouts, but not below the 5 seconds after which `once` would give up. */
-    const outlastOnce = (program: string) => program.replaceAll('60_000', '6000');
+    // The silence has ended by then, so the next connection opens.
+    const TIMEOUT_MS = 9000;
+    beforeAll(() => shortenMysqlTimeout(TIMEOUT_MS));
 
     async function silentPostgres(cleanup: AsyncDisposableStack) {
       const database = new PostgresDatabase();
       await database.create();
       const relay = await relayedTo(database.port, cleanup);
-      return { relay, url: `postgres://postgres@${HOST}:${relay.port}/${database.name}` };
+      return {
+        relay,
+        url: `postgres://postgres@${HOST}:${relay.port}/${database.name}?query_timeout=${TIMEOUT_MS}`,
+      };
     }
 
     async function silentMysql(cleanup: AsyncDisposableStack) {
@@ -200,11 +191,10 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
       ['Postgres', havePostgres, silentPostgres],
       ['MySQL', haveMysql, silentMysql],
     ]) {
-      it.skipIf(!have())(`O7: records a result with the manual's pool for ${name}`, async () => {
+      it.skipIf(!have())(`O7: records a result with onceStore on ${name}`, async () => {
         await using cleanup = new AsyncDisposableStack();
         const { relay, url } = await open(cleanup);
-        const { store, oncePool } = await separatePool(url, outlastOnce);
-        cleanup.defer(() => oncePool.end());
+        const store = ownStore(url, cleanup);
         let endSilence: () => unknown;
         await expectRecordedAfter(
           store,
@@ -222,7 +212,7 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
         const pool = createPool(url);
         cleanup.defer(() => pool.end());
         const { payment, onUnrecorded } = await payUntilWaiting(mysqlOnceStore(pool), relay.silence, {
-          waitMs: 0,
+          keepMs: 5000,
         });
         relay.close();
         await expect(payment).rejects.toMatchObject(UNRECORDED);
@@ -243,42 +233,22 @@ describe.concurrent('patientOnce (docs/tasks/once.md, docs/reference/once.md)', 
       return { store: storeAt(relay.port), other: storeAt(database.port), cutOff, reconnect: () => undo() };
     }
 
-    it('O7: stops at a shutdown, and leaves the run to be settled', async () => {
-      await using cleanup = new AsyncDisposableStack();
-      const { store, other, cutOff } = await setUp(cleanup);
-      const shutdown = new AbortController();
-      const { key, payment } = await payUntilWaiting(store, cutOff, {
-        signal: shutdown.signal,
-        waitMs: 3_600_000,
-      });
-      shutdown.abort();
-      await expect(payment).rejects.toMatchObject(UNRECORDED);
-      await expect(once(other, key, expect.unreachable, REFUSE)).rejects.toMatchObject({
-        code: 'PAWL_ONCE_RUNNING',
-      });
-    });
-
-    it('O7: stops at its deadline', async () => {
+    it('O7: stops after keepMs', async () => {
       await using cleanup = new AsyncDisposableStack();
       const { store, cutOff } = await setUp(cleanup);
-      const { payment } = await payUntilWaiting(store, cutOff, { waitMs: 2500 });
+      const { payment } = await payUntilWaiting(store, cutOff, { keepMs: 7000 });
       await expect(payment).rejects.toMatchObject(UNRECORDED);
     });
 
-    it('O7: keeps a second caller out despite a short runMs, and throws if someone records another result', async () => {
+    it.sequential('O7: returns the result of a call that has taken over meanwhile, and warns', async () => {
       await using cleanup = new AsyncDisposableStack();
+      const warnings = warningsOf('PAWL_ONCE_UNRECORDED');
       const { store, other, cutOff, reconnect } = await setUp(cleanup);
       const { key, payment } = await payUntilWaiting(store, cutOff, { runMs: 1 });
-      await expect(once(other, key, expect.unreachable, { onCrash: 'repeat' })).rejects.toMatchObject({
-        code: 'PAWL_ONCE_RUNNING',
-      });
-      await other.finish(key, '{"id":"ch_2"}', undefined);
+      await once(other, key, () => ({ id: 'ch_2' }), { onCrash: 'repeat' });
       await reconnect();
-      await expect(payment).rejects.toMatchObject({
-        ...UNRECORDED,
-        message: expect.stringContaining('may have happened twice'),
-      });
-      expect(await once(other, key, expect.unreachable, REFUSE)).toEqual({ id: 'ch_2' });
+      expect(await payment).toEqual({ id: 'ch_2' });
+      expect(warnings).toEqual([expect.stringContaining('may have happened twice')]);
     });
   });
 });

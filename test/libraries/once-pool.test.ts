@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { createConnection } from 'mysql2/promise';
-import { mysqlOnceStore, once, postgresOnceStore } from 'pawl/fences/once';
+import { mysqlOnceStore, once, onceStore, postgresOnceStore } from 'pawl/fences/once';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CHECKOUT } from '../samples/assemble.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
@@ -15,18 +15,18 @@ import { HOST, newName } from './databases/database.ts';
 import { LEAN } from './databases/mysql.ts';
 import { forwardTo, relayTo } from './databases/relay.ts';
 import { eventually } from './eventually.ts';
-import { SHORT_TIMEOUT_MS, separatePool, shortenTimeouts } from './samples.ts';
+import { shortenMysqlTimeout } from './short-mysql-timeout.ts';
 
-/* Runs the separate pool of docs/tasks/once.md as it is printed, and the step that moves an existing store to it. */
+/* Runs `onceStore` next to an application's pool, and the step that moves an existing store to it. */
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const POOL_SIZE = 10;
 const UPGRADE_STEP = CHECKOUT.read('docs/upgrading.md').split('## Move `once` to a separate pool')[1];
 
-async function manualSetup(url: string, edit?) {
-  const setup = await separatePool(url, edit);
-  onTestFinished(() => setup.oncePool.end());
-  return setup;
+function ownStore(url: string, options = {}) {
+  const store = onceStore(url, options);
+  onTestFinished(() => store.close());
+  return store;
 }
 
 /** Fills the application's pool with transactions that each pay, roll back, and pay again. */
@@ -56,7 +56,7 @@ async function expectOneChargeEach(app, store): Promise<void> {
 
 const payThrough = (store, receipt: string) => eventually(() => once(store, 'order', () => receipt, REFUSE));
 
-describe.skipIf(!havePostgres())("the manual's pool for once on Postgres", () => {
+describe.skipIf(!havePostgres())('onceStore on Postgres', () => {
   async function newDatabase(): Promise<string> {
     const database = new PostgresDatabase();
     await database.create();
@@ -66,7 +66,7 @@ describe.skipIf(!havePostgres())("the manual's pool for once on Postgres", () =>
   it("O1: charges once in each transaction of a full application's pool, despite a rollback (docs/tasks/once.md)", async () => {
     const url = await newDatabase();
     const app = await pgPool({ url, driver: { max: POOL_SIZE } });
-    await expectOneChargeEach(app, (await manualSetup(url)).store);
+    await expectOneChargeEach(app, ownStore(url));
   });
 
   const withOption = (url: string, option: string) => `${url}?options=${encodeURIComponent(`-c ${option}`)}`;
@@ -110,16 +110,18 @@ describe.skipIf(!havePostgres())("the manual's pool for once on Postgres", () =>
     'O3: finds the records of a client with %s after the upgrade step (docs/upgrading.md)',
     async (_, { open, rows, isHidden = false }) => {
       const [url, name] = [await newDatabase(), newName()];
-      const { oncePool, store: withoutStep } = await manualSetup(url);
-      await eventually(() => oncePool.query(`CREATE ROLE ${name}; CREATE SCHEMA AUTHORIZATION ${name}`));
+      const admin = await pgPool({ url });
+      onTestFinished(admin.close);
+      await eventually(() => admin.db.query(`CREATE ROLE ${name}; CREATE SCHEMA AUTHORIZATION ${name}`));
       const old = await open(url, name);
       onTestFinished(old.close);
       await payThrough(postgresOnceStore(old.db), 'first');
 
       const [row] = await rows(old.db, /```sql\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
-      const moved = postgresOnceStore(oncePool, { table: `${Object.values(row)[0]}.pawl_once` });
+      const moved = ownStore(url, { table: `${Object.values(row)[0]}.pawl_once` });
       expect(await payThrough(moved, 'second')).toBe('first');
-      expect(await payThrough(withoutStep, 'second')).toBe(isHidden ? 'second' : 'first');
+      const withoutStep = once(ownStore(url), 'order', () => 'second', REFUSE).catch(({ code }) => code);
+      expect(await withoutStep).toBe(isHidden ? 'PAWL_FENCE_USAGE' : 'first');
     },
   );
 
@@ -132,39 +134,39 @@ describe.skipIf(!havePostgres())("the manual's pool for once on Postgres", () =>
       await old.db.query(`CREATE SCHEMA ${schema}`);
       await payThrough(postgresOnceStore(old.db), 'first');
 
-      const [row] = await rowsOfPg(old.db, /```sql\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
-      const option = /`(options: .*?)`/.exec(UPGRADE_STEP)[1].replace('"Billing"', Object.values(row)[0]);
-      const { store } = await manualSetup(url, (program) => program.replace('new Pool({', `$& ${option},`));
+      const parameter = /`(options=.*?)`/.exec(UPGRADE_STEP)[1].replace('Billing', JSON.parse(schema));
+      const store = ownStore(`${url}?${parameter}`);
       expect(await payThrough(store, 'second')).toBe('first');
     },
   );
 
-  it("O3: the check of the new pool reveals that its URL overrides the pool's options (docs/upgrading.md)", async () => {
-    const url = await newDatabase();
-    const old = await pgPool({ url: withOption(url, 'search_path="Billing"') });
-    onTestFinished(old.close);
-    await old.db.query('CREATE SCHEMA "Billing"');
-    await payThrough(postgresOnceStore(old.db), 'first');
+  it("O10: refuses a URL whose schema pg would ignore, unless the table's schema is named", async () => {
+    const url = `${await newDatabase()}?schema=shop`;
+    await expect(once(ownStore(url), 'order', expect.unreachable, REFUSE)).rejects.toThrow(
+      'ignores schema=shop',
+    );
+    expect(await payThrough(ownStore(url, { table: 'public.pawl_once' }), 'first')).toBe('first');
+  });
 
-    const schemaOf = (db) => rowsOfPg(db, /```sql\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
-    const addOption = (program) =>
-      program.replace('new Pool({', `$& ${/`(options: .*?)`/.exec(UPGRADE_STEP)[1]},`);
-    expect(await schemaOf((await manualSetup(url, addOption)).oncePool)).toEqual(await schemaOf(old.db));
-    const { oncePool, store } = await manualSetup(withOption(url, 'timezone=UTC'), addOption);
-    await expect(schemaOf(oncePool)).rejects.toThrow('does not exist');
-    expect(await payThrough(store, 'second')).toBe('second');
-    expect(await schemaOf(oncePool)).not.toEqual(await schemaOf(old.db));
+  it('O10: only warns of a table in another schema if its own has records', async () => {
+    const [url, warnings] = [await newDatabase(), warningsOf('PAWL_ONCE_RECORDS_GONE')];
+    const admin = await pgPool({ url });
+    onTestFinished(admin.close);
+    await payThrough(ownStore(url), 'first');
+    await admin.db.query('CREATE SCHEMA other; CREATE TABLE other.pawl_once ()');
+    expect(await payThrough(ownStore(url), 'second')).toBe('first');
+    expect(warnings).toEqual([expect.stringContaining('other.pawl_once')]);
   });
 });
 
-describe.skipIf(!haveMysql())("the manual's pool for once on MySQL", () => {
+describe.skipIf(!haveMysql())('onceStore on MySQL', () => {
   const server = new MysqlServer(LEAN);
   beforeAll(() => server.start(), 600_000);
   afterAll(() => server.stop());
 
   it("O1: charges once in each transaction of a full application's pool, despite a rollback (docs/tasks/once.md)", async () => {
     const app = await mysql2({ url: server.address, driver: { connectionLimit: POOL_SIZE } });
-    await expectOneChargeEach(app, (await manualSetup(server.address)).store);
+    await expectOneChargeEach(app, ownStore(server.address));
   });
 
   it('O3: finds the records of a client that has switched its database after the upgrade step (docs/upgrading.md)', async () => {
@@ -175,8 +177,7 @@ describe.skipIf(!haveMysql())("the manual's pool for once on MySQL", () => {
     await payThrough(mysqlOnceStore(old), 'first');
 
     const [[row]] = await old.query(/On MySQL, use `(.*?)`/.exec(UPGRADE_STEP)[1]);
-    const { oncePool } = await manualSetup(server.address);
-    const moved = mysqlOnceStore(oncePool, { table: `${Object.values(row)[0]}.pawl_once` });
+    const moved = ownStore(server.address, { table: `${Object.values(row)[0]}.pawl_once` });
     expect(await payThrough(moved, 'second')).toBe('first');
   });
 
@@ -187,25 +188,47 @@ describe.skipIf(!haveMysql())("the manual's pool for once on MySQL", () => {
     await old.query('USE `my-shop`');
     await payThrough(mysqlOnceStore(old), 'first');
 
-    const { store } = await manualSetup(new URL('/my-shop', server.address).href);
+    const store = ownStore(new URL('/my-shop', server.address).href);
     expect(await payThrough(store, 'second')).toBe('first');
   });
 
   it('O4: keeps a connection whose response arrived while the event loop was blocked', async () => {
-    const { oncePool } = await manualSetup(server.address, shortenTimeouts);
-    const connection = await eventually(() => oncePool.getConnection());
+    onTestFinished(shortenMysqlTimeout(2000));
+    const store = ownStore(server.address);
+    await eventually(() => store.list());
+    const response = store.list({ key: 'none' });
     // From this phase of the event loop, the timers run before the socket is read.
     await setImmediate();
-    const response = connection.query('SELECT 1 AS one');
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SHORT_TIMEOUT_MS + 500);
-    expect((await response)[0]).toEqual([{ one: 1 }]);
-    await setImmediate();
-    await connection.ping();
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500);
+    expect(await response).toEqual([]);
   });
 
-  it('O1: says that the operation has not run if the commit of its start gets no response (docs/reference/once.md)', async () => {
+  it('O7: closes its connections to a read-only server, so that it can reach the new primary', async () => {
+    const [store, admin] = [ownStore(server.address), await createConnection(server.address)];
+    onTestFinished(() => admin.query('SET GLOBAL read_only = OFF').then(() => admin.end()));
+    await Promise.all([1, 2, 3].map(() => once(store, newName(), () => 1, REFUSE)));
+    await admin.query('SET GLOBAL super_read_only = ON');
+    await expect(once(store, newName(), expect.unreachable, { onCrash: 'repeat' })).rejects.toThrow(
+      'read-only',
+    );
+    const others =
+      "SELECT id FROM information_schema.processlist WHERE user = 'root' AND id <> CONNECTION_ID()";
+    await expect.poll(async () => (await admin.query(others))[0]).toEqual([]);
+  });
+
+  it('O1: commits its records if the server has autocommit off', async () => {
+    const [key, admin] = [newName(), await createConnection(server.address)];
+    onTestFinished(() => admin.query('SET GLOBAL autocommit = 1').then(() => admin.end()));
+    await admin.query('SET GLOBAL autocommit = 0');
+    await once(ownStore(server.address), key, () => 'first', REFUSE);
+    expect(await once(mysqlOnceStore(admin), key, () => 'second', REFUSE)).toBe('first');
+  });
+
+  it('O1: a store on a pool says that the operation has not run if the commit of its start gets no response (docs/reference/once.md)', async () => {
     const relay = await relayTo(server.port);
-    const { store } = await manualSetup(`mysql://root@${HOST}:${relay.port}/test`);
+    const app = await mysql2({ url: `mysql://root@${HOST}:${relay.port}/test` });
+    onTestFinished(app.close);
+    const store = mysqlOnceStore(app.db);
     onTestFinished(() => void relay.close());
     await eventually(() => store.unfinished());
     relay.divert((client) => {

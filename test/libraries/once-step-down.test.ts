@@ -37,10 +37,10 @@ describe.skipIf(!haveMongodb())('once while the primary of MongoDB changes', () 
       ),
     );
 
-    it("doesn't retry NotWritablePrimary if the client is tied to that member", async () => {
+    it('O7: waits out NotWritablePrimary if the client is tied to that member', async () => {
       const store = await storeAt(set.members[0].address);
       const call = once(store, crypto.randomUUID(), () => failNextWrite(10107), { onCrash: 'refuse' });
-      await expect(call).rejects.toMatchObject({ code: 'PAWL_ONCE_UNRECORDED', cause: { code: 10107 } });
+      await expect(call).resolves.toBeUndefined();
     });
   });
 });

@@ -2,14 +2,13 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
-import { once, patientOnce, sqliteOnceStore } from '../../src/once/index.ts';
+import { once, sqliteOnceStore } from '../../src/once/index.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
 
 it.each([
   ['lease.transaction', ({ lease, db }) => lease.transaction(db, () => {})],
   ['once', ({ store }) => once(store, 'k', () => 1, REFUSE)],
-  ['patientOnce', ({ store }) => patientOnce(store, 'k', () => 1, { ...REFUSE, onUnrecorded() {} })],
 ])('C2: timers fire during a loop of %s on SQLite', async (_, step) => {
   using db = new DatabaseSync(':memory:');
   await using pawl = await connect(memoryEngine());

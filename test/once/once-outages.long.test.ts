@@ -3,6 +3,7 @@ import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { finishWithRetries } from '../../src/once/finish-retries.ts';
 import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/once/index.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts';
@@ -10,6 +11,7 @@ import { MongodbTrio } from '../support/servers/mongodb-trio.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { expectRecordedDespite } from './interrupted-payment.ts';
+import { slowClock } from './slow-clock.ts';
 
 function closing(client) {
   onTestFinished(() => (client.end ?? client.close).call(client));
@@ -108,15 +110,14 @@ describe.skipIf(!haveMongodb())('once on a MongoDB replica set', () => {
     );
   });
 
-  it("doesn't retry on a server that has become read-only", async () => {
+  it("O4: doesn't count a server that has become read-only as a short interruption", async () => {
     const client = connectToPrimary();
     const store = mongodbOnceStore(client);
+    await store.unfinished();
     const finish = vi.spyOn(store, 'finish');
-    const stepDown = async () =>
-      void (await client.db('admin').command({ replSetStepDown: 60, force: true }));
-    await expect(once(store, 'k', stepDown, { onCrash: 'refuse' })).rejects.toMatchObject({
-      code: 'PAWL_ONCE_UNRECORDED',
-      cause: { codeName: 'NotWritablePrimary' },
+    await client.db('admin').command({ replSetStepDown: 60, force: true });
+    await expect(finishWithRetries(slowClock, store, 'k', '1', undefined)).rejects.toMatchObject({
+      codeName: 'NotWritablePrimary',
     });
     expect(finish).toHaveBeenCalledOnce();
   });

@@ -1,14 +1,13 @@
-/** Runs the pools of docs/tasks/once.md as they are printed, on servers that are slow but alive. No timeout may expire there. */
+/** Runs `onceStore` on servers that are slow but alive. No timeout may expire there. */
 
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createConnection } from 'mysql2/promise';
-import { once } from 'pawl/fences/once';
+import { once, onceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 import { describe, expect, it, vi } from 'vitest';
 import { HOST } from '../libraries/databases/database.ts';
 import { relayTo } from '../libraries/databases/relay.ts';
-import { separatePool } from '../libraries/samples.ts';
 import { requireAbsentStandby } from '../support/servers/absent-standby.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
@@ -61,8 +60,8 @@ for (const { kind, have, newServer, urlAt, poolSize, stall } of DATABASES) {
         upstream.on('data', (data) => setTimeout(() => client.write(data), latencyMs));
       });
       relay.divert(onConnection);
-      const { store, oncePool } = await separatePool(urlAt(relay.port));
-      cleanup.defer(() => oncePool.end());
+      const store = onceStore(urlAt(relay.port));
+      cleanup.defer(() => store.close());
       await store.unfinished();
 
       const charged: string[] = [];
@@ -74,7 +73,9 @@ for (const { kind, have, newServer, urlAt, poolSize, stall } of DATABASES) {
           return key;
         }
         return Promise.all(
-          keys.map((key) => once(store, key, charge, { onCrash: 'refuse' }).catch(({ code }) => code)),
+          keys.map((key) =>
+            once(store, key, charge, { onCrash: 'refuse', onUnrecorded() {} }).catch(({ code }) => code),
+          ),
         );
       }
       return { url: urlAt(server.port), onConnection, charged, payAll };

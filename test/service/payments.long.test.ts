@@ -15,9 +15,10 @@ import { freePort, saveProgram } from '../support/servers/server-tools.ts';
 import { startLogging } from './process.ts';
 
 const PAYMENTS = `import { openPool, outside } from '../guides/instance.ts';
+  import { onceStore } from 'pawl/fences/once';
   const pool = openPool();
   const payments = { charge: () => outside('charge').then(() => ({ id: 'ch_1' })) };
-  // sample: postgresOnceStore(oncePool)
+  const store = onceStore(process.env.DATABASE_URL);
   // sample: function chargeAtMostOnce
 `;
 const RESERVATIONS = `// sample: async function buySeat
@@ -60,9 +61,9 @@ async function startCharge(path: string, edit = (program: string) => program) {
   // The last change is the one that the guide for payments asks for.
   const service = assemble(SERVICE, 'docs/deploy/service.md')
     .replace('await app.listen({', `${ROUTES} $&`)
-    .replace('await pool.end();', '$& shutdown.abort(); await oncePool.end();');
+    .replace('await pool.end();', '$& await store.close();');
   const payments =
-    assemble(PAYMENTS, 'docs/tasks/once.md') + assemble(RESERVATIONS, 'docs/tasks/reservations.md');
+    assemble(PAYMENTS, 'docs/reference/once.md') + assemble(RESERVATIONS, 'docs/tasks/reservations.md');
   saveProgram(join(folder, 'main.js'), edit(payments + service));
   const instance = startLogging([join(folder, 'main.js')], {
     DATABASE_URL: database.url.replace(`:${database.port}`, `:${relay.port}`),
@@ -117,7 +118,7 @@ describe.skipIf(!havePostgres())('a service that takes payments', { timeout: 180
     expect([await exitCode, outside.calls.length]).toEqual([0, 1]);
   });
 
-  it('O7: records a result after an outage during the drain (docs/tasks/once.md)', async () => {
+  it('O7: records a result after an outage during the drain (docs/reference/once.md)', async () => {
     const { child, leaders, relay, outside, lines, statuses } = await startCharge('/order');
     child.kill('SIGTERM');
     await expect.poll(leaders).toEqual([]);
@@ -147,7 +148,7 @@ describe.skipIf(!havePostgres())('a service that takes payments', { timeout: 180
     expect(await booking()).toMatchObject({ charge_id: 'ch_1' });
   });
 
-  it('O7: logs the result and exits if the database is silent in a shutdown (docs/tasks/once.md, docs/deploy/service.md)', async () => {
+  it('O7: logs the result and exits if the database is silent in a shutdown (docs/reference/once.md, docs/deploy/service.md)', async () => {
     const shorten = (program) => program.replace('25_000', '9000').replace('28_000', '12_000');
     const { child, relay, outside, exitCode, lines } = await startCharge('/order', shorten);
     relay.silence();

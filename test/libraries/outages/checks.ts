@@ -75,12 +75,11 @@ export async function expectNoRetry(scene, damage): Promise<void> {
     attempts += 1;
     return scene.store.finish(...args);
   };
-  const pay = async () => void (await damage(scene));
   // MariaDB's driver stops connecting after a second by default, and loading the other libraries can take longer.
   await eventually(() => scene.store.unfinished());
-  await assert.rejects(once({ ...scene.store, finish }, 'payment', pay, REPEAT), {
-    code: 'PAWL_ONCE_UNRECORDED',
-  });
+  await scene.store.begin('payment', 'run', { runMs: 1, takeOver: true });
+  await damage(scene);
+  await assert.rejects(finishWithRetries(slowClock, { finish }, 'payment', '"paid"', undefined));
   assert.equal(attempts, 1);
 }
 

@@ -1,16 +1,14 @@
-type Order = { id: number };
+type Order = { id: number; amount: number };
 let charges = 0;
 const payments = {
   charge: async (_order: Order, _options: { idempotencyKey: string; timeoutMs: number }) => `ch_${++charges}`,
-  findCharge: async (_order: Order, _options: { timeoutMs: number }): Promise<string | undefined> =>
-    undefined,
 };
 
-// sample: postgresOnceStore(oncePool)
+// sample: const store = onceStore
 // sample: function chargeOrder
-// sample: function chargeUnlessPaid
 
-console.log(await chargeOrder({ id: 7 }), await chargeOrder({ id: 7 })); // prints: ch_1 ch_1
-console.log(await chargeOrder({ id: 8 })); // prints: ch_2
-console.log(await chargeUnlessPaid({ id: 8 }), await chargeUnlessPaid({ id: 20 })); // prints: ch_2 ch_3
-await oncePool.end();
+const order = { id: 7, amount: 100 };
+console.log(...(await Promise.all([chargeOrder(order), chargeOrder(order)]))); // prints: ch_1 ch_1
+console.log(await chargeOrder({ id: 7, amount: 200 }).catch(({ code }) => code)); // prints: PAWL_ONCE_MISMATCH
+console.log(await chargeOrder({ id: 8, amount: 100 })); // prints: ch_2
+await store.close();

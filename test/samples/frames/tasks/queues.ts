@@ -1,9 +1,10 @@
 import type { Pawl } from 'pawl';
+import type { onceStore } from 'pawl/fences/once';
 import type { Pool } from 'pg';
 
 declare const pawl: Pawl;
 declare const pool: Pool;
-declare const oncePool: Pool;
+declare const store: ReturnType<typeof onceStore>;
 declare const connection: { host: string; port: number };
 declare function sendReceipt(payment: unknown, key: string): Promise<void>;
 

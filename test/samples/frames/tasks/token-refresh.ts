@@ -1,8 +1,9 @@
 import { connect } from 'pawl';
+import { onceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
-const oncePool = new Pool({ connectionString: process.env.DATABASE_URL });
+const store = onceStore(process.env.DATABASE_URL);
 const pawl = await connect(pool);
 await pool.query("INSERT INTO credential VALUES ('ada', 'r1', 'a1', now() + interval '1 hour')");
 const account = 'ada';
@@ -21,5 +22,5 @@ const api = { call: async (token: string) => ({ status: token === 'a2' ? 200 : 4
 console.log(response.status, await accessToken(account)); // prints: 200 a2
 await pawl.close();
 await pool.end();
-await oncePool.end();
+await store.close();
 await tokenPool.end();

@@ -1,4 +1,4 @@
-import { once, patientOnce, postgresOnceStore } from 'pawl/fences/once';
+import { once, postgresOnceStore } from 'pawl/fences/once';
 import { bunSql } from './clients/bun.ts';
 
 /* Bun runs this program for `once-failovers.test.ts`. It asks that test to begin the outage, and later to end it. */
@@ -7,6 +7,6 @@ const { url, control } = JSON.parse(process.argv[2]);
 const { db, close } = await bunSql({ url });
 const store = postgresOnceStore(db);
 const charge = () => fetch(`${control}/begin`).then(() => 'paid');
-await patientOnce(store, 'order', charge, { onCrash: 'refuse', onUnrecorded: () => fetch(`${control}/end`) });
+await once(store, 'order', charge, { onCrash: 'refuse', onUnrecorded: () => fetch(`${control}/end`) });
 console.log(await once(store, 'order', () => 'paid again', { onCrash: 'refuse' }));
 await close();

@@ -1,0 +1,18 @@
+import { once, onceStore } from 'pawl/fences/once';
+
+type Order = { id: number };
+let charges = 0;
+const payments = {
+  charge: async (_order: Order, _options: { idempotencyKey?: string; timeoutMs: number }) =>
+    `ch_${++charges}`,
+  findCharge: async (_order: Order, _options: { timeoutMs: number }): Promise<string | undefined> =>
+    undefined,
+};
+const store = onceStore(process.env.DATABASE_URL);
+
+// sample: function chargeUnlessPaid
+// sample: function chargeAtMostOnce
+
+console.log(await chargeUnlessPaid({ id: 20 }), await chargeUnlessPaid({ id: 20 })); // prints: ch_1 ch_1
+console.log(await chargeAtMostOnce({ id: 21 }), await chargeAtMostOnce({ id: 21 })); // prints: ch_2 ch_2
+await store.close();
