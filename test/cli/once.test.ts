@@ -13,22 +13,34 @@ const pawlOnce = (...args) => bench.run('once', '--db', bench.db, ...args);
 function leave(...runs) {
   using db = new DatabaseSync(bench.db);
   sqliteOnceStore(db);
-  for (const run of runs) db.prepare('INSERT INTO pawl_once VALUES (?, ?, 1, 0, NULL, ?)').run(...run);
+  for (const run of runs)
+    db.prepare('INSERT INTO pawl_once (key, run, runs, done, until) VALUES (?, ?, 1, 0, ?)').run(...run);
 }
 
 describe('pawl once', () => {
   it('lists the oldest run first, as a table or as JSON', async () => {
     leave(['a', 'r1', 86_400_000], ['b', 'r2', 1000]);
     expect((await pawlOnce('ls')).stdout.split('\n')).toEqual([
-      'RUN  OVERDUE SINCE         KEY',
-      'r2   1970-01-01T00:00:01Z  b',
-      'r1   1970-01-02T00:00:00Z  a',
+      'RUN  OVERDUE SINCE         STARTED  PROCESS  KEY',
+      'r2   1970-01-01T00:00:01Z  unknown  unknown  b',
+      'r1   1970-01-02T00:00:00Z  unknown  unknown  a',
       '',
     ]);
+    const unknown = { state: 'unfinished', host: null, pid: null, startedAtMs: null };
     expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toEqual([
-      { key: 'b', run: 'r2', overdueSinceMs: 1000 },
-      { key: 'a', run: 'r1', overdueSinceMs: 86_400_000 },
+      { key: 'b', run: 'r2', ...unknown, overdueSinceMs: 1000 },
+      { key: 'a', run: 'r1', ...unknown, overdueSinceMs: 86_400_000 },
     ]);
+  });
+
+  it('O9: only lists a running payment with --all, and names its process', async () => {
+    using db = new DatabaseSync(bench.db);
+    const note = { host: 'web-1', pid: 7, startedAtMs: 1000 };
+    sqliteOnceStore(db).begin('k', 'r1', { runMs: 3_600_000, takeOver: false, note });
+    expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toEqual([]);
+    expect((await pawlOnce('ls', '--all')).stdout).toMatch(
+      /^r1 +running +1970-01-01T00:00:01Z +7@web-1 +k$/m,
+    );
   });
 
   it('reports what it has settled as JSON', async () => {
@@ -46,6 +58,7 @@ describe('pawl once', () => {
     ['ls --run r', 'does not use --run'],
     ['ls --table a;b', 'must be a name'],
     ['forget --run r', 'KEY is missing'],
+    ['forget k --run r --all', 'does not use --all'],
     ['forget k', '--run is missing'],
     ['forget k --run r --value 1', 'does not use --value'],
     ['finish k --run r', 'either --value JSON or --no-value'],

@@ -99,7 +99,7 @@ const errors: [
     [
       'run r7',
       'threw an error',
-      'store.finish',
+      'store.settle',
       'store.forget',
       'pawl once ls',
       'pawl once finish',

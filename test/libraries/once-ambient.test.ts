@@ -25,7 +25,7 @@ import { inBun } from './run-in-bun.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const WARNING = 'PAWL_ONCE_IN_TRANSACTION';
-const REFUSED = { code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('a separate pool') };
+const REFUSED = { code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('onceStore(url)') };
 const [BOTH, MYSQL, POSTGRES] = [['mysql', 'postgres'], ['mysql'], ['postgres']];
 
 const proxyOf = (open, adapter?) => async (address) =>

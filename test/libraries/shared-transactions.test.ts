@@ -80,7 +80,7 @@ describe.each(SERVERS)("inside the application's transaction on $name", ({ Serve
       const store = mysqlOnceStore(wrap(app));
       await store.unfinished();
       await block('SELECT 1');
-      await expect(once(store, 'k', expect.unreachable, REFUSE)).rejects.toThrow('a separate pool');
+      await expect(once(store, 'k', expect.unreachable, REFUSE)).rejects.toThrow('onceStore(url)');
       await app.query('ROLLBACK');
       expect((await app.query('SELECT id FROM entry'))[0]).toEqual([]);
       expect(await once(store, 'k', () => 'paid', REFUSE)).toBe('paid');

@@ -5,6 +5,7 @@ import { memoryOnceStore, once } from '../../src/once/index.ts';
 import { runOnce } from '../../src/once/once.ts';
 import { UnusedRuns } from '../../src/once/unused-runs.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
+import { expectWarning } from '../support/warnings.ts';
 
 const REPEAT = { onCrash: 'repeat' } as const;
 const REFUSE = { onCrash: 'refuse' } as const;
@@ -38,6 +39,7 @@ describe('once', () => {
   ])(
     "returns another run's earlier result, even though its own operation returned %s",
     async (_what, value) => {
+      expectWarning('PAWL_ONCE_UNRECORDED', 'may have happened twice');
       const store = memoryOnceStore();
       const overtaken = () => {
         store.finish('k', '"first"', undefined);

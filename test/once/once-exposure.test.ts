@@ -111,7 +111,7 @@ describe.skipIf(!havePostgres())('the records of once in a database with a data 
     onTestFinished(() => client.release());
     expect(await pay(client)).toBe(1);
     await client.query('BEGIN');
-    await expect(pay(client)).rejects.toThrow('a separate pool');
+    await expect(pay(client)).rejects.toThrow('onceStore(url)');
     await postgresOnceStore(client).deleteExpired();
     expect((await client.query('COMMIT')).command).toBe('COMMIT');
   });

@@ -4,7 +4,7 @@ import { createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { finishWithRetries } from '../../src/once/finish-retries.ts';
-import { mongodbOnceStore, mysqlOnceStore, once, postgresOnceStore } from '../../src/once/index.ts';
+import { mongodbOnceStore, mysqlOnceStore, postgresOnceStore } from '../../src/once/index.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts';
 import { MongodbTrio } from '../support/servers/mongodb-trio.ts';

@@ -12,6 +12,7 @@ import { haveMongodb, MongodbServer } from '../support/servers/mongodb-server.ts
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { serverHas } from '../support/servers/pinned-build.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
+import { keepsTheCallContract } from './call-contract.ts';
 import { keepsCallsAtomic } from './races.ts';
 import { keepsTheStoreContract } from './store-contract.ts';
 
@@ -29,7 +30,8 @@ function closing(client) {
   return client;
 }
 
-const mysqlPool = (port) => closing(createPool(`mysql://root@127.0.0.1:${port}/test`));
+const mysqlUrl = (port) => `mysql://root@127.0.0.1:${port}/test`;
+const mysqlPool = (port) => closing(createPool(mysqlUrl(port)));
 const inMysql = (port, table) => mysqlOnceStore(mysqlPool(port), { table });
 
 /**
@@ -53,10 +55,18 @@ const SERVERS = [
         closing(new pg.Pool({ host: '127.0.0.1', port, user: 'postgres' }).on('error', () => {})),
         { table },
       ),
+    urlAt: (port) => `postgres://postgres@127.0.0.1:${port}/postgres`,
     tooLong: [2800, 20_000],
   },
-  { kind: 'MariaDB', have: haveMariadb, Server: MariadbServer, open: inMysql, tooLong: [3074] },
-  { kind: 'MySQL', have: haveMysql, Server: MysqlServer, open: inMysql, tooLong: [3074] },
+  {
+    kind: 'MariaDB',
+    have: haveMariadb,
+    Server: MariadbServer,
+    open: inMysql,
+    urlAt: mysqlUrl,
+    tooLong: [3074],
+  },
+  { kind: 'MySQL', have: haveMysql, Server: MysqlServer, open: inMysql, urlAt: mysqlUrl, tooLong: [3074] },
   {
     kind: 'MongoDB',
     have: haveMongodb,
@@ -68,16 +78,30 @@ const SERVERS = [
           collection,
         },
       ),
+    urlAt: (port) => `mongodb://127.0.0.1:${port}/test?directConnection=true`,
     tooLong: [2 ** 24 - 20, 20_000_000],
   },
 ].filter(({ have }) => have());
 
-describe.each(SERVERS)('once on $kind', ({ kind, Server, open, tooLong }) => {
+describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, tooLong }) => {
   const server = new Server();
   beforeAll(() => server.start(), 120_000);
   afterAll(() => server.stop());
 
   keepsTheStoreContract(() => open(server.port, newTable()));
+
+  describe('with onceStore', () => {
+    const ownStore = (table: string) => closing(present.onceStore(urlAt(server.port), { table }));
+    keepsTheCallContract(() => ownStore(newTable()));
+
+    it("O10: finds the records of a store on the application's client, and cleans them up", async () => {
+      const table = newTable();
+      await once(open(server.port, table), 'k', () => 'paid', REFUSE);
+      const store = ownStore(table);
+      expect(await once(store, 'k', expect.unreachable, REFUSE)).toBe('paid');
+      expect(await store.deleteOlderThan(0)).toBe(1);
+    });
+  });
 
   async function prepareRaces() {
     const [proxy, table] = [await steppingProxy(server.port), newTable()];

@@ -315,7 +315,7 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
       onTestFinished(() => client.release());
       await pay(postgresOnceStore(client), 1, 'outside');
       await client.query('BEGIN');
-      await expect(pay(postgresOnceStore(client), 1)).rejects.toThrow('a separate pool');
+      await expect(pay(postgresOnceStore(client), 1)).rejects.toThrow('onceStore(url)');
       await client.query(end);
       expect(await pay(open(), 2)).toBe(2);
     },
@@ -329,7 +329,7 @@ describe.skipIf(!haveMariadb())('once in MariaDB', () => {
     onTestFinished(() => connection.end());
     const store = mysqlOnceStore(connection);
     await connection.query('BEGIN');
-    await expect(pay(store, 1)).rejects.toThrow('a separate pool');
+    await expect(pay(store, 1)).rejects.toThrow('onceStore(url)');
     await connection.query('COMMIT');
     expect(await pay(store, 2)).toBe(2);
   });

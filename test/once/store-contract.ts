@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import { keepsTheCallContract } from './call-contract.ts';
 
 const HOUR_MS = 3_600_000;
 const hour = { runMs: HOUR_MS, takeOver: false };
@@ -26,6 +27,8 @@ async function crash(store, key: string): Promise<void> {
 
 /** Defines the tests that every store of `once` must pass. @param make returns an empty store */
 export function keepsTheStoreContract(make): void {
+  keepsTheCallContract(make);
+
   it('ignores giveUp and forget for another run or an unknown key', async () => {
     const store = make();
     expect(await store.begin('k', 'one', hour)).toEqual({ state: 'begun', repeat: false });

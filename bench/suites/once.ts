@@ -1,0 +1,110 @@
+/** What a first call and a replay of `once` cost on `onceStore`, next to bare statements that store the same rows. */
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { MongoClient } from 'mongodb';
+import { createPool } from 'mysql2/promise';
+import pg from 'pg';
+import { MYSQL_SERVERS } from '../../test/engines/mysql/mysql-fixture.ts';
+import { haveMongodb, MongodbServer } from '../../test/support/servers/mongodb-server.ts';
+import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
+import { TODAY } from '../packages.ts';
+import { resources, started, suite } from '../resources.ts';
+import { isChosen } from '../settings.ts';
+import { compareTasks } from '../turns.ts';
+
+const RUN_MS = 60_000;
+/** Concurrent replays of one key would only measure its row lock. */
+const REPLAYED_KEYS = 256;
+
+/** What a program without Pawl would send. `claim` returns whether the key was new. */
+interface Bare {
+  claim(key: string): Promise<boolean>;
+  finish(key: string, json: string): Promise<unknown>;
+  read(key: string): Promise<string>;
+}
+
+const note = () => ({ host: hostname(), pid: process.pid, startedAtMs: Date.now() });
+const ended = <Pool extends { end(): Promise<void> }>(pool: Pool) => resources.adopt(pool, () => pool.end());
+
+function barePostgres(url: string): Bare {
+  const pool = ended(new pg.Pool({ connectionString: url, max: 5 }));
+  const insert =
+    'INSERT INTO pawl_once (key, run, runs, done, value, until) VALUES ($1, $2, 1, 0, $3, $4) ON CONFLICT DO NOTHING';
+  const update =
+    'UPDATE pawl_once SET done = 1, run = $2, value = $3, until = NULL WHERE key = $1 AND done = 0';
+  return {
+    claim: async (key) =>
+      (await pool.query(insert, [key, randomUUID(), JSON.stringify(note()), Date.now() + RUN_MS]))
+        .rowCount === 1,
+    finish: (key, json) => pool.query(update, [key, `@${Date.now()}`, json]),
+    read: async (key) =>
+      (await pool.query('SELECT value FROM pawl_once WHERE key = $1', [key])).rows[0].value,
+  };
+}
+
+function bareMysql(url: string): Bare {
+  const pool = ended(createPool({ uri: url, connectionLimit: 10 }));
+  const insert = 'INSERT IGNORE INTO pawl_once (id, run, done, value, until_ms) VALUES (?, ?, 0, ?, ?)';
+  const update =
+    'UPDATE pawl_once SET done = 1, run = ?, value = ?, until_ms = NULL WHERE id = ? AND done = 0';
+  return {
+    claim: async (key) =>
+      (await pool.query(insert, [key, randomUUID(), JSON.stringify(note()), Date.now() + RUN_MS]))[0]
+        .affectedRows === 1,
+    finish: (key, json) => pool.query(update, [`@${Date.now()}`, json, key]),
+    read: async (key) =>
+      String((await pool.query('SELECT value FROM pawl_once WHERE id = ?', [key]))[0][0].value),
+  };
+}
+
+function bareMongodb(url: string): Bare {
+  const client = resources.use(new MongoClient(url, { writeConcern: { w: 'majority', journal: true } }));
+  const records = client.db().collection('pawl_once');
+  return {
+    async claim(_id) {
+      const $setOnInsert = { run: randomUUID(), note: note(), done: false, untilMs: Date.now() + RUN_MS };
+      return (await records.updateOne({ _id }, { $setOnInsert }, { upsert: true })).upsertedCount === 1;
+    },
+    finish: (_id, value) =>
+      records.replaceOne({ _id, done: false }, { done: true, value, doneMs: Date.now() }),
+    read: async (_id) => (await records.findOne({ _id })).value,
+  };
+}
+
+async function measure(database: string, url: string, bare: Bare): Promise<void> {
+  const { once, onceStore } = await TODAY.load('pawl/fences/once');
+  const store = resources.adopt(onceStore(url), (each) => each.close());
+  const calls = {
+    [TODAY.name]: (key: string) => once(store, key, () => 'paid', { onCrash: 'refuse' }),
+    'with input': (key: string) =>
+      once(store, key, () => 'paid', { onCrash: 'refuse', input: { amount: 5 } }),
+    'bare statements': async (key: string) =>
+      (await bare.claim(key)) ? bare.finish(key, '"paid"') : JSON.parse(await bare.read(key)),
+  };
+  const tasks = (keyOf: (id: number) => string) =>
+    Object.fromEntries(Object.entries(calls).map(([name, call]) => [name, (id: number) => call(keyOf(id))]));
+  for (let id = 0; id < REPLAYED_KEYS; id += 1) await calls['with input'](`paid-${id}`);
+  await compareTasks(
+    `${database}: a first call of once`,
+    tasks((id) => `order-${id}`),
+  );
+  await compareTasks(
+    `${database}: a replay of once`,
+    tasks((id) => `paid-${id % REPLAYED_KEYS}`),
+  );
+}
+
+await suite(havePostgres() || MYSQL_SERVERS.length > 0 || haveMongodb(), async () => {
+  if (isChosen('Postgres') && havePostgres()) {
+    const url = `postgres://postgres@127.0.0.1:${(await started(new PostgresServer(['fsync = on']))).port}/postgres`;
+    await measure('Postgres', url, barePostgres(url));
+  }
+  for (const { kind, Server } of MYSQL_SERVERS.filter((each) => isChosen(each.kind))) {
+    const { address } = await started(new Server());
+    await measure(kind, address, bareMysql(address));
+  }
+  if (isChosen('MongoDB') && haveMongodb()) {
+    const { address } = await started(new MongodbServer());
+    await measure('MongoDB', address, bareMongodb(address));
+  }
+});
