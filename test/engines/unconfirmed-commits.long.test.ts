@@ -161,7 +161,9 @@ describe('a commit that no replica has confirmed', { timeout: 300_000 }, () => {
       if (kind === 'Client') await own.connect();
       const store = postgresOnceStore(own);
       const effects = [];
-      const pay = (key, effect = () => effects.push(key)) => once(store, key, effect, { onCrash: 'refuse' });
+      // A short keepMs ends the wait for the standby, after several attempts.
+      const options = { onCrash: 'refuse', keepMs: 3000, onUnrecorded() {} };
+      const pay = (key, effect = () => effects.push(key)) => once(store, key, effect, options);
       await pay('first');
       const operator = setInterval(() => cancelWaits().catch(() => {}), 500);
       onTestFinished(() => clearInterval(operator));

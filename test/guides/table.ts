@@ -176,12 +176,7 @@ const payment: Row = {
       second: 'PAWL_ONCE_RUNNING, ok',
       data: 1,
     },
-    restart: {
-      says: 'an unrecorded run is treated as crashed after runMs',
-      first: 'PAWL_ONCE_UNRECORDED',
-      second: /PAWL_ONCE_RUNNING, ok$/,
-      data: 2,
-    },
+    restart: { says: 'the result is stored when the database is back', first: 'ok', second: /ok$/, data: 1 },
     fails: {
       says: 'the next call repeats the charge',
       first: 'service failed',
@@ -560,7 +555,7 @@ const tutorial: Row = {
   command: 'exec node checkout.mjs 1',
   sql: /CREATE TABLE orders[^`]*/.exec(blocksOf('docs/tutorial.md', 'js').join(''))[0],
   files: {
-    'shop.mjs': assemble('// sample: export const onceStore\n', 'docs/tutorial.md'),
+    'shop.mjs': assemble('// sample: export const store\n', 'docs/tutorial.md'),
     'checkout.mjs': assemble('// sample: async function checkout\n', 'docs/tutorial.md'),
     'payments.mjs': `import { outside } from '../guides/instance.ts';
       export const charge = (_cents, { idempotencyKey, signal }) =>
@@ -583,15 +578,15 @@ const tutorial: Row = {
       second: `Checkout failed: PAWL_ONCE_RUNNING (1), ${PAID}`,
     },
     restart: {
-      says: 'the checkout fails, and can be run again after a minute',
-      first: /^Checkout failed/,
-      second: /^(Checkout failed[^,]*, )*Order 1 is paid/,
+      says: 'the charge is recorded, and a failed checkout can be run again',
+      first: /^(Checkout failed|Order 1 is paid)/,
+      second: /^(Checkout failed[^,]*, )*Order 1 is (already )?paid/,
     },
     dataRestart: {
-      says: 'the checkout fails, and can be run again after a minute',
+      says: 'the charge is recorded, and a failed checkout can be run again',
       replace: { 'createPawl(pool': 'createPawl(process.env.LOCKS_URL' },
-      first: /^Checkout failed/,
-      second: /^(Checkout failed[^,]*, )*Order 1 is paid/,
+      first: /^(Checkout failed|Order 1 is paid)/,
+      second: /^(Checkout failed[^,]*, )*Order 1 is (already )?paid/,
     },
     fails: {
       says: 'the checkout fails, and can be run again',

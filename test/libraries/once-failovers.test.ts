@@ -240,7 +240,9 @@ describe.concurrent('once (docs/tasks/once.md, docs/reference/once.md)', () => {
       await expect(payment).rejects.toMatchObject(UNRECORDED);
     });
 
-    it.sequential('O7: returns the result of a call that has taken over meanwhile, and warns', async () => {
+    it('O7: returns the result of a call that has taken over meanwhile, and warns', {
+      concurrent: false,
+    }, async () => {
       await using cleanup = new AsyncDisposableStack();
       const warnings = warningsOf('PAWL_ONCE_UNRECORDED');
       const { store, other, cutOff, reconnect } = await setUp(cleanup);

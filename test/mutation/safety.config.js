@@ -17,7 +17,7 @@ export default {
     ...linesOf('src/server/http/router.ts', /[iI]dentify\(|checkOrigin\(|isApi =/),
     'src/fences/{sequencer,bearer,fence}.ts',
     'src/fences/http/{gate,header,memory-fence,node,fastify,hono,response-end}.ts',
-    'src/once/{once,memory-store}.ts',
+    'src/once/{once,start,memory-store}.ts',
   ],
   // Nearly all strings in these files are messages.
   mutator: { excludedMutations: ['StringLiteral'] },
@@ -29,6 +29,7 @@ export default {
       'test/fences/rules.test.ts',
       'test/fences/sequencer-fields.test.ts',
       'test/fences/sequencer.test.ts',
+      'test/once/once-arguments.test.ts',
       'test/once/once-decisions.test.ts',
       'test/once/once-operations.test.ts',
       'test/once/once-stores.test.ts',
