@@ -100,7 +100,6 @@ const errors: [
       'run r7',
       'threw an error',
       'store.settle',
-      'store.forget',
       'pawl once ls',
       'pawl once finish',
       'pawl once forget',
