@@ -96,14 +96,7 @@ const errors: [
     'PAWL_ONCE_UNFINISHED',
     'definite',
     false,
-    [
-      'run r7',
-      'threw an error',
-      'store.settle',
-      'pawl once ls',
-      'pawl once finish',
-      'pawl once forget',
-    ],
+    ['run r7', 'threw an error', 'store.settle', 'pawl once ls', 'pawl once finish', 'pawl once forget'],
   ],
   [
     new OnceUnrecordedError('x', 5, new Error('why')),
