@@ -83,6 +83,20 @@ export async function expectNoRetry(scene, damage): Promise<void> {
   assert.equal(attempts, 1);
 }
 
+/** Unlike most errors that the quick retries skip, this one must not start the wait for a failover either. */
+export async function expectNoWait(scene, damage): Promise<void> {
+  let attempts = 0;
+  const finish = (...args) => {
+    attempts += 1;
+    return scene.store.finish(...args);
+  };
+  const pay = async () => void (await damage(scene));
+  await eventually(() => scene.store.unfinished());
+  const call = once({ ...scene.store, finish }, 'payment', pay, { ...REPEAT, keepMs: 3000 });
+  const error = await call.catch((thrown) => thrown);
+  assert.deepEqual([error?.code, attempts], ['PAWL_ONCE_UNRECORDED', 1], error?.message);
+}
+
 export async function expectNoStart({ store, relay }): Promise<void> {
   let attempts = 0;
   const begin = (...args) => {
