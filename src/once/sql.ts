@@ -3,7 +3,6 @@ import { QUALIFIED_NAME, textsOf } from '../database/sql.ts';
 import { FenceUsageError } from '../errors/fence-errors.ts';
 import { unknownOption } from '../objects/option-names.ts';
 import { withoutQuery } from '../runtime/query-text.ts';
-import { warnOnce } from '../runtime/warnings.ts';
 import { hashField } from './note.ts';
 import { finishedHash, readNote } from './sql-note.ts';
 import type { BeginOptions, OnceState } from './store.ts';
@@ -60,14 +59,6 @@ export function startInTransaction(table: string, advice = USE_SEPARATE_POOL): F
   return new FenceUsageError(
     table,
     `once has not run your operation, because its store would join a transaction that your program has open, whose rollback would remove the record. ${advice}`,
-  );
-}
-
-export function warnOfTransaction(table: string): void {
-  warnOnce(
-    'PAWL_ONCE_IN_TRANSACTION',
-    `once has used ${table} inside a transaction that your program has open. After a rollback or a crash, the operation can run again. ` +
-      USE_SEPARATE_POOL,
   );
 }
 

@@ -5,7 +5,6 @@ import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
-import { warningsOf } from '../support/warnings.ts';
 import { NEST_ADAPTERS, nestTransactional, patchTypeorm, typeormTransactional } from './clients/ambient.ts';
 import { pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
@@ -24,7 +23,6 @@ import { inBun } from './run-in-bun.ts';
  */
 
 const REFUSE = { onCrash: 'refuse' } as const;
-const WARNING = 'PAWL_ONCE_IN_TRANSACTION';
 const REFUSED = { code: 'PAWL_FENCE_USAGE', message: expect.stringContaining('onceStore(url)') };
 const [BOTH, MYSQL, POSTGRES] = [['mysql', 'postgres'], ['mysql'], ['postgres']];
 
@@ -62,7 +60,7 @@ async function start(open, dialect: string, url: string) {
   onTestFinished(app.close);
   const charge = vi.fn(() => 'paid');
   const pay = (key: string) => once(store, key, charge, REFUSE);
-  return { ...app, store, table, charge, pay, warnings: warningsOf(WARNING) };
+  return { ...app, store, table, charge, pay };
 }
 
 /** Pays in a transaction that then rolls back, and pays again in one that commits. */
@@ -86,15 +84,14 @@ function itRefusesOrCommits(dialect: string, urlOf: () => string): void {
       await app.pay('outside');
       await expect(app.inside(() => app.pay('order'))).rejects.toMatchObject(REFUSED);
       expect(app.charge).toHaveBeenCalledTimes(1);
-      expect([await app.pay('order'), app.warnings]).toEqual(['paid', []]);
+      expect(await app.pay('order')).toBe('paid');
     });
   }
 
   for (const { name, open } of separate(dialect)) {
-    it(`O1: with ${name}, the record survives a rollback, and once doesn't warn`, async () => {
+    it(`O1: with ${name}, the record survives a rollback`, async () => {
       const app = await start(open, dialect, urlOf());
       await rollBackAndRepeat(app);
-      expect(app.warnings).toEqual([]);
       expect(app.charge).toHaveBeenCalledTimes(1);
     });
   }

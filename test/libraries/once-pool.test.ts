@@ -32,7 +32,6 @@ function ownStore(url: string, options = {}) {
 /** Fills the application's pool with transactions that each pay, roll back, and pay again. */
 async function expectOneChargeEach(app, store): Promise<void> {
   onTestFinished(app.close);
-  const warnings = warningsOf('PAWL_ONCE_IN_TRANSACTION');
   const keys = Array.from({ length: POOL_SIZE }, newName);
   const charged: string[] = [];
   function payTogether(lastStep: () => unknown) {
@@ -51,7 +50,6 @@ async function expectOneChargeEach(app, store): Promise<void> {
   );
   expect(await payTogether(() => {})).toMatchObject(keys.map(() => ({ status: 'fulfilled' })));
   expect(charged.toSorted()).toEqual(keys.toSorted());
-  expect(warnings).toEqual([]);
 }
 
 const payThrough = (store, receipt: string) => eventually(() => once(store, 'order', () => receipt, REFUSE));

@@ -7,7 +7,6 @@ import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
-import { allowWarning } from '../support/warnings.ts';
 import { newName } from './databases/database.ts';
 import { LEAN } from './databases/mysql.ts';
 
@@ -35,7 +34,6 @@ describe.each(SERVERS)("inside the application's transaction on $name", ({ Serve
   afterAll(() => server.stop());
 
   async function setUp() {
-    allowWarning('PAWL_ONCE_IN_TRANSACTION', 'pawl_once');
     const [app, rival] = await Promise.all([1, 2].map(() => createConnection(server.address)));
     onTestFinished(() => Promise.all([app.end(), rival.end()]));
     const database = newName();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { memoryOnceStore, onceStore } from '../../src/once/index.ts';
+import { memoryOnceStore, once, onceStore } from '../../src/once/index.ts';
 import { pay, startPayment } from './call-contract.ts';
 
 const USAGE = 'PAWL_FENCE_USAGE';
@@ -56,3 +56,12 @@ it.each(['./once.db', 'redis://localhost', { query() {} }])(
 it('O10: without a URL, only the first call of onceStore fails', async () => {
   await expect(onceStore(undefined).list()).rejects.toThrow('environment variable');
 });
+
+it.each(['', '/', '/?replicaSet=rs'])(
+  'O1: onceStore rejects mongodb://HOST%s, which names no database',
+  async (rest) => {
+    const store = onceStore(`mongodb://127.0.0.1:1${rest}`);
+    const call = once(store, 'charge-1', () => expect.unreachable(), { onCrash: 'refuse' });
+    await expect(call).rejects.toThrow('needs the name of the database');
+  },
+);

@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryOnceStore, type OnceStore, once, sqliteOnceStore } from '../../src/once/index.ts';
 import { stateOf } from '../../src/once/sql.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
-import { expectWarning, warningsOf } from '../support/warnings.ts';
+import { expectWarning } from '../support/warnings.ts';
 import { keepsTheStoreContract } from './store-contract.ts';
 
 const stores: [string, () => OnceStore][] = [
@@ -65,16 +65,6 @@ it("if SQLite can't commit, once doesn't start the operation, or reports its res
   await expect(once(store, 'mail', read, { onCrash: 'refuse' })).rejects.toMatchObject({
     code: 'PAWL_ONCE_UNRECORDED',
   });
-});
-
-it("doesn't warn about a transaction if the SQLite database has been closed", () => {
-  const warnings = warningsOf('PAWL_ONCE_IN_TRANSACTION');
-  const db = new DatabaseSync(':memory:');
-  const store = sqliteOnceStore(db);
-  db.close();
-  // After a failed begin, once retries this call in the background, possibly after the application has closed its database.
-  expect(() => store.forget('k', 'run')).toThrow('not open');
-  expect(warnings).toEqual([]);
 });
 
 describe('expiry in memoryOnceStore', () => {

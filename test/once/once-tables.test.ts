@@ -392,13 +392,14 @@ describe('once in SQLite', () => {
     },
   );
 
-  it('O1: starts no operation inside a transaction, but warns if the operation leaves one open', async () => {
-    expectWarning('PAWL_ONCE_IN_TRANSACTION', 'inside a transaction');
+  it("O1: starts no operation inside a transaction, and doesn't repeat one whose result was rolled back", async () => {
     const { db, open } = inSqlite();
     const store = open();
-    await present.once(store, 'begins', () => db.exec('BEGIN'), { onCrash: 'refuse' });
+    const begin = () => present.once(store, 'begins', () => db.exec('BEGIN'), { onCrash: 'refuse' });
+    await begin();
     await expect(pay(store, 1)).rejects.toThrow('after it has ended');
     db.exec('ROLLBACK');
+    await expect(begin()).rejects.toMatchObject({ code: 'PAWL_ONCE_RUNNING' });
     expect(await pay(store, 2)).toBe(2);
   });
 });
