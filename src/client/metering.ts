@@ -67,7 +67,7 @@ export class Metering {
       'pawl.client.acquire.duration',
       'Time from requesting a lock until the request succeeds or fails.',
     );
-    this.#jobs = counter('pawl.client.jobs', 'Calls to oncePer.');
+    this.#jobs = counter('pawl.client.jobs', 'Calls to oncePer, and attempts of every to run a tick.');
 
     const counters = [
       ['acquired', counter('pawl.client.grants', 'Locks that were granted.')],

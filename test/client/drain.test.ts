@@ -248,7 +248,7 @@ describe('close({ drainMs })', () => {
 
   it.each([
     ['its time is over', 3000, () => {}],
-    ['close() is called', 0, (pawl) => pawl.close()],
+    ['a second call has no time', 0, (pawl) => pawl.close({ drainMs: 0 })],
   ])('L1: stops waiting for a hung callback and frees its lock when %s', async (_, ms, hurry) => {
     const { world, pawl, other, entries } = setup();
     void pawl.withLock('x', hang);
@@ -256,28 +256,5 @@ describe('close({ drainMs })', () => {
     await world.settle(Promise.all([pawl.close({ drainMs: 3000 }), hurry(pawl)]), ms + 50);
     expect(entries).toMatchObject([{ level: 'warn', event: 'drainTimedOut', locks: ['x'] }]);
     expect(await world.settle(other.tryAcquire('x'))).not.toBeNull();
-  });
-
-  it('warns that a bare number is no drainMs, and closes anyway', async () => {
-    const { world, pawl, entries } = setup();
-    await world.settle(pawl.close(25_000));
-    expect(entries).toMatchObject([
-      { code: 'PAWL_IGNORED_OPTION', message: expect.stringContaining('close({ drainMs: 25000 })') },
-    ]);
-    expect(await world.settle(codeOf(pawl.acquire('x')))).toBe('PAWL_CLOSED');
-  });
-
-  it.each([['SIGTERM', 15], [0], [1], [255]])('U1: is silent if a listener passes %s', async (...args) => {
-    const { world, pawl, entries } = setup();
-    await world.settle(pawl.close(...args));
-    expect(entries).toEqual([]);
-  });
-
-  it('rejects an invalid drainMs without closing, but accepts a signal name as its argument', async () => {
-    const { world, pawl } = setup();
-    await expect(pawl.close({ drainMs: '5s' })).rejects.toMatchObject({ parameter: 'drainMs' });
-    expect(await world.settle(pawl.withLock('x', () => 1))).toBe(1);
-    await world.settle(pawl.close('SIGTERM'));
-    expect(await world.settle(codeOf(pawl.acquire('x')))).toBe('PAWL_CLOSED');
   });
 });

@@ -15,6 +15,16 @@ function setup() {
 }
 
 describe('the log of a client', () => {
+  it('C7: goes to standard error without the log option, with the stack of a failed job', async () => {
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {});
+    onTestFinished(() => printed.mockRestore());
+    const world = new World();
+    const { pawl } = world.process();
+    pawl.every('job', 60_000, () => Promise.reject(new Error('100%s broken')), { onCrash: 'skip' });
+    await world.advance(61_000);
+    expect(printed.mock.calls).toEqual([['pawl: %s', expect.stringMatching(/"job".*100%s broken\n +at /)]]);
+  });
+
   it('C7: stays empty during normal locking', async () => {
     const { world, pawl, clock, entries } = setup();
     await world.settle(Promise.all([1, 2].map(() => pawl.withLock('x', () => sleep(clock, 20_000)))));

@@ -12,6 +12,7 @@ const LONG = [
   'job-intervals',
   'jobs',
   'reconciling',
+  'schedules',
 ];
 
 /** The test files that use `World`. This list must include every folder that has such tests. */

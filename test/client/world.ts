@@ -57,7 +57,7 @@ export class World {
     onTestFinished(async () => {
       faults.unreachable = false;
       faults.onCall = undefined;
-      await this.settle(pawl.close());
+      await this.settle(pawl.close({ drainMs: 0 }));
       await engine.close();
     });
     return { pawl, clock, faults };

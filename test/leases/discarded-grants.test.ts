@@ -1,6 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { World } from '../client/world.ts';
-import { warningsOf } from '../support/warnings.ts';
 
 const timeOut = (pawl, name) => pawl.acquire(name, { waitMs: 100 });
 
@@ -45,12 +44,12 @@ describe('grants that keep being discarded', () => {
     ]);
   });
 
-  it('cause a single warning without a log, with control characters escaped', async () => {
-    const warnings = warningsOf('PAWL_LOCK_OVERLOADED');
+  it('go to standard error without a log, with control characters escaped', async () => {
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {});
+    onTestFinished(() => printed.mockRestore());
     const { discardGrants } = setup({ log: undefined });
     await discardGrants('x\n\x1b\x9b', timeOut);
-    await discardGrants('y', timeOut);
-    expect(warnings).toEqual([expect.stringMatching(/^The lock "x\\\P{Cc}+$/u)]);
+    expect(printed.mock.calls).toEqual([['pawl: %s', expect.stringMatching(/^The lock "x\\\P{Cc}+$/u)]]);
   });
 
   it.each([

@@ -56,7 +56,7 @@ describe('waitUntil', () => {
   it.each([
     ['maxHoldMs', { maxHoldMs: 500 }, () => {}],
     ['preemption', {}, ({ other }) => other.withLock('x', { preemptAfterMs: 500 }, () => {})],
-    ['close()', {}, ({ pawl }) => pawl.close()],
+    ['close({ drainMs: 0 })', {}, ({ pawl }) => pawl.close({ drainMs: 0 })],
   ])('L1: %s ends the hold of a promise that hangs', async (_, settings, end) => {
     const all = setup();
     const { released } = await all.world.settle(

@@ -22,7 +22,7 @@ async function closeWith(commitFaults: object[]) {
   const left = [...commitFaults];
   faults.onCall = (method) => (method === 'commit' ? left.shift() : undefined);
   const startMs = world.time.nowMs;
-  await world.settle(pawl.close());
+  await world.settle(pawl.close({ drainMs: 0 }));
   expect(await waiting).toMatchObject({ code: 'PAWL_CLOSED' });
   return {
     world,

@@ -25,8 +25,17 @@ describe('oncePer in an outage of the store', () => {
     },
   );
 
+  it('J2: runs the tick after an outage of 40 seconds with default settings', async () => {
+    const world = new World();
+    const { pawl, faults, clock } = world.process();
+    faults.unreachable = true;
+    clock.setTimer(40_000, () => Object.assign(faults, { unreachable: false }));
+    expect(await world.settle(pawl.oncePer('job', { exactly: 1 }, () => 7))).toEqual({ ran: true, value: 7 });
+  });
+
   it.each([
-    [{}, 0],
+    [{}, 60],
+    [{ waitMs: 0 }, 0],
     [{ takeOver: true, waitMs: 0 }, 0],
     [{ waitMs: 3000 }, 3],
     [{ takeOver: true }, 60],
@@ -61,13 +70,13 @@ describe('oncePer in an outage of the store', () => {
   });
 
   it.each([2000, 6000, 10_000, 60_000])(
-    'J2: without a wait, fails within 20 s if sessions open but acquires get no response, with a TTL of %i ms',
+    'J2: with waitMs: 0, fails within 20 s if sessions open but acquires get no response, with a TTL of %i ms',
     async (ttlMs) => {
       const world = new World();
       const { pawl, faults } = world.process();
       faults.onCall = (method) => (method === 'openSession' ? undefined : { delayMs: 30_000 });
       const error = await world.failure(
-        pawl.oncePer('job', { exactly: 1 }, () => {}, { ttlMs }),
+        pawl.oncePer('job', { exactly: 1 }, () => {}, { ttlMs, waitMs: 0 }),
         20_000,
       );
       expect(error.outcome).toBe('indefinite');
@@ -92,7 +101,7 @@ describe('oncePer in an outage of the store', () => {
     const world = new World();
     const { pawl, faults } = world.process();
     faults.unreachable = true;
-    expect(await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}))).toMatchObject({
+    expect(await world.failure(pawl.oncePer('job', { exactly: 1 }, () => {}, { waitMs: 0 }))).toMatchObject({
       ...OUTAGE,
       outcome: 'definite',
     });

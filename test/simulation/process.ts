@@ -68,7 +68,8 @@ export class SimulatedProcess {
     const engine = memoryEngine({ store, clock: this.#engineClock, faults: this.#faults });
     Object.assign(engine, { isInProcess: !isFrugal });
     this.node = new LockNode(engine, { clock: this.clock, isPrivate: true, hasFastPath });
-    this.pawl = options.makeClient?.(this.node, this.clock) ?? new Pawl(this.node, { clock: this.clock });
+    this.pawl =
+      options.makeClient?.(this.node, this.clock) ?? new Pawl(this.node, { clock: this.clock, log() {} });
     for (const event of LOSSES) this.pawl.on(event, () => timeline.note(event, name));
   }
 

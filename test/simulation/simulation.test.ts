@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { SEED } from '../support/seed.ts';
-import { allowWarning } from '../support/warnings.ts';
 import { FAULT_KINDS } from './fault-kinds.ts';
 import { MUTATIONS } from './mutations.ts';
 import { mutated } from './plant.ts';
@@ -16,7 +15,6 @@ describe('the simulation', () => {
   it(
     'S1–S8, L1, C1, C4, C6, F1, F2: finds no broken promise under any kind of fault',
     async () => {
-      allowWarning('PAWL_LOCK_OVERLOADED', /^The lock "crowded"/);
       const until = performance.now() + FOR_MS;
       let [grants, operations] = [0, 0];
       const missing = new Set<string>([

@@ -57,7 +57,7 @@ export class JobUsers {
     const { error } = await replica.call(what, () =>
       replica.pawl.oncePer(name, { exactly: tick }, work, settings),
     );
-    const patienceMs = Math.min(waitMs ?? (takeOver ? Infinity : 0), 60_000);
+    const patienceMs = Math.min(waitMs ?? Infinity, 60_000);
     const isLostRun = !takeOver && /acquire of the job/.test(error?.message ?? '');
     const isEarly = replica.clock.monotonicMs() - fromMs < patienceMs - 10;
     if (

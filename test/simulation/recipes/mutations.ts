@@ -81,14 +81,14 @@ export const OF_THE_RECIPES = [
   {
     defect: 'a job that may wait gives up in an outage',
     file: 'recipes/jobs/ask-for-tick.ts',
-    from: 'settings.wait ? acquireThroughOutage : acquireWithoutWaiting',
-    to: 'acquireWithoutWaiting',
+    from: 'askUntilSure(locks, lock, settings, acquireThroughOutage)',
+    to: 'askUntilSure(locks, lock, settings, acquireWithoutWaiting)',
   },
   {
     defect: 'a drain does not wait for running works',
     file: 'client/shutdown.ts',
-    from: 'keeper.isIdle && scopes.isIdle && this.#isIdle()',
-    to: 'this.#isIdle()',
+    from: 'keeper.isIdle && scopes.isIdle && this.#flights.isIdle',
+    to: 'this.#flights.isIdle',
   },
   {
     defect: 'a drain refuses the calls of running works',

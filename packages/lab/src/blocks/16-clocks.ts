@@ -42,7 +42,7 @@ function beliefFigures() {
 async function clockRow(event: string, happen: (clock: SimulatedClock) => Promise<void> | void) {
   const clock = new SimulatedClock();
   const faults = new MemoryFaults();
-  const pawl = await connect(memoryEngine({ clock, faults }), { clock });
+  const pawl = await connect(memoryEngine({ clock, faults }), { clock, log() {} });
   const ttlMs = TTL_S * 1000;
   const since = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
   const lease = await pawl.acquire('lock', { ttlMs });

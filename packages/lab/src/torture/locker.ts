@@ -82,7 +82,7 @@ export async function openLocker(
   const engine = await ENGINES[name]?.(ports[0] ?? 0, folder);
   if (engine === undefined) throw new Error(`The lab does not know a Pawl engine named ${name}.`);
   const { connect } = await import('pawl');
-  const pawl = await connect(engine);
+  const pawl = await connect(engine, { log() {} });
   return {
     acquire: async (lock) => {
       const lease = await pawl.acquire(lock, { ttlMs });
