@@ -22,7 +22,13 @@ const NODE = 'node --permission --allow-fs-read=.';
 const NODE_26 = './node26 --permission --allow-fs-read=.';
 const NETWORK = '--allow-net=127.0.0.1 --allow-env';
 const FILES = '--allow-read=. --allow-write=.';
-const ALL_WELL = { reentered: true, renewed: true, handedOver: true, lateWrite: 'StaleTokenError' };
+const ALL_WELL = {
+  reentered: true,
+  renewed: true,
+  handedOver: true,
+  scheduled: true,
+  lateWrite: 'StaleTokenError',
+};
 
 async function use(runtime: string, args: string): Promise<unknown> {
   return JSON.parse((await app.run(`${runtime} main.js ${args}`)).stdout);

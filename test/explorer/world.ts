@@ -23,6 +23,8 @@ export interface UserOptions {
   readonly startMs?: number;
   /** Set this for a user that only sets the scene, so that the search injects no faults into its messages. */
   readonly isReliable?: boolean;
+  /** The `log` of its client. */
+  readonly log?: (entry) => void;
 }
 
 export class World {
@@ -57,7 +59,7 @@ export class World {
   user(name: string, options: UserOptions, program: (user: User) => Promise<unknown>): void {
     this.#add(name, options, program, async (process, listeners) => {
       const { connect } = await pawlOf(name === 'A' ? this.#setup.clientA : undefined);
-      const settings = { clock: process.clock, defaults: { ttlMs: TTL_MS }, log() {} };
+      const settings = { clock: process.clock, defaults: { ttlMs: TTL_MS }, log: options.log ?? (() => {}) };
       const urls = listeners.map((listener) => urlOf(listener, process));
       const pawl = await connect(urls.length === 0 ? this.#newEngine(process) : urls, settings);
       const user = new User(this.scheduler, this.checks, process, pawl);

@@ -1,5 +1,5 @@
 /**
- * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--runs R] [--from N] [--only locks|recipes]`.
+ * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--runs R] [--from N] [--only locks|recipes|schedules]`.
  *
  * With `--seed` it runs only this seed. Otherwise it runs one seed after the other, for `--seconds` or for `--runs` seeds, beginning with `--from`. By
  * default the first seed depends on the time. At the end it prints the number of runs and of injected faults. It exits with 1 if
@@ -25,6 +25,7 @@ const { values } = parseArgs({
 plant(values.mutant, MUTATIONS);
 const { minimise } = await import('./minimise.ts');
 const { simulateRecipes } = await import('./recipes/simulation.ts');
+const { simulateSchedules } = await import('./schedules.ts');
 const { simulate } = await import('./simulation.ts');
 
 const steps = number('steps', values.steps);
@@ -51,21 +52,23 @@ async function playOn(firstSeed: number): Promise<void> {
 
 async function play(seed: number): Promise<void> {
   runs += 1;
-  if (values.only !== 'recipes') {
+  const plays = (part: string) => (values.only ?? part) === part;
+  if (plays('locks')) {
     const result = await simulate({ seed, steps });
     if (result.violation !== undefined) await fail(seed, result);
     add(result);
   }
-  if (values.only !== 'locks') await playRecipes(seed);
+  if (plays('recipes')) await playPart('recipes', simulateRecipes, seed);
+  if (plays('schedules')) await playPart('schedules', simulateSchedules, seed);
 }
 
-async function playRecipes(seed: number): Promise<void> {
-  const { violation, counts } = await simulateRecipes(seed);
+async function playPart(part: string, simulatePart: typeof simulateRecipes, seed: number): Promise<void> {
+  const { violation, counts } = await simulatePart(seed);
   for (const [kind, count] of counts)
-    totals.set(`recipes: ${kind}`, (totals.get(`recipes: ${kind}`) ?? 0) + count);
+    totals.set(`${part}: ${kind}`, (totals.get(`${part}: ${kind}`) ?? 0) + count);
   if (violation === undefined) return;
-  console.log(`Seed ${seed} breaks a promise of the recipes:\n${violation}\n`);
-  console.log(`Play it again: npm run sim -- --only recipes --seed ${seed}`);
+  console.log(`Seed ${seed} breaks a promise of the ${part}:\n${violation}\n`);
+  console.log(`Play it again: npm run sim -- --only ${part} --seed ${seed}`);
   process.exit(1);
 }
 

@@ -62,6 +62,12 @@ export async function use(address, file) {
     })
     .catch((error) => (error.code === 'PAWL_STALE_TOKEN' ? error.name : error.stack));
 
+  const ticks = [];
+  for (const pawl of [one, other])
+    pawl.every(`job-${name}`, 1000, (_, tick) => ticks.push(+tick), { onCrash: 'skip' });
+  while (ticks.length < 2) await sleep(50);
+  said.scheduled = ticks[1] > ticks[0];
+
   await Promise.all([one.close(), other.close(), close()]);
   return said;
 }
