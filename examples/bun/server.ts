@@ -49,5 +49,5 @@ const server = Bun.serve({
 console.log(`listening at ${server.url}`);
 
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
-await Promise.all([server.stop(), pawl.close({ drainMs: 25_000 })]);
+await Promise.all([server.stop(), pawl.close()]);
 await redis.quit();

@@ -39,5 +39,5 @@ const server = createServer(async (request, response) => {
 await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
 server.close();
 // Each run is asked to finish, and saves its answer.
-await pawl.close({ drainMs: 10_000 });
+await pawl.close();
 await redis.quit();

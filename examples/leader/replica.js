@@ -17,7 +17,7 @@ let stopping = false;
 for (const signal of ['SIGTERM', 'SIGINT']) {
   process.on(signal, () => {
     stopping = true;
-    void pawl.close({ drainMs: 25_000 });
+    void pawl.close();
   });
 }
 

@@ -13,7 +13,7 @@ const pawl = createPawl(pool, {
   defaults: { ttlMs: 5000, owner: { replica: process.env.REPLICA ?? 'unnamed' } },
 });
 // The drain asks each work to finish, and `spread` then resolves.
-for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => pawl.close({ drainMs: 15_000 }));
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => pawl.close());
 
 /** Stands for a long connection, such as one to a mailbox. It yields the positions of the new messages until `signal` aborts. */
 async function* messagesAfter(position, signal) {

@@ -16,14 +16,10 @@ async function bank() {
   const errors = [];
   /** Starts an instance. @returns a function that shuts it down */
   async function start() {
-    const pawl = database.newClient();
-    const replace = { 'CHECK_MS = 60_000': 'CHECK_MS = 200', '3_600_000': '1000' };
-    const scope = { pawl, pool: database.pool, console: { error: ({ code }) => errors.push(code) } };
-    const timer = await loadSample({ page, declares: 'const timer', replace }, scope);
-    const stop = () => {
-      clearInterval(timer);
-      return pawl.close({ drainMs: 100 });
-    };
+    const pawl = database.newClient({ log: ({ event, code }) => event === 'jobFailed' && errors.push(code) });
+    const replace = { "'pay-interest', 60_000": "'pay-interest', 1000", '3_600_000': '1000' };
+    await loadSample({ page, declares: 'function payInterest', replace }, { pawl, pool: database.pool });
+    const stop = () => pawl.close({ drainMs: 100 });
     onTestFinished(stop);
     return stop;
   }
@@ -71,8 +67,8 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
   ])("after a lost lease, another lock's transaction %s (docs/fences.md)", async (_, replace, balance) => {
     const { pool, select, newClient } = await bank();
     const [first, second] = [newClient(), newClient()];
-    const sample = { page, declares: 'function payInterest', replace };
-    const jobOf = (pawl) => loadSample(sample, { pawl, pool, setInterval() {} });
+    const sample = { page, declares: 'function payInterest', replace: { ...replace, 'pawl.every': 'void ' } };
+    const jobOf = (pawl) => loadSample(sample, { pawl, pool });
     let takeover: Promise<unknown>;
     async function takeOver() {
       const [{ token }] = (await second.inspect('pay-interest')).holders;

@@ -3,7 +3,7 @@ import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 import { quote } from './database-setup.ts';
 
-const OPTIONS = new Function(`return ${quote('tasks/jobs', /sendReport, (\{.*?\})/s)}`)();
+const OPTIONS = new Function(`return ${quote('tasks/jobs', /date, sendReport, (\{.*?\})/s)}`)();
 const ROWS = 20;
 
 /** Runs a scheduler's handler on two instances, for the same tick. @returns the number of rows in each report */
@@ -29,7 +29,7 @@ describe('a report that needs the rows of an import (docs/tasks/jobs.md)', () =>
 
   it.each([
     ['is quick', 100],
-    ['outlasts waitMs', OPTIONS.waitMs / 10],
+    ['takes two minutes', 6000],
   ])('J1: is sent once with all rows if both are in one job, and the import %s', async (_, rowMs) => {
     expect(await reportsOf(oneJob, { rowMs })).toEqual([ROWS]);
   });
@@ -38,7 +38,7 @@ describe('a report that needs the rows of an import (docs/tasks/jobs.md)', () =>
     expect(await reportsOf(oneJob, { failsAt: 10 })).toEqual([]);
   });
 
-  it('misses the rows if each is a job of its own, despite waitMs', async () => {
+  it('misses the rows if each is a job of its own', async () => {
     const twoJobs = async (job, importRows, sendReport) => {
       await job('import', importRows);
       await job('report', sendReport);

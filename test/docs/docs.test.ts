@@ -163,7 +163,7 @@ describe('the documentation', { timeout: 180_000 }, () => {
     const tables = ['errors', 'configuration'].map((name) =>
       readFileSync(join(root, `docs/reference/${name}.md`), 'utf8'),
     );
-    expect(names).toContain('PAWL_SPREAD_FAILED');
+    expect(names).toContain('PAWL_TICKS_NOT_ALIGNED');
     expect(names.filter((name) => !tables.some((page) => page.includes(`\n| \`${name}\` |`)))).toEqual([]);
   });
 

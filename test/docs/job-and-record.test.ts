@@ -10,7 +10,10 @@ it.skipIf(!havePostgres())(
     const database = new PostgresDatabase();
     await database.create();
     const [, table] = /^```sql\n(.*?)^```/ms.exec(CHECKOUT.read('docs/tasks/every-tick.md'));
-    const job = assemble('// sample: pay-interest\n', 'docs/tasks/every-tick.md');
+    const job = assemble('// sample: pay-interest\n', 'docs/tasks/every-tick.md').replace(
+      'pawl.every',
+      'void ',
+    );
     const request = assemble('// sample: async function addUsage\n', 'docs/tasks/entity.md');
     const program = `
     import { AsyncResource } from 'node:async_hooks';
@@ -26,7 +29,6 @@ it.skipIf(!havePostgres())(
     ${job}
     ${request.replaceAll('invoice', 'account').replaceAll('total', 'balance')}
 
-    clearInterval(timer);
     const runJob = AsyncResource.bind(() => pawl.withLock('pay-interest', payInterest));
     let running;
     const pricing = {

@@ -71,7 +71,7 @@ const runMain = (cwd: string) =>
 /** The example for this package, with a schedule of two seconds. */
 function example(name: string): string {
   const program =
-    ['reference/schedulers', 'deploy/nest']
+    ['reference/schedulers', 'deploy/nest', 'tasks/jobs']
       .flatMap(documentedPrograms)
       .find((text) => text.includes(`from '${name}'`)) ?? '';
   expect(program).toContain('0 3 * * *');
@@ -124,7 +124,7 @@ describe('the schedulers of the docs', { timeout: 600_000 }, () => {
   });
 
   it.each(['cron', 'croner', 'node-schedule'])(
-    'J1: %s runs each tick once (docs/reference/schedulers.md)',
+    'J1: %s runs each tick once (docs/reference/schedulers.md, docs/tasks/jobs.md)',
     async (name) => {
       const cwd = project('schedulers', 'module');
       compile(cwd, example(name));
@@ -276,6 +276,46 @@ class App {}
     ]);
   },
 );
+
+it('C8: without drainMs, PawlModule lets a job finish before the pool closes, and still serves requests (docs/deploy/nest.md)', {
+  timeout: 600_000,
+}, () => {
+  const cwd = project('nest-12', 'module');
+  compile(
+    cwd,
+    `import { setTimeout as sleep } from 'node:timers/promises';
+import { Injectable, Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Pawl } from 'pawl';
+import { PawlModule } from 'pawl/nest';
+
+@Injectable()
+class Database {
+  onApplicationShutdown() {
+    console.log('the pool closes');
+  }
+}
+@Module({ imports: [PawlModule.forRoot({ where: './locks.db' })], providers: [Database] })
+class App {}
+const app = await NestFactory.createApplicationContext(App, { logger: false });
+const pawl = app.get(Pawl);
+let answer = () => {};
+await new Promise<void>((started) => {
+  pawl.every('job', 1000, async (lease) => {
+    started();
+    await new Promise<void>((resolve) => (answer = resolve));
+    console.log('the job ends', lease.state);
+  }, { onCrash: 'skip' });
+});
+const closing = app.close();
+await sleep(200);
+await pawl.withLock('request', () => console.log('a request'));
+answer();
+await closing;
+`,
+  );
+  expect(runMain(cwd)).toBe('a request\nthe job ends held\nthe pool closes\n');
+});
 
 it('a Nest job fails if it returns an Observable, and holds its lock with lastValueFrom', {
   timeout: 600_000,

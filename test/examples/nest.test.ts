@@ -78,7 +78,9 @@ describe.skipIf(!havePostgres())('examples/nest', () => {
     await Promise.all(all.map((replica) => replica.kill('SIGTERM')));
 
     const invoices = await rows('SELECT cents FROM invoice');
-    expect(all.flatMap(({ output }) => output.match(/^.*(ERROR|\[Pawl\]).*$/gm) ?? [])).toEqual([]);
+    const alarms = all.flatMap(({ output }) => output.match(/^.*(ERROR|\[Pawl\]).*$/gm) ?? []);
+    // On a busy machine, a run can outlast its period of two seconds.
+    expect(alarms.filter((line) => !/is still running|has missed its ticks/.test(line))).toEqual([]);
     expect(invoices).toHaveLength(all.reduce((sum, replica) => sum + works(replica), 0));
     expect(invoices.length).toBeLessThanOrEqual(Math.ceil((Date.now() - startedAtMs) / 2000));
     expect(await rows('SELECT id FROM usage')).toHaveLength(

@@ -24,7 +24,7 @@ export function openClients() {
   const server = createServer();
   const stopping = new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
   void stopping.then(async () => {
-    await Promise.all([new Promise((resolve) => server.close(resolve)), pawl.close({ drainMs: 25_000 })]);
+    await Promise.all([new Promise((resolve) => server.close(resolve)), pawl.close()]);
     await (redis?.quit() ?? pool.end());
     // The scheduler of a sample would keep the process running.
     process.emit('closed');

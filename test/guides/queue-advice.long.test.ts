@@ -16,7 +16,11 @@ import {
 import { installed } from './scene.ts';
 
 const OPTIONS = { concurrent: true, timeout: 300_000, skip: !havePostgres() || !haveRedis() };
-const SHORT_SHUTDOWN = { 'drainMs: 25_000': 'drainMs: 2500', '28_000': '2800' };
+/** Gives the drain 2.5 seconds, and the exit timer a little more. */
+function withShortShutdown(program) {
+  const client = program.text.includes('get(Pawl)') ? 'get(Pawl)' : 'pawl';
+  return changed(program, { [`${client}.close()`]: `${client}.close({ drainMs: 2500 })`, '28_000': '2800' });
+}
 
 // An installation blocks this process, which also runs the provider of every test.
 beforeAll(() => {
@@ -30,7 +34,7 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
   ])(
     '%s exits by its timer if a job hangs, and that job survives two such deployments',
     async ([, program], test) => {
-      const scene = await new QueueScene(changed(program(), SHORT_SHUTDOWN), test).start();
+      const scene = await new QueueScene(withShortShutdown(program()), test).start();
       scene.provider.set('hangs');
       let worker = await scene.startWorker();
       await scene.call('add', payments(1));
@@ -194,7 +198,7 @@ describe('a worker from the manual of 0.9.7 (CHANGELOG.md)', OPTIONS, () => {
     changed(nestWorker(OLDER_NEST_PACKAGES), {
       ', defaultJobOptions })': ' })',
       'void this.worker.close();': '',
-      'void app.get(Pawl).close({ drainMs: 25_000 });': '',
+      'void app.get(Pawl).close();': '',
     });
 
   it.for([

@@ -63,7 +63,7 @@ export function workerOfOldManual(): WorkerProgram {
       (job) => pawl.withLock(job.queueName + ':' + job.id, limits, (lease) => handle(lease, job)),
       { connection, concurrency: 5, ${STALLS} },
     );
-    process.once('SIGTERM', () => pawl.close({ drainMs: 25_000 }).then(() => process.exit()));
+    process.once('SIGTERM', () => pawl.close().then(() => process.exit()));
     serve(bullmqFunctions(queue));`);
 }
 
@@ -107,7 +107,7 @@ function withOtherQueue(setup: string, stop: string): WorkerProgram {
 ${setup}
     process.once('SIGTERM', async () => {
       ${printed(/^ {2}(setTimeout.*)/m)}
-      await Promise.all([${stop}, pawl.close({ drainMs: 25_000 })]);
+      await Promise.all([${stop}, pawl.close()]);
       await Promise.all([pool.end(), store.close()]);
     });`;
   return withHandle(frame, OTHER_PACKAGES);

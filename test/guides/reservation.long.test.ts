@@ -25,14 +25,14 @@ ${ONCE_STORE}
   process.on('closed', () => store.close());
   // sample: async function buySeat
   // sample: async function settleReservations
-  // sample: const timer
-  if (process.env.NAME === 'a') clearInterval(timer);
+  if (process.env.NAME !== 'a') {
+    // sample: 'settle-reservations'
+  }
   serve((buyer) => buySeat(1, buyer));`;
 
 const SHORTER_LIMITS = {
   "onCrash: 'repeat'": '$&, runMs: 5000',
-  '/ 300_000) * 300_000': '/ 1000) * 1000',
-  '}, 60_000)': '}, 200)',
+  "'settle-reservations', 300_000": "'settle-reservations', 1000",
 };
 
 /** The statement before which instance a freezes. */

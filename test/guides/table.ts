@@ -84,7 +84,7 @@ const report: Row = {
     const sendReport = (date) => outside(date.toISOString());
     // sample: nightly-report`,
   replace: { ...EVERY_3_SECONDS, 'sendReport, {': '() => sendReport(date), {' },
-  shorten: { 'waitMs: 60_000': 'waitMs: 5000', 'maxHoldMs: 3_600_000': 'maxHoldMs: 10_000' },
+  shorten: { 'maxHoldMs: 3_600_000': 'maxHoldMs: 10_000' },
   // No tick runs twice, and none runs after a later one.
   always: (scene) => expect(callsOf(scene)).toEqual([...new Set(callsOf(scene))].sort()),
   cells: {
@@ -106,6 +106,31 @@ const report: Row = {
   },
 };
 
+const payouts: Row = {
+  name: 'payouts',
+  page: 'docs/tasks/jobs.md',
+  kind: 'loop',
+  frame: `
+    const { pawl } = openClients();
+    const paySellers = (_lease, tick) => outside(tick.toISOString());
+    // sample: paySellers`,
+  replace: { '3_600_000': '3000' },
+  shorten: { 'maxHoldMs: 600_000': 'maxHoldMs: 10_000' },
+  // No tick runs after a later one.
+  always: (scene) => expect(callsOf(scene)).toEqual(callsOf(scene).sort()),
+  cells: {
+    killed: { says: 'the other instance repeats the tick', check: repeatsTick },
+    paused: { says: 'the other instance repeats the tick', check: repeatsTick },
+    restart: { says: 'the schedule continues' },
+    fails: { says: 'the error is logged', check: firstPrints(/will be tried again. service failed/) },
+    hangs: { says: 'maxHoldMs ends the run', check: firstPrints(/maxHoldMs/) },
+    sigterm: {
+      says: 'the run finishes, and nobody repeats it',
+      check: (scene) => expect(callsOf(scene)).toEqual([...new Set(callsOf(scene))]),
+    },
+  },
+};
+
 const interest: Row = {
   name: 'interest',
   page: 'docs/tasks/every-tick.md',
@@ -114,11 +139,10 @@ const interest: Row = {
     UPDATE next_tick SET tick = now()`,
   frame: `
     const { pawl, pool } = openClients();
-    // sample: pay-interest
-    for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => clearInterval(timer));`,
+    // sample: pay-interest`,
   replace: {
     '24 hours': '3 seconds',
-    'CHECK_MS = 60_000': 'CHECK_MS = 1000',
+    "'pay-interest', 60_000": "'pay-interest', 1000",
     // The sample only uses the database, so the test adds a call in the middle of its transaction.
     "await tx.query('UPDATE": 'await outside(tick.getTime()); $&',
   },
@@ -723,6 +747,7 @@ export const TABLE = [
   leader,
   entity,
   report,
+  payouts,
   cache,
   semaphore,
   conversations,

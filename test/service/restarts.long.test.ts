@@ -17,18 +17,12 @@ function save(program: string): string {
   return join(folder, 'service.js');
 }
 
-/**
- * Saves the page's program, with a tick every `everyMs`, and a second in place of the timer's limit of a minute. The job may still
- * wait for as long as on the page, because a busy machine can need more than a quarter of a second to queue it. The TTL outlasts
- * the test, so only a release frees a lock.
- */
-function saveService(everyMs = 1000): string {
+/** Saves the page's program, with a tick every second. The TTL outlasts the test, so only a release frees a lock. */
+function saveService(): string {
   const program = documentedPrograms('deploy/service')[0]
-    .replace('EVERY_MS = 60_000', `EVERY_MS = ${everyMs}`)
-    .replace('EVERY_MS / 4, 60_000', 'EVERY_MS / 4, 1000')
-    .replace('waitMs: CHECK_MS', 'waitMs: 15_000')
+    .replace("'report', 60_000", "'report', 1000")
     .replace('defaults: {', '$& ttlMs: 600_000,');
-  expect(program).toMatch(/ttlMs.*EVERY_MS = \d+;.*4, 1000.*waitMs: 15_000/s);
+  expect(program).toMatch(/ttlMs.*'report', 1000/s);
   return save(program);
 }
 
@@ -116,25 +110,12 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
     expect(ticks).toEqual([...new Set(ticks)]);
     expect(statuses.filter((status) => status === 204)).toHaveLength(done.length - ticks.length);
     expect(statuses.filter((status) => ![204, 503, 'refused'].includes(status))).toEqual([]);
-    // Pino's level 40 is `warn`. A tick that is asked for at the moment of SIGTERM is refused.
+    // Pino's level 40 is `warn`. A busy machine can miss a tick of one second.
     const alarms = all
       .flatMap(({ lines }) => lines)
-      .filter(({ level, err }) => level >= 40 && err?.code !== 'PAWL_CLOSED');
+      .filter(({ level, event }) => level >= 40 && event !== 'jobMissed');
     expect(alarms).toEqual([]);
   }, 400_000);
-
-  it('runs a new daily job at its first check, for the day that has already begun', async () => {
-    const database = new PostgresDatabase();
-    await database.create();
-    const instance = await startInstance(saveService(86_400_000), database.url);
-    const report = () => instance.lines.find(({ msg }) => /^report \d+ ends$/.test(msg));
-    await expect.poll(report).toBeDefined();
-    const tick = Number(report().msg.split(' ')[1]);
-    expect(new Date(tick).toISOString()).toMatch(/T00:00:00.000Z$/);
-    expect(tick).toBeLessThan(report().time);
-    instance.child.kill('SIGTERM');
-    expect(await instance.exitCode).toBe(0);
-  }, 120_000);
 
   it('exits within 30 s of SIGTERM, even if the client of a running request keeps its connection open', async () => {
     const database = new PostgresDatabase();

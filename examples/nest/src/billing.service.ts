@@ -1,19 +1,23 @@
 import { setTimeout } from 'node:timers/promises';
-import { Inject, Injectable, Logger } from '@nestjs/common';
-import { Cron } from '@nestjs/schedule';
-import type { Lease } from 'pawl';
-import { OncePer } from 'pawl/nest';
+import { Inject, Injectable, Logger, type OnApplicationBootstrap } from '@nestjs/common';
+import { type Lease, Pawl } from 'pawl';
 import { PrismaService } from './prisma.service.js';
 
 @Injectable()
-export class BillingService {
+export class BillingService implements OnApplicationBootstrap {
   private readonly logger = new Logger('Billing');
 
-  constructor(@Inject(PrismaService) private readonly prisma: PrismaService) {}
+  constructor(
+    @Inject(Pawl) private readonly pawl: Pawl,
+    @Inject(PrismaService) private readonly prisma: PrismaService,
+  ) {}
 
-  /** Turns all usage that is not billed yet into one invoice. Every replica has the schedule, and one runs each tick. */
-  @Cron('*/2 * * * * *')
-  @OncePer('billing', { everyMs: 2000, fenced: true, waitMs: 1000, maxHoldMs: 60_000 })
+  /** Every instance has the schedule, and one of them runs each tick. */
+  onApplicationBootstrap(): void {
+    this.pawl.every('billing', 2000, (lease) => this.bill(lease), { onCrash: 'repeat', fenced: true });
+  }
+
+  /** Turns all usage that is not billed yet into one invoice. */
   async bill(lease: Lease): Promise<void> {
     // Read through the fence too: from now on, it refuses the writes of earlier holders.
     const usage = await lease.transaction(this.prisma, (tx) =>

@@ -1,6 +1,5 @@
 import { Logger, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { ScheduleModule } from '@nestjs/schedule';
 import { PawlModule } from 'pawl/nest';
 import { BillingController } from './billing.controller.js';
 import { BillingService } from './billing.service.js';
@@ -11,12 +10,10 @@ const locks = PawlModule.forRoot({
   where: process.env.DATABASE_URL,
   log: ({ level, message }) => logger[level === 'info' ? 'log' : level](message),
   defaults: { ttlMs: 5000, maxHoldMs: 60_000 },
-  // At a shutdown, a job that runs gets this long to end.
-  drainMs: 25_000,
 });
 
 @Module({
-  imports: [ScheduleModule.forRoot(), locks],
+  imports: [locks],
   controllers: [BillingController],
   providers: [PrismaService, BillingService],
 })

@@ -7,7 +7,7 @@ async function work(what: string) {
   logger.info(`${what} ends`);
 }
 const debit = (_lease: Lease, id: string) => work(`debit ${id}`);
-const sendReport = (tick: number) => work(`report ${tick}`);
+const sendReport = (tick: Date) => work(`report ${tick.getTime()}`);
 async function lead({ signal }: Lease) {
   while (!signal.aborted) await sleep(100);
 }

@@ -1,5 +1,5 @@
 // This frame is only type-checked. test/guides/table.ts runs the sample.
 declare const pawl: import('pawl').Pawl;
-declare function sendReport(): Promise<void>;
+declare function paySellers(lease: import('pawl').Lease, tick: Date): Promise<void>;
 
-// sample: nightly-report
+// sample: paySellers
