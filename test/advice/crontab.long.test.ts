@@ -8,9 +8,9 @@ import { freePort, haveProgram } from '../support/servers/server-tools.ts';
 import { quote } from './database-setup.ts';
 
 const bench = new Bench();
-const LINE = quote('tasks/jobs', /^0 3 \* \* \* (pawl run .*)/m);
+const LINE = quote('reference/run', /^0 3 \* \* \* (pawl run .*)/m);
 const REPEATING = LINE.replace('--on-failure skip', '--on-failure repeat');
-const [SCRIPT] = blocksOf('docs/tasks/jobs.md', 'bash');
+const [SCRIPT] = blocksOf('docs/reference/run.md', 'bash');
 const HEADER = SCRIPT.split('\n').slice(0, 2);
 const REPORT = 'first half\nsecond half\n';
 
@@ -75,7 +75,7 @@ describe.each([
   ['./build-report > result', REPORT, ''],
   ['./build-report | ./upload', REPORT, ''],
   ['./build-report && ./notify', 'notified\n', 'notified\nnotified\n'],
-])('the cron job %s (docs/tasks/jobs.md)', (job, right, wrong) => {
+])('the cron job %s (docs/reference/run.md)', (job, right, wrong) => {
   it.each([
     ['succeeds', 0],
     ['fails halfway', 1],
@@ -94,7 +94,7 @@ describe.each([
   });
 });
 
-describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/jobs.md)", () => {
+describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/reference/run.md)", () => {
   const sampleFor = ({ url }) => replaced(SCRIPT, 'https://monitor.example', url);
 
   it('J1: stops at a step that fails, so that with repeat, the next machine sends the whole report once', async () => {
@@ -119,8 +119,8 @@ describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/tasks/j
     expect([await runNight(script), read('sent')]).toEqual([[1, 0, 0], REPORT]);
   });
 
-  const FILTER = quote('tasks/jobs', /Only logging belongs .* or `(.+?)`/);
-  const REDIRECTION = quote('tasks/jobs', /Only logging belongs .* such as `(.+?)`/);
+  const FILTER = quote('reference/run', /Only logging belongs .* or `(.+?)`/);
+  const REDIRECTION = quote('reference/run', /Only logging belongs .* such as `(.+?)`/);
 
   it.each([
     ['succeeds', 0],

@@ -120,9 +120,9 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
   it.each([
     ['repeats a restored tick despite a reset', false, 2],
     ['skips a restored tick and its database work if its row is advanced', true, 1],
-  ])('%s (docs/operations.md)', async (_, advances, days) => {
+  ])('%s (docs/internals/rare-cases.md)', async (_, advances, days) => {
     const { pool, newClient, start, expectPaid } = await bank();
-    const table = quote('operations', /follows its restored `(\w+)` table/);
+    const table = quote('internals/rare-cases', /follows its restored `(\w+)` table/);
     // This is the state of a backup from before yesterday's run.
     await pool.query(`UPDATE next_tick SET tick = tick - interval '24 hours'`);
     await newClient().resetJob('pay-interest', { doneTick: new Date(Date.now() - 60_000) });

@@ -22,7 +22,9 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     const MINUTE_MS = 3000;
     const faster = script.replaceAll(/(\d+)m\b/g, (_, minutes) => `${minutes * MINUTE_MS}ms`);
     // Unless the page says otherwise, a reader keeps the platform's limit, such as systemd's 90 seconds.
-    const limit = Number(/allow at least (\d+) minutes/.exec(CHECKOUT.read(page))?.[1] ?? 1.5);
+    const limit = Number(
+      /allow at least (\d+) minutes/.exec(CHECKOUT.read('docs/reference/run.md'))?.[1] ?? 1.5,
+    );
     const { url } = await databaseFor(page);
     const crashed = startInstance(faster, url, `sh -c 'echo migrating; exec sleep 60'`);
     await crashed.prints('migrating');

@@ -80,7 +80,7 @@ describe.skipIf(!havePostgres())("the application's pg pool", () => {
 
   it("O7: a stall blocks no key, wherever the pool's statement_timeout is set (docs/databases/postgres.md)", async () => {
     const setting = quote(
-      'databases/postgres',
+      'reference/postgres',
       /`(statement_timeout)`[^\n]*Set it only on your application's pool/,
     );
     const server = await started(new PostgresServer());

@@ -94,10 +94,10 @@ describe.runIf(process.platform === 'linux')('a script under pawl run', () => {
   });
 
   it.for(['', 'busybox '])(
-    'J1: runs once for a tick from %sdate, on machines in different time zones (docs/tasks/jobs.md)',
+    'J1: runs once for a tick from %sdate, on machines in different time zones (docs/reference/run.md)',
     async (prefix, { skip }) => {
       skip(prefix !== '' && !haveBusybox);
-      const commands = CHECKOUT.read('docs/tasks/jobs.md').match(/(?<=`)date -[^`]*/g);
+      const commands = CHECKOUT.read('docs/reference/run.md').match(/(?<=`)date -[^`]*/g);
       for (const date of commands) {
         const run = async (zone: string, seconds: number) => {
           const { stdout } = await bench.shell(`TZ=${zone} ${prefix}${date} -d @${1_767_236_400 + seconds}`)

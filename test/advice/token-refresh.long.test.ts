@@ -139,7 +139,7 @@ describe.skipIf(!havePostgres())('the token refresh', () => {
       'secret',
     );
     oidc.allowInsecureRequests(config);
-    new Function('config', quote('tasks/token-refresh', /`(config\.timeout.+?)`/))(config);
+    new Function('config', quote('reference/once', /`(config\.timeout.+?)`/))(config);
 
     const { newClient, refresh, accessToken, accessTokenOn } = await start();
     const stopping = newClient();

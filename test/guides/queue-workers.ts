@@ -24,6 +24,8 @@ export const OLDER_NEST_PACKAGES = BULLMQ_PACKAGES.replace('bullmq@12.0.2', 'bul
 export const OTHER_PACKAGES = 'pg-boss@12.40.0 graphile-worker@0.18.0';
 
 export const printed = (pattern: RegExp) => quote('tasks/queues', pattern);
+/** The same for the reference's advice on other queues. */
+export const advised = (pattern: RegExp) => quote('reference/schedulers', pattern);
 const STALLS = 'lockDuration: 10_000, stalledInterval: 1000';
 const SHORTER_TIMES = { 'delay: 5000': 'delay: 1667', 'concurrency: 5': `$&, ${STALLS}` };
 
@@ -117,7 +119,7 @@ export function pgBossWorker(): WorkerProgram {
   const setup = `import { PgBoss } from 'pg-boss';
     const boss = new PgBoss({ connectionString, superviseIntervalSeconds: 1, monitorIntervalSeconds: 1 });
     await boss.on('error', console.error).start();
-    await boss.createQueue('accounts', { ${printed(/pg-boss:.*?`(retryLimit.*?)`/)} });
+    await boss.createQueue('accounts', { ${advised(/pg-boss:.*?`(retryLimit.*?)`/)} });
     await boss.work('accounts', { localConcurrency: 5, pollingIntervalSeconds: 0.5 }, ([job]) => work(job));
     serve({
       async add(payments) {
@@ -127,13 +129,13 @@ export function pgBossWorker(): WorkerProgram {
         count(*) FILTER (WHERE state = 'active')::int AS active, count(*) FILTER (WHERE state = 'failed')::int AS failed
         FROM pgboss.job WHERE name = 'accounts'\`),
     });`;
-  return changed(withOtherQueue(setup, printed(/`(boss\.stop.*?)`/)), { 'retryDelay: 5': 'retryDelay: 2' });
+  return changed(withOtherQueue(setup, advised(/`(boss\.stop.*?)`/)), { 'retryDelay: 5': 'retryDelay: 2' });
 }
 
 export function graphileWorker(): WorkerProgram {
   const setup = `import { run } from 'graphile-worker';
     const taskList = { payment: (data) => work({ data }) };
-    const runner = await run({ connectionString, concurrency: 5, taskList, ${printed(/`(noHandleSignals.*?)`/)} });
+    const runner = await run({ connectionString, concurrency: 5, taskList, ${advised(/`(noHandleSignals.*?)`/)} });
     serve({
       async add(payments) {
         for (const data of payments) await runner.addJob('payment', data);
@@ -142,5 +144,5 @@ export function graphileWorker(): WorkerProgram {
         count(locked_at)::int AS active, count(*) FILTER (WHERE attempts = max_attempts AND locked_at IS NULL)::int AS failed
         FROM graphile_worker.jobs\`),
     });`;
-  return withOtherQueue(setup, printed(/`(runner\.stop.*?)`/));
+  return withOtherQueue(setup, advised(/`(runner\.stop.*?)`/));
 }
