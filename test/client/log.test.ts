@@ -1,3 +1,5 @@
+import { spawnSync } from 'node:child_process';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
@@ -159,3 +161,21 @@ describe('the log of a client', () => {
     expect(() => world.process({ log: console })).toThrow(expect.objectContaining({ parameter: 'log' }));
   });
 });
+
+it.skipIf(!existsSync('/dev/full'))(
+  "the default log doesn't end the process if standard error is full",
+  () => {
+    const program = `import { connect } from 'pawl';
+    import { memoryEngine } from 'pawl/engines/memory';
+    const pawl = await connect(memoryEngine());
+    for (const name of ['a', 'b', 'c']) {
+      await pawl.withLock(name, { maxHoldMs: 20 }, () => new Promise(() => {})).catch(() => {});
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+    await pawl.close();`;
+    const args = ['--conditions=pawl-source', '--input-type=module', '-e', program];
+    const stderr = openSync('/dev/full', 'w');
+    onTestFinished(() => closeSync(stderr));
+    expect(spawnSync(process.execPath, args, { stdio: ['ignore', 'ignore', stderr] }).status).toBe(0);
+  },
+);

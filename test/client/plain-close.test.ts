@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { pause, sleep } from '../../src/runtime/clock.ts';
 import { memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
+import { expectWarning } from '../support/warnings.ts';
 import { World } from './world.ts';
 
 const codeOf = (call) => call.catch((error) => error.code);
@@ -111,10 +112,19 @@ describe('close() without options', () => {
 });
 
 describe('the argument of close', () => {
+  it.each([25_000, 0, 'SIGTERM', null])(
+    "doesn't keep the client from draining if it is %j",
+    async (argument) => {
+      if (argument === 25_000) expectWarning('PAWL_IGNORED_OPTION', 'close({ drainMs: 25000 })');
+      const world = new World();
+      const { pawl, clock } = world.process({ log: undefined });
+      const call = pawl.withLock('x', () => sleep(clock, 500).then(() => 'paid'));
+      await world.advance(100);
+      expect(await world.settle(Promise.all([call, pawl.close(argument)]))).toEqual(['paid', undefined]);
+    },
+  );
+
   it.each([
-    [25_000, 'PAWL_INVALID_ARGUMENT', 'close({ drainMs: 25000 })'],
-    [0, 'PAWL_INVALID_ARGUMENT', '() => pawl.close()'],
-    ['5s', 'PAWL_INVALID_ARGUMENT', 'must be an object'],
     [{ drainMs: '5s' }, 'PAWL_INVALID_ARGUMENT', 'drainMs'],
     [{ drain: 5000 }, 'PAWL_UNKNOWN_OPTION', 'did you mean drainMs?'],
   ])('is rejected if it is %j, and the client stays open', async (argument, code, advice) => {

@@ -169,7 +169,7 @@ describe('a transaction under a lease', () => {
     await lease.transaction(db, write('x'), { table: 'tokens' });
     expect(db.prepare('SELECT resource, token FROM tokens').all()).toMatchObject([{ resource: 'x' }]);
     const wrong = { schema: 'tokens' } as { table?: string };
-    await expect(lease.transaction(db, write('x'), wrong)).rejects.toThrow(/"table"/);
+    await expect(lease.transaction(db, write('x'), wrong)).rejects.toThrow('one of these: table');
   });
 
   it.each([

@@ -24,6 +24,18 @@ describe('a result that JSON cannot represent', () => {
     expect(() => read(replay)).toThrow(USAGE);
   });
 
+  it("O3: a replay throws for a class's getter, instead of returning undefined", async () => {
+    class Charge {
+      id = 1;
+      get paid() {
+        return true;
+      }
+    }
+    const replay = await replayOf(new (class extends Charge {})());
+    expect(replay.id).toBe(1);
+    expect(() => replay.paid).toThrow('"paid" of its result was not recorded');
+  });
+
   it('O3: a replay can still be copied, and its plain parts can be read', async () => {
     const replay = await replayOf({ id: 1, error: Object.assign(new Error(), { code: 51 }) });
     expect([replay.error.code, replay.error.other]).toEqual([51, undefined]);

@@ -58,3 +58,22 @@ describe('a job with takeOver that watches finishRequested', () => {
     expect(await stepsOf(polls, 2, ({ pawl }) => pawl.requestFinish('job'))).toEqual([2]);
   });
 });
+
+it.each([
+  ['repeats its tick if that callback stops for a shutdown', polls, [2, STEPS]],
+  ["doesn't if that callback never looks at its signal", () => () => false, [STEPS]],
+])('J1: a job that takes another lock %s', async (_, watch, expected) => {
+  const [world, runs] = [new World(), []];
+  const instances = [world.process(), world.process()];
+  const calls = instances.map(({ pawl, clock }) => {
+    async function steps(lease) {
+      const [run, shouldStop] = [runs.push(0) - 1, watch(lease)];
+      for (; runs[run] < STEPS && !shouldStop(); runs[run] += 1) await sleep(clock, 100);
+    }
+    const job = () => pawl.withLock('outer', () => pawl.withLock('ledger', steps));
+    return pawl.oncePer('job', { exactly: 1 }, job, { takeOver: true });
+  });
+  await world.advance(150);
+  await world.settle(Promise.all([instances[0].pawl.close(), ...calls]));
+  expect(runs).toEqual(expected);
+});
