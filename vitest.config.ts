@@ -46,6 +46,8 @@ const SHUFFLES = process.argv.some((argument) => argument.startsWith('--sequence
 
 export default defineConfig({
   test: {
+    // Many tests cause outages and lost leases, which a client without `log` prints.
+    onConsoleLog: (text) => !text.startsWith('pawl: '),
     // `npm test` runs the project "short", and `npm run test:NAME` each of the others.
     projects: [
       // The short tests connect only to this machine. So their processes need not load its additional certificates.

@@ -5,7 +5,7 @@ import { quote, succeeds } from './database-setup.ts';
 
 const bench = new Bench();
 
-it("the command that restarts a shard reaches the application's store (docs/tasks/shards.md)", async () => {
+it("the command that restarts a shard reaches the application's store (docs/reference/locks.md)", async () => {
   const store = bench.path('application.db'); // Not the one that commands use by default.
   await using pawl = await connect(store);
   const leases = [];
@@ -16,7 +16,7 @@ it("the command that restarts a shard reaches the application's store (docs/task
     });
   });
   await expect.poll(() => leases).toHaveLength(1);
-  const command = quote('tasks/shards', /`pawl (request-finish .+?)`/).split(' ');
+  const command = quote('reference/locks', /`pawl (request-finish .+?)`/).split(' ');
   await succeeds(bench, ...command.map((word) => (word === 'URL' ? store : word)));
   await expect.poll(() => leases[0].finishRequested.aborted).toBe(true);
 });

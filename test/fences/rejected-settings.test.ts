@@ -115,7 +115,7 @@ describe('sqlRow', () => {
     for (const table of ['a.', '.a', 'a.b.c', 'a.1', 'a.b;', `a.${'b'.repeat(64)}`, 'a. b'])
       expect(() => row({ table })).toThrow(plain(table));
     expect(() => row({ version: 'a.b' })).toThrow(plain('a.b'));
-    expect(() => row({ table: 5 as unknown as string })).toThrow(plain(5));
+    expect(() => row({ table: 5 as unknown as string })).toThrow('must be a string');
     expect(() => row({ key: {} })).toThrow('at least one column');
   });
 

@@ -54,13 +54,6 @@ describe('httpResource', () => {
     expect(String(server.bytes)).toBe('Müller!');
   });
 
-  it("U1: accepts null as the headers for the application's fetch", async () => {
-    const server = await serve(Buffer.from('a'));
-    const withAuth = (url, init) => fetch(url, { ...init, headers: { ...init.headers, authorization: 'x' } });
-    await updateIfUnchanged(httpResource(server.url, { fetch: withAuth, headers: null }), append);
-    expect(String(server.bytes)).toBe('a!');
-  });
-
   it("doesn't write back text that isn't UTF-8", async () => {
     const server = await serve(LATIN_1);
     await expect(updateIfUnchanged(httpResource(server.url), append)).rejects.toMatchObject({

@@ -7,7 +7,7 @@ await pool.query('CREATE TABLE tax (invoice int, amount int)');
 const taxService = { quote: async (_invoice: number) => 19 };
 const saveTax = (tx: PoolClient, id: number, tax: number) =>
   tx.query('INSERT INTO tax VALUES ($1, $2)', [id, tax]);
-const bill = async (_lease: unknown, _tick: Date) => {};
+const syncPrices = async (_lease: unknown) => {};
 const charge = async ({ idempotencyKey }: { idempotencyKey: string }) => console.log(idempotencyKey);
 
 // sample: taxService.quote
