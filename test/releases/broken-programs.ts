@@ -3,5 +3,6 @@
  * break, as in `'readme-1.ts': 'oncePer'`.
  */
 export const BROKEN_PROGRAMS: Record<string, string> = {
+  'tasks-once-3.ts': 'patientOnce',
   'tasks-reservations-1.ts': 'exactly',
 };
