@@ -109,16 +109,13 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
     expect(refusals).toEqual([]);
   });
 
-  it('S2: the engine accepts any pool-like object, and leaves no listener on a pool', async () => {
+  it('S2: the engine leaves no listener on a pool, and rejects an object that only looks like one', async () => {
     const { postgresEngine } = await import('../../src/engines/postgres/index.ts');
     const pool = poolOf(url);
     await sharesLocks(pool);
     expect(pool.listenerCount('error')).toBe(0);
-    await sharesLocks(
-      await postgresEngine({
-        pool: { connect: () => pool.connect(), query: (...args) => pool.query(...args) },
-      }),
-    );
+    const wrapper = { connect: () => pool.connect(), query: (...args) => pool.query(...args) };
+    await expect(postgresEngine({ pool: wrapper })).rejects.toThrow(/a Pool from pg/);
   });
 
   it.each(Object.keys(OPEN))('once, conditional writes and forget work through %s', async (name) => {
@@ -171,10 +168,16 @@ describe.skipIf(!havePostgres())('connect, once and the standalone fence with Po
         await admin.query('SELECT pg_reload_conf()');
       };
       const cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-      const operator = setInterval(() => admin.query(cancel), 100);
+      let canceled = 0;
+      const operator = setInterval(async () => {
+        const { rowCount } = await admin.query(cancel);
+        canceled += rowCount;
+      }, 100);
       try {
         await needs('absent');
-        await expect.poll(attempt, { timeout: 10_000 }).toBe('PAWL_ENGINE_UNAVAILABLE');
+        // The reload takes a moment. A call that started before it would keep trying to record its result.
+        while (canceled === 0) await admin.query("SELECT pg_logical_emit_message(true, 'probe', '')");
+        expect(await attempt()).toBe('PAWL_ENGINE_UNAVAILABLE');
       } finally {
         await needs('');
         clearInterval(operator);

@@ -52,7 +52,8 @@ describe.skipIf(!haveRedis())('Redis as a cluster, and behind Sentinel', () => {
   )('S2, S7: %s, keyPrefix %s, hands a lock over and fences it', async (name, keyPrefix) => {
     const client = await connected(all[name](keyPrefix));
     const [one, other] = [await connect(client), await connect(client)];
-    const [lock, key] = [`${name} ${keyPrefix}`, `total:{${name} ${keyPrefix}}`];
+    const lock = `${name} ${keyPrefix ?? 'without a prefix'}`;
+    const key = `total:{${lock}}`;
     const add = async (tx) => [['SET', key, Number(await tx.get(key)) + 50]];
     const first = await one.acquire(lock);
     await first.transaction(client, add);
