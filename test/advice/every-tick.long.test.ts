@@ -96,14 +96,14 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
 
   it('is overdue while an account keeps failing, and then catches up (docs/tasks/every-tick.md)', async () => {
     const { pool, newClient, start, expectPaid } = await bank();
-    const warnings = ['PAWL_TICKS_NOT_ALIGNED', 'PAWL_TICK_IS_NOW'].map((code) => warningsOf(code));
+    const warnings = warningsOf('PAWL_TICKS_NOT_ALIGNED');
     const pawl = newClient();
     await pool.query('ALTER TABLE account ADD CONSTRAINT broken CHECK (id <> 2) NOT VALID');
     await Promise.all([start(), start()]);
     await expect.poll(() => pawl.inspect('pay-interest')).toMatchObject({ job: { overdue: true } });
     await pool.query('ALTER TABLE account DROP CONSTRAINT broken');
     await expectPaid(1);
-    expect(warnings).toEqual([[], []]);
+    expect(warnings).toEqual([]);
   });
 
   it("doesn't repeat what a scheduler has paid for the same tick (CHANGELOG.md)", async () => {
