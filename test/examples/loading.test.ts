@@ -39,7 +39,8 @@ console.log(JSON.stringify(files));`);
   const files = all.filter((file) => file.startsWith(installed));
   const found = (texts: string[], pattern: RegExp) =>
     [...new Set(texts.flatMap((text) => pattern.exec(text)?.[1] ?? []))].sort();
-  const modules = files.flatMap(modulesIn);
+  // `onceStore` reads a connection string with the same code as the engines.
+  const modules = files.flatMap(modulesIn).filter((module) => !/\/(url|(from-)?address)\.ts$/.test(module));
   return {
     files,
     engines: found(modules, /^src\/engines\/(\w+)\//),
