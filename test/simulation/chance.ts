@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 
@@ -42,13 +43,15 @@ export class Chance {
   }
 }
 
+type Source = Pick<Chance, 'share' | 'from'>;
+
 /**
  * Makes Pawl's own random values, such as ids and pauses, come from `chance` too. So a run can be repeated exactly.
  *
  * @param jitter the source of the random delays, if it isn't `chance`
  * @returns a function that undoes this.
  */
-export function drawIdsFrom(chance: Chance, jitter: Pick<Chance, 'share' | 'from'> = chance): () => void {
+export function drawIdsFrom(chance: Source, jitter: Source = chance): () => void {
   const { random } = Math;
   Math.random = () => jitter.share();
   const original = {
@@ -69,4 +72,20 @@ export function drawIdsFrom(chance: Chance, jitter: Pick<Chance, 'share' | 'from
     Object.assign(crypto, original);
     syncBuiltinESMExports();
   };
+}
+
+const chanceOfRun = new AsyncLocalStorage<Chance>();
+
+/**
+ * Like {@link drawIdsFrom}, for a run that yields to the real event loop. Test files share a process, so an earlier file's timers
+ * can fire meanwhile, and their draws must not change the run.
+ */
+export async function withIdsFrom(chance: Chance, run: () => Promise<unknown>): Promise<void> {
+  const forOthers = new Chance(crypto.randomInt(2 ** 31));
+  const current = () => (chanceOfRun.getStore() === chance ? chance : forOthers);
+  const restore = drawIdsFrom({
+    share: () => current().share(),
+    from: (least, below) => current().from(least, below),
+  });
+  await chanceOfRun.run(chance, run).finally(restore);
 }

@@ -4,7 +4,7 @@
  */
 import { newRequestId } from '../../../src/leases/requests/request.ts';
 import { turn } from '../../../src/runtime/clock.ts';
-import { drawIdsFrom } from '../chance.ts';
+import { withIdsFrom } from '../chance.ts';
 import { Injuries } from '../injuries.ts';
 import { FlightUsers } from './flights.ts';
 import { HoldWatcher } from './holds.ts';
@@ -26,14 +26,12 @@ export async function simulateRecipes(seed: number) {
   newRequestId();
   await loadFence();
   const stage = new Stage(seed);
-  const restore = drawIdsFrom(stage.chance);
   const onRejection = (error) => stage.fail(`C6: an unhandled rejection: ${error?.stack ?? typeof error}`);
   process.on('unhandledRejection', onRejection);
   try {
-    await new Run(stage, seed % 3 === 0).play();
+    await withIdsFrom(stage.chance, () => new Run(stage, seed % 3 === 0).play());
   } finally {
     process.off('unhandledRejection', onRejection);
-    restore();
   }
   return { violation: stage.violation, counts: stage.timeline.counts };
 }
