@@ -14,7 +14,7 @@ jobs:
     uses: ./.github/workflows/tests.yml
     with:
       command: .ci/run
-      timeout-minutes: 140
+      timeout-minutes: 80
   # The job above runs as root, which hides the problems with permissions and `PATH` that a contributor would have.
   without-root:
     name: Without root, ${{ matrix.name }}

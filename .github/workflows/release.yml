@@ -11,7 +11,7 @@ jobs:
     uses: ./.github/workflows/tests.yml
     with:
       command: .ci/run
-      timeout-minutes: 140
+      timeout-minutes: 80
 
   # This job runs the code of dependencies, so it has no permission to publish.
   build:
