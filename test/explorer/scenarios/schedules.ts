@@ -26,11 +26,14 @@ function schedule(onCrash: 'repeat' | 'skip', { failsFirst = false } = {}): Scen
         if (failsFirst && run === runs[0]) throw new Error('The job has failed.');
         run.hasReturned = true;
       };
-      await user.call(async (owner) => {
-        user.pawl.every('x', PERIOD_MS, job, { onCrash, owner });
-        await stop.promise;
-        await user.pawl.close();
-      });
+      await user.call(
+        async (owner) => {
+          user.pawl.every('x', PERIOD_MS, job, { onCrash, owner });
+          await stop.promise;
+          await user.pawl.close();
+        },
+        { isSeries: true },
+      );
     };
     const log = ({ event, message }) => event.startsWith('job') && logged.push(message);
     world.user('A', { log }, serve);
