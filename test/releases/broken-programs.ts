@@ -2,7 +2,4 @@
  * The programs in `previous/programs` that we have broken on purpose. Each has the name under which the changelog explains its
  * break, as in `'readme-1.ts': 'oncePer'`.
  */
-export const BROKEN_PROGRAMS: Record<string, string> = {
-  'tasks-once-3.ts': 'patientOnce',
-  'tasks-reservations-1.ts': 'exactly',
-};
+export const BROKEN_PROGRAMS: Record<string, string> = {};

@@ -10,6 +10,7 @@ export const COMMITS = {
   '0.6.0': '13f8cbdb',
   '0.9.2': '0e5bfee9',
   '0.9.10': '4eff49df',
+  '0.10.0': '019ebfce',
 };
 
 export type Layout = keyof typeof COMMITS;

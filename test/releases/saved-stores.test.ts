@@ -1,4 +1,6 @@
 import { describe, it } from 'vitest';
+import { connect } from '../../src/index.ts';
+import { clockAt } from './clock-at.ts';
 import { LIVE_TTL_MS } from './dumps/dump.ts';
 import { startSaved } from './saved.ts';
 import { casesOf } from './saving/recipes.ts';
@@ -56,6 +58,48 @@ describe.concurrent('a saved store', () => {
           await expectHistory(expect, today, ticks);
         } finally {
           await today.close();
+        }
+      },
+      180_000,
+    );
+  }
+});
+
+const HOUR_MS = 3_600_000;
+
+/** Starts a saved hourly job a minute after `tickMs`, and waits until that tick is done. @returns the ticks that have run */
+async function ticksAfterRestart(expect, engine, name: string, tickMs: number) {
+  const ticks = [];
+  await using pawl = await connect(engine, { clock: clockAt(() => tickMs + 60_000) });
+  pawl.every(name, HOUR_MS, (_, tick) => ticks.push(tick.getTime()), { ...LIVE, onCrash: 'repeat' });
+  await expect.poll(async () => (await pawl.inspect(name)).doneTickMs).toBe(tickMs);
+  return ticks;
+}
+
+describe.concurrent('saved schedules and inputs', () => {
+  for (const { layout, kind } of casesOf('schedules-and-inputs')) {
+    it.skipIf(!haveStore(kind))(
+      `U2, J4, O8: that ${layout} wrote in ${kind} still owe their next tick, and reject another input`,
+      async ({ expect }) => {
+        await using store = await startSaved('schedules-and-inputs', layout, kind);
+        const { input, markMs, tickMs } = store.facts;
+        const { pawl, engine, once, onceStore, close } = await openWith(TODAY, store);
+        try {
+          expect((await pawl.inspect('hourly')).job.lastRun).toMatchObject({ tickMs, outcome: 'succeeded' });
+          for (const [name, owedMs] of Object.entries({
+            waiting: markMs + HOUR_MS,
+            hourly: tickMs + HOUR_MS,
+          }))
+            expect(await ticksAfterRestart(expect, engine, name, owedMs)).toEqual([owedMs]);
+
+          expect(await once('paid', expect.unreachable, { input })).toBe('receipt');
+          expect(await onceStore.list()).toMatchObject([{ key: 'failed' }]);
+          for (const key of ['paid', 'failed'])
+            await expect(once(key, expect.unreachable, { input: { cents: 600 } })).rejects.toMatchObject({
+              code: 'PAWL_ONCE_MISMATCH',
+            });
+        } finally {
+          await close();
         }
       },
       180_000,

@@ -80,7 +80,8 @@ export async function openWith(code: Code, { kind, address, dataFile }: Store, s
     pawl,
     engine,
     raise,
-    once: (key, effect) => once.once(onceStore, key, effect, { onCrash: 'refuse' }),
+    onceStore,
+    once: (key, effect, options = {}) => once.once(onceStore, key, effect, { onCrash: 'refuse', ...options }),
     async close() {
       await pawl.close();
       await engine.close();

@@ -34,7 +34,9 @@ export async function everything(release, store) {
     await once(key, () => Promise.reject(new Error('crash'))).catch(() => {});
   // The first release has no jobs.
   const ticks = pawl.oncePer ? { report: TICK_MS, counted: 1000 } : {};
-  for (const [name, tick] of Object.entries(ticks)) await pawl.oncePer(name, tick, () => {});
+  // The releases that have `every` only accept a counter as `{ exactly }`.
+  for (const [name, tick] of Object.entries(ticks))
+    await pawl.oncePer(name, pawl.every ? { exactly: tick } : tick, () => {});
 
   const tokens = {};
   const hold = async (name: string, options: object) => {

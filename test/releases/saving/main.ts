@@ -6,8 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import * as zookeeper from '../dumps/zookeeper.ts';
-import { COMMITS, LAYOUTS, type Layout } from '../layouts.ts';
-import { packCommit } from '../pack-commit.ts';
+import { COMMITS, type Layout } from '../layouts.ts';
 import { DUMPS, savedFile } from '../saved.ts';
 import type { Kind, Store } from '../stores.ts';
 import { startStore } from '../test-stores.ts';
@@ -20,7 +19,6 @@ if (unknown.length > 0) throw new Error(`There is no recipe or layout called ${u
 
 const packages = mkdtempSync(join(tmpdir(), 'pawl-packages-'));
 try {
-  for (const layout of LAYOUTS) packCommit(COMMITS[layout], join(packages, `${layout}.tgz`));
   for (const recipe of Object.keys(RECIPES)) {
     for (const { layout, kind } of casesOf(recipe))
       if (chosen.length === 0 || chosen.includes(recipe) || chosen.includes(layout))
@@ -51,7 +49,7 @@ async function save(recipe: string, layout: Layout, kind?: Kind): Promise<void> 
 function write(recipe: string, layout: Layout, store?: Store): Promise<unknown> {
   const args = [WRITER, JSON.stringify({ packages, recipe, layout, store })];
   return new Promise((resolve, reject) => {
-    execFile(process.execPath, args, { timeout: 120_000 }, (error, output) =>
+    execFile(process.execPath, args, { timeout: 600_000 }, (error, output) =>
       error?.signal === 'SIGKILL' ? resolve(JSON.parse(output)) : reject(error),
     );
   });

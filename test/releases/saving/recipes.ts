@@ -1,10 +1,12 @@
 import { LAYOUTS, type Layout, layoutsSince } from '../layouts.ts';
 import type { Release } from '../release.ts';
 import type { Kind, Store } from '../stores.ts';
+import { KINDS } from '../test-stores.ts';
 import * as fences from './fences.ts';
 import * as guards from './guards.ts';
 import * as locks from './locks.ts';
 import * as redis from './redis.ts';
+import { schedulesAndInputs } from './schedules-and-inputs.ts';
 
 interface Recipe {
   /**
@@ -29,6 +31,10 @@ export const RECIPES: Record<string, Recipe> = {
       ...{ sqlite: LAYOUTS, postgres: LAYOUTS, redis: LAYOUTS, etcd: LAYOUTS, zookeeper: LAYOUTS },
       ...{ mongodb: LATER, ...inMysql(LATER) },
     },
+  },
+  'schedules-and-inputs': {
+    write: schedulesAndInputs,
+    in: Object.fromEntries(KINDS.map((kind) => [kind, layoutsSince('0.10.0')])),
   },
   empty: { write: locks.empty, in: { postgres: ['e9f8702', '811f433'] } },
   entries: {

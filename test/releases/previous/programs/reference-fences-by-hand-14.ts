@@ -23,8 +23,9 @@ const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/account`
 await updateIfUnchanged(httpResource(url), (current) => {
   const account = current ? JSON.parse(current.body) : { balance: 0 };
   account.balance += 50;
+  account.writeId = crypto.randomUUID();
   return { body: JSON.stringify(account), type: 'application/json' };
 });
 
-console.log(versions.at(-1)); // prints: {"balance":151}
+console.log(JSON.parse(versions.at(-1) ?? '').balance); // prints: 151
 server.close();

@@ -5,14 +5,13 @@
   await client.end();
 }
 import { connect } from 'pawl';
-import { postgresOnceStore } from 'pawl/fences/once';
+import { onceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 import { once } from 'pawl/fences/once';
 import type { Lease } from 'pawl';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
-const oncePool = new Pool({ connectionString: process.env.DATABASE_URL });
-const store = postgresOnceStore(oncePool);
+const store = onceStore(process.env.DATABASE_URL);
 const pawl = await connect(pool);
 let isProviderDown = false;
 const payments = {
@@ -64,11 +63,7 @@ async function settleReservations(lease: Lease) {
     await chargeAndConfirm(booking).catch((error) => console.error(booking.id, error));
   }
 }
-const timer = setInterval(() => {
-  const tick = Math.floor(Date.now() / 300_000) * 300_000;
-  pawl.oncePer('settle-reservations', tick, settleReservations, { maxHoldMs: 600_000 }).catch(console.error);
-}, 60_000);
-clearInterval(timer); // test/guides/reservation.long.test.ts lets it fire.
+pawl.every('settle-reservations', 300_000, settleReservations, { onCrash: 'skip', maxHoldMs: 600_000 });
 
 console.log(await buySeat(1, 'broke')); // prints: declined
 console.log(...(await Promise.all([buySeat(1, 'a'), buySeat(1, 'b')])).sort()); // prints: booked taken
@@ -77,8 +72,8 @@ isProviderDown = true;
 console.log(await buySeat(2, 'a').catch(() => 'pending'), await buySeat(2, 'b')); // prints: pending taken
 isProviderDown = false;
 await pool.query(`UPDATE booking SET reserved_at = now() - interval '6 minutes'`);
-await pawl.oncePer('settle', 1, settleReservations);
+await pawl.oncePer('settle', { exactly: 1 }, settleReservations);
 console.log((await pool.query('SELECT charge_id FROM booking WHERE seat = 2')).rows[0].charge_id); // prints: ch_a
 await pawl.close();
 await pool.end();
-await oncePool.end();
+await store.close();

@@ -5,12 +5,12 @@
   await client.end();
 }
 import { connect } from 'pawl';
+import { onceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { postgresOnceStore } from 'pawl/fences/once';
 
 const pool = new Pool({ connectionString: process.env.DATABASE_URL });
-const oncePool = new Pool({ connectionString: process.env.DATABASE_URL });
+const store = onceStore(process.env.DATABASE_URL);
 const pawl = await connect(pool);
 await pool.query("INSERT INTO credential VALUES ('ada', 'r1', 'a1', now() + interval '1 hour')");
 const account = 'ada';
@@ -30,9 +30,6 @@ const tokenPool = new Pool({
   query_timeout: 60_000,
 });
 tokenPool.on('error', (error) => console.error(error.message));
-
-const store = postgresOnceStore(oncePool);
-
 function accessToken(account: string) {
   const load = async () => {
     const select = 'SELECT *, expires_at > now() AS fresh FROM credential WHERE account = $1';
@@ -75,5 +72,5 @@ if (response.status === 401) {
 console.log(response.status, await accessToken(account)); // prints: 200 a2
 await pawl.close();
 await pool.end();
-await oncePool.end();
+await store.close();
 await tokenPool.end();
