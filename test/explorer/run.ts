@@ -7,6 +7,7 @@ import { installStandIns } from './network/stand-ins.ts';
 import type { Target } from './scenarios/index.ts';
 import { formatFault, type Schedule } from './schedule.ts';
 import { Scheduler } from './scheduler.ts';
+import { watchWaitingRequests } from './waiting-requests.ts';
 import { World } from './world.ts';
 
 export interface Result {
@@ -27,6 +28,7 @@ let current: World | undefined;
 // Random delays always take the same value. Otherwise one more random ID would change the timing of every later retry.
 drawIdsFrom(ids, { share: () => 0.5, from: (least) => least });
 installStandIns();
+watchWaitingRequests();
 // Request IDs count on from run to run. While they have the same number of digits, their keys sort in the same order.
 for (let i = 0; i < 100_000; i += 1) newRequestId();
 // Faults make Pawl warn, and printing that for each schedule would bury the results.

@@ -23,7 +23,8 @@ async function closeWith(commitFaults: object[]) {
   faults.onCall = (method) => (method === 'commit' ? left.shift() : undefined);
   const startMs = world.time.nowMs;
   await world.settle(pawl.close({ drainMs: 0 }));
-  expect(await waiting).toMatchObject({ code: 'PAWL_CLOSED' });
+  // If the client can't confirm the cancel, the caller must hear that its tick may be lost (J2).
+  expect((await waiting).code).toBe(failures.length === 0 ? 'PAWL_CLOSED' : 'PAWL_OUTCOME_UNKNOWN');
   return {
     world,
     other: other.pawl,
