@@ -1,19 +1,37 @@
 import { tagOf } from '../../objects/tag.ts';
 
-/** Whether a change is something other than `{ body, type }`. `''`, `{}` and `{ type }` empty a resource on purpose. */
-export function lacksBody(change: unknown): boolean {
-  if (typeof change !== 'object' || change === null) return change !== '';
-  if ('body' in change) return !isSendable(change.body);
-  return tagOf(change) !== 'Object' || Object.keys(change).some((key) => key !== 'type');
+/**
+ * Reads the body of a change, and converts it as `fetch` would. That must only happen once, because a getter or `toString` may
+ * drain a buffer. `''`, `{}` and `{ type }` empty a resource on purpose.
+ *
+ * @returns `undefined` if the change isn't `{ body, type }`, or if `fetch` would send nothing, or a string such as
+ *   "[object Promise]" or "1,2"
+ */
+export function bodyOf(change: unknown): { readonly body: unknown } | undefined {
+  const empty = { body: undefined };
+  if (typeof change !== 'object' || change === null) return change === '' ? empty : undefined;
+  if (!('body' in change))
+    return tagOf(change) === 'Object' && Object.keys(change).every((key) => key === 'type')
+      ? empty
+      : undefined;
+  const { body } = change;
+  if (body === undefined || typeof body === 'function' || Array.isArray(body)) return undefined;
+  if (typeof body !== 'object' || body === null || isSentAsItIs(body)) return { body };
+  const text = 'toString' in body ? String(body) : undefined;
+  return text === undefined || text.startsWith('[object ') ? undefined : { body: text };
 }
 
-const BINARY_BODIES = new Set(['ArrayBuffer', 'Blob', 'File', 'FormData', 'ReadableStream']);
+const NATIVE_BODIES = new Set([
+  'ArrayBuffer',
+  'Blob',
+  'File',
+  'FormData',
+  'ReadableStream',
+  'URLSearchParams',
+]);
 
-/** False if `fetch` would send nothing, or a string such as "[object Promise]" or "1,2". */
-function isSendable(body: unknown): boolean {
-  if (typeof body !== 'object' || body === null) return body !== undefined && typeof body !== 'function';
-  if (ArrayBuffer.isView(body) || BINARY_BODIES.has(tagOf(body)) || Symbol.asyncIterator in body) return true;
-  return !Array.isArray(body) && 'toString' in body && !String(body).startsWith('[object ');
+function isSentAsItIs(body: object): boolean {
+  return ArrayBuffer.isView(body) || NATIVE_BODIES.has(tagOf(body)) || Symbol.asyncIterator in body;
 }
 
 /** Frees the response's connection. With node-fetch, the body is a stream of Node, which has no `cancel`. */

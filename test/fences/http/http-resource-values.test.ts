@@ -24,6 +24,18 @@ describe('httpResource', () => {
     async (value) => expect(await write('old', value)).toEqual({ stored: '' }),
   );
 
+  it('C5: converts a body to a string only once, because that may drain a buffer', async () => {
+    const lines = ['new'];
+    const body = { toString: () => lines.splice(0).join('') };
+    expect(await write('old', { body })).toEqual({ stored: 'new' });
+  });
+
+  it('C5: reads a body only once, because its getter may drain a buffer', async () => {
+    const lines = ['new'];
+    const value = Object.defineProperty({}, 'body', { get: () => lines.splice(0).join('') });
+    expect(await write('old', value)).toEqual({ stored: 'new' });
+  });
+
   it('C5: reports a successful write with node-fetch', async () => {
     expect(await write('old', { body: 'new' }, { fetch: nodeFetch })).toEqual({ stored: 'new' });
   });
