@@ -1,4 +1,5 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { works } from '../support/servers/server-tools.ts';
 import { quoted } from '../support/shell.ts';
@@ -14,12 +15,16 @@ const SLOW = `sh -c 'trap "sleep 1; exit" TERM; echo $$ ready; sleep 600 & wait'
 const underSu = (step: string) => `su -s /bin/sh -c ${quoted(`${step}; :`)} nobody`;
 const WRAPPERS = { timeout: (step: string) => `timeout 600 ${step}`, su: underSu };
 
+function isAlive(pid: number): boolean {
+  const stat = `/proc/${pid}/stat`;
+  return works('test', ['-e', stat]) && !/\) Z/.test(readFileSync(stat, 'utf8'));
+}
+
 async function start(script: string, ...flags: string[]) {
   const run = bench.start(['run', 'x', ...flags, '--', 'sh', '-c', `${script}; exit`]);
   const exited = new Promise((resolve) => run.child.once('exit', resolve));
   await run.prints('ready');
-  const stat = `/proc/${Number.parseInt(run.stdout, 10)}/stat`;
-  const isRunning = () => works('test', ['-e', stat]) && !/\) Z/.test(readFileSync(stat, 'utf8'));
+  const isRunning = () => isAlive(Number.parseInt(run.stdout, 10));
   return { run, exited, isRunning };
 }
 
@@ -58,12 +63,30 @@ describe.runIf(process.platform === 'linux')('pawl run', () => {
   });
 
   it.for([
+    ['leaves the step of a successful script under nohup running', ['nohup'], 0, true],
+    ['stops the step of a script that a logout has ended', [], 129, false],
+  ])('H2: after SIGHUP, %s', async ([, prefix, code, isLeft], { onTestFinished }) => {
+    const script = `timeout 600 ${SLOW} & while [ ! -e ${bench.path('done')} ]; do sleep 0.1; done`;
+    const run = bench.start(['run', 'x', '--', ...prefix, 'sh', '-c', script]);
+    const exited = new Promise((resolve) => run.child.once('exit', resolve));
+    await run.prints('ready');
+    const pid = Number.parseInt(run.stdout, 10);
+    onTestFinished(() => isAlive(pid) && process.kill(pid, 'SIGTERM'));
+    run.child.kill('SIGHUP');
+    await sleep(1000);
+    writeFileSync(bench.path('done'), '');
+    expect([await exited, isAlive(pid)]).toEqual([code, isLeft]);
+  });
+
+  it.for([
     ['the command', STUBBORN],
     ['a step under timeout', `timeout 600 ${STUBBORN}`],
     ['a step under su and timeout', underSu(`timeout 600 ${STUBBORN}`)],
   ])('S2: if it is killed, %s ends before the next holder starts', async ([, script], { skip }) => {
     skip(script.startsWith('su') && !canUseSu);
     const { run, isRunning } = await start(script, '--ttl', '4s');
+    // On a busy machine, the command can print before pawl has told its watchdog about it.
+    await bench.run('ls');
     run.child.kill('SIGKILL');
     await bench.run('run', 'x', '--', 'true');
     expect(isRunning()).toBe(false);

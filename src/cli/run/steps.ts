@@ -20,6 +20,7 @@ interface Process {
  * was made on purpose, as for a daemon, and is left alone. `watchdog.ts` follows the same rule.
  */
 export class Steps {
+  readonly #command: number | undefined;
   readonly #onFound: (group: number) => void;
   /** The command's session, and those of its steps. */
   readonly #sessions = new Set<number>();
@@ -30,6 +31,7 @@ export class Steps {
 
   /** @param command the command's process ID, if it has started. */
   constructor(command: number | undefined, onFound: (group: number) => void) {
+    this.#command = command;
     this.#onFound = onFound;
     if (command !== undefined && process.platform === 'linux') this.#sessions.add(command);
   }
@@ -58,6 +60,8 @@ export class Steps {
 
   /** Notes a signal that asks the command to stop. While the command runs, it decides what becomes of its steps. */
   askToStop(signal: NodeJS.Signals): void {
+    // A command under `nohup` is meant to outlast a logout. Once it has exited, nothing shows whether it was.
+    if (signal === 'SIGHUP' && (this.#isFinishing || ignoresHangUps(this.#command))) return;
     this.#isAskedToStop = true;
     this.#signal(this.#isFinishing ? signal : 0);
   }
@@ -106,6 +110,12 @@ function processes(): Process[] {
       { pid: Number(pid), name, parent: Number(parent), group: Number(group), session: Number(session) },
     ];
   });
+}
+
+function ignoresHangUps(pid: number | undefined): boolean {
+  const status = unlessGone(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
+  // This is a hexadecimal mask of signals, whose lowest bit stands for SIGHUP.
+  return /^SigIgn:\s*\w*[13579bdf]$/m.test(status);
 }
 
 /** A process can exit at any moment, or belong to another user. */
