@@ -116,7 +116,7 @@ export class InvalidSequencerError extends FenceError {
   }
 }
 
-/** Other writers kept the fence locked for too long. Nothing was written. */
+/** Other writers kept the fence locked for too long, or a Redis server can't take the write right now. Nothing was written. */
 export class FenceBusyError extends FenceError {
   static override readonly name: string = 'FenceBusyError';
   readonly code = 'PAWL_FENCE_BUSY';

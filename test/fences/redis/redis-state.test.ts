@@ -1,8 +1,9 @@
 import { Redis } from 'ioredis';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { redisFence } from '../../../src/fences/redis/index.ts';
 import { PREVIOUS } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
+import { freePort } from '../../support/servers/server-tools.ts';
 import { withRedis } from './with-redis.ts';
 
 const failure = (code: string) => expect.objectContaining({ code: `PAWL_${code}` });
@@ -22,6 +23,24 @@ describe.skipIf(!haveRedis())('the stored state of the fence in Redis', () => {
     expect(await old.forget(20n)).toBe(1);
     await expect(fence.raise('{a}', 19n)).rejects.toThrow(failure('STALE_TOKEN'));
     expect(await redis.get('pawl-fence:layout')).toBe('1.1');
+  });
+
+  it('C5: is reported as a replica after a failover, whether or not the fence and the token are new', async () => {
+    const fence = redisFence(redis);
+    await fence.raise('a', 5n);
+    await redis.replicaof('127.0.0.1', await freePort());
+    onTestFinished(() => redis.replicaof('NO', 'ONE'));
+    for (const call of [
+      () => fence.commands('a', 5n, [['SET', 'data', 1]]),
+      () => fence.raise('a', 6n),
+      () => fence.forget(3n),
+      () => redisFence(redis, { prefix: 'new' }).raise('a', 5n),
+    ])
+      await expect(call()).rejects.toMatchObject({
+        code: 'PAWL_FENCE_BUSY',
+        retryable: true,
+        message: expect.stringMatching(/replica.*nothing was written\. Connect to the primary/),
+      });
   });
 
   it('may have a higher revision, but no higher format', async () => {
