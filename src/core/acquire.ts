@@ -219,9 +219,7 @@ function waiterOf(
 ): Waiter {
   const { session, request, owner, inbox, delaySession, barging } = command;
   const isRun = tick !== undefined && command.locks.length === 1 ? true : undefined;
-  // A job on a single lock sets `several` too. Nodes of 0.1.0 (e9f8702) can't record a job's run, and this makes them leave the
-  // grant to the waiter's own node. Later releases tell the two cases apart by `isRun`.
-  const several = isRun ?? command.locks.length > 1;
+  const several = command.locks.length > 1;
   return {
     ticket,
     session,

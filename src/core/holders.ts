@@ -41,16 +41,12 @@ export type NewHolder = Pick<
  *
  * A fence rejects any token below the highest that it has seen, so all clients that share a lock get the same token. In a
  * semaphore, each permit has its own sequence of tokens.
- *
- * @param isRecorded whether to record the start of a job's run. False for a waiter from 0.1.0 (e9f8702), whose node would never
- *   record its end.
  */
 export function addHolder(
   draft: Draft,
   lock: DraftLock,
   entrant: NewHolder,
   { mode, tick }: Pick<AskedLock, 'mode' | 'tick'>,
-  isRecorded = true,
 ): Grant {
   const { session, request, owner, inbox, delaySession, lockDelayMs } = entrant;
   const first = lock.holders[0];
@@ -73,7 +69,7 @@ export function addHolder(
   };
   lock.holders = [...lock.holders, holder];
   if (mode === 'shared') lock.nextShared += 1;
-  if (tick !== undefined && isRecorded) startRun(lock, tick);
+  if (tick !== undefined) startRun(lock, tick);
   if (tick?.takeOver === false) finishTick(lock, tick);
   lock.changed = true;
   return { name: lock.name, mode, slot, token };
@@ -165,7 +161,7 @@ export function grantToWaiters(draft: Draft, lock: DraftLock): void {
     }
     draft.otherSessions += 1;
     draft.dequeue(lock, first.ticket);
-    const grant = addHolder(draft, lock, first, first, first.isRun === true);
+    const grant = addHolder(draft, lock, first, first);
     const requested: RequestedLock = {
       name: lock.name,
       mode: first.mode,

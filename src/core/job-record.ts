@@ -38,7 +38,7 @@ export interface JobRecord {
   readonly lastSuccessMs?: number | undefined;
   /**
    * For a job with `everyMs`: the last completed tick, and the latest time that still counts as that tick. The lock's record
-   * stores `untilMs` as its `doneTickMs`, so that older nodes, which don't read this record, skip the tick too.
+   * stores `untilMs` as its `doneTickMs`.
    */
   readonly covered?: { readonly tickMs: number; readonly untilMs: number } | undefined;
 }

@@ -112,7 +112,7 @@ export function jobState(
 ): JobState {
   const { firstMs, running, lastRun = null, ...rest } = withLostRunEnded(job, lock.holders);
   const { lastSuccessMs = null, everyMs = null, overdueAfterMs = null } = rest;
-  // A node of 0.1.0 (e9f8702) records no runs, but the tick that it completed shows that the job is not overdue.
+  // If an operator has marked a later tick as done, no run is expected before it.
   const doneMs = lastDoneTick({ doneTickMs: lock.doneTickMs, job }) ?? 0;
   const isUnrecorded = unitOf(doneMs) === 'ms' && doneMs > ((running ?? lastRun)?.tickMs ?? 0);
   const sinceMs = Math.max(lastSuccessMs ?? firstMs, isUnrecorded ? doneMs : 0);
@@ -128,8 +128,8 @@ export function jobState(
 }
 
 /**
- * Returns the job with its current run marked as lost if the holder is gone. This is derived when reading, because a node of an
- * older release can remove a holder without updating the job.
+ * Returns the job with its current run marked as lost if the holder is gone. This is derived when reading, so that removing an
+ * expired or force-released holder doesn't have to update the job.
  */
 function withLostRunEnded(job: JobRecord, holders: readonly Holder[]): JobRecord {
   const { running } = job;

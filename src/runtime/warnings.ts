@@ -26,17 +26,17 @@ export class Warnings {
   }
 }
 
-/** Returns true if it has dealt with the warning, which the process then doesn't emit. */
-type Interceptor = (code: string, message: string) => boolean;
+type Interceptor = (code: string, message: string) => void;
 let interceptor: Interceptor | undefined;
 
 const listeners = new Set([
   new Warnings((code, message) => {
-    if (!interceptor?.(code, message)) process.emitWarning(message, { code });
+    if (interceptor === undefined) process.emitWarning(message, { code });
+    else interceptor(code, message);
   }),
 ]);
 
-/** Lets the `pawl` command see each warning before the process emits it. @returns a function that stops this. */
+/** Lets the `pawl` command take each warning, which the process then doesn't emit. @returns a function that stops this. */
 export function interceptWarnings(intercept: Interceptor): () => void {
   interceptor = intercept;
   return () => {

@@ -28,7 +28,7 @@ async function etcdWith(
 
 describe.skipIf(!haveEtcd())('an etcd prefix whose slashes 4c317ed did not strip', () => {
   it.each(['/locks/', 'locks/', '/locks'])(
-    'U2, S1, S2: %s keeps its locks, waiters and tokens, and its old location is closed',
+    'U2, S1, S2: %s keeps its locks, waiters and tokens, and its old location is marked as moved',
     async (prefix) => {
       const { facts, open, values } = await etcdWith('slashed-prefix', { prefix });
       const clients = await Promise.all([open(), open()]);
@@ -41,7 +41,7 @@ describe.skipIf(!haveEtcd())('an etcd prefix whose slashes 4c317ed did not strip
         expect((await pawl.acquire(`new-${i}`)).token).toBeGreaterThan(BigInt(facts.last));
       }
       expect((await clients[0].resume(facts.exported)).token).toBeGreaterThan(BigInt(facts.last));
-      expect(await values(`${prefix}/f`)).toEqual(['moved', '2']);
+      expect(await values(`${prefix}/format`)).toEqual(['2']);
     },
   );
 

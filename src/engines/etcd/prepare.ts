@@ -42,7 +42,7 @@ export async function prepareStore(
   if (readOnly) throw new NoStoreError(place);
   // The format comes last, so that no engine uses the store without its floor.
   await floors.raiseToClock().catch((error) => {
-    // Earlier releases didn't need permission to write the floor, so this user may not have it.
+    // The store also works without its floor, and `check` reports a user who may not write it.
     if (codeOf(error) !== STATUS.PERMISSION_DENIED) throw error;
   });
   await transact(connection, [{ key, modRevision: 0 }], [{ put: { key, value: String(FORMAT) } }]);

@@ -14,8 +14,8 @@ import {
   readOnly,
   toPawlError,
 } from './failures.ts';
+import { RENEWED_COLUMN } from './old-formats/renewed-column.ts';
 import { checkOwnTables, columnsQuery } from './own-tables.ts';
-import { lostTriggersQuery, RENEWED_COLUMN, useTriggers } from './renewed-column.ts';
 import { IS_READ_ONLY, type Tables, tablesOf } from './sql.ts';
 
 export const FORMAT = 1;
@@ -66,14 +66,10 @@ interface Inspection {
   /** `undefined` without the row of `meta`, and while a table is missing. */
   readonly revision: number | undefined;
   readonly isMarked: boolean;
-  readonly hasLostTriggers: boolean;
 }
 
 /** The statements that make a store complete. Each commits by itself, and can be repeated. */
-function setupStatements(
-  tables: Tables,
-  { missing, revision, isMarked }: Omit<Inspection, 'hasLostTriggers'>,
-): string[] {
+function setupStatements(tables: Tables, { missing, revision, isMarked }: Inspection): string[] {
   const { entry, meta } = tables;
   const statements = missing.map(
     (name) =>
@@ -116,8 +112,6 @@ export async function prepareTables(connections: Connections, tables: Tables, cl
     }
     const statements = setupStatements(tables, found);
     if (statements.length > 0) await create(connections, statements);
-    // If this fails, the next start tries again, and `check` reports what is left.
-    if (found.hasLostTriggers) await useTriggers(connections, tables.session).catch(() => {});
     inUse.add(connections);
   } catch (error) {
     throw withAdvice(error);
@@ -147,14 +141,11 @@ function withAdvice(error: unknown): Error {
 }
 
 /** Whether the store looks half restored. A restore recreates the tables one by one, and fails if Pawl repairs one first. */
-function mayBeRestoring(
-  { missing, revision, isMarked, hasLostTriggers }: Inspection,
-  tables: Tables,
-): boolean {
+function mayBeRestoring({ missing, revision, isMarked }: Inspection, tables: Tables): boolean {
   if (missing.length > 0) return missing.length < Object.keys(tables).length;
   // If the marker row is missing too, all tables were emptied. Revision 0 had no marker row.
   if (revision === undefined) return isMarked;
-  return hasLostTriggers || (!isMarked && revision > 0);
+  return !isMarked && revision > 0;
 }
 
 /** Retries after a deadlock, which MySQL 8.0 can report when engines create a table concurrently. One of them always succeeds. */
@@ -172,7 +163,6 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
     `SELECT ${IS_READ_ONLY}, VERSION()`,
     `SELECT table_name, engine FROM information_schema.tables
       WHERE table_schema = DATABASE() AND table_name IN (${names.map((name) => `'${name}'`).join()})`,
-    lostTriggersQuery(tables.session),
     columnsQuery(tables),
   ];
   const isFirstUse = !inUse.has(connections);
@@ -185,7 +175,7 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
       return attempt(more.slice(0, -1));
     });
   // A later format may have other tables, so read the format and revision even if `entry` is missing.
-  const [server, found = [], lost = [], columns = [], meta, mark] = await attempt([
+  const [server, found = [], columns = [], meta, mark] = await attempt([
     formatQuery,
     `SELECT ${isMarked(tables)}`,
   ]);
@@ -212,6 +202,5 @@ async function inspect(connections: Connections, tables: Tables, mustWrite: bool
     missing,
     revision: format === '' || missing.length > 0 ? undefined : Number(revision),
     isMarked: mark?.[0]?.[0] === '1',
-    hasLostTriggers: lost.length > 0,
   };
 }

@@ -14,7 +14,7 @@ const CLOCK_TOLERANCE_MS = 1000;
 /** The maximum number of sessions that one statement renews. */
 const RENEWAL_BATCH_SIZE = 1000;
 
-/** When a session was last renewed. The column of this name is only for 0.1.0 (811f433e): see `renewed-column.ts`. */
+/** When a session was last renewed. The column of this name is unused. */
 const RENEWED_MS = '(due_ms - ttl_ms)';
 const IS_ALIVE = '(NOT ended AND due_ms > @now)';
 /** The clock was set back after the last renewal. `@now` could be too old for this test, if the script has waited for a row. */

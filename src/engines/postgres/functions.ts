@@ -21,7 +21,7 @@ export const IS_READ_COMMITTED = `current_setting('transaction_isolation') IN ('
 
 /**
  * The full name of one of Pawl's SQL functions. The name contains the format number of the tables. An upgrade drops the functions
- * of the old format. So an older Pawl that is still running gets an error at its next call.
+ * of the old format. So a process that only knows the old format gets an error at its next call.
  */
 export function functionName(schema: string, format: number, name: string): string {
   return `${schema}.pawl_${format}_${name}`;
@@ -43,7 +43,7 @@ END $do$;`;
  * SQL that creates Pawl's functions. The engine makes each change with one function call. Each call is one transaction with the
  * isolation level "read committed". So every statement sees all commits that happened before the statement began.
  *
- * Processes of an earlier release call these functions too, so their arguments and results must not change. A change needs a
+ * Processes of the previous release call these functions too, so their arguments and results must not change. A change needs a
  * revision.
  *
  * A function that reads a table must be volatile, so that it takes its snapshot after it has waited for the table. A stable one

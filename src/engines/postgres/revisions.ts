@@ -8,7 +8,7 @@ import { preconditionFunction } from './precondition.ts';
  * user may not be allowed to change functions.
  *
  * 1. Adds the functions `short_commit` and `precondition`.
- * 2. The commit functions make versions keep up with the clock, even when earlier releases call them.
+ * 2. The commit functions make versions keep up with the clock.
  */
 export const REVISION = 2;
 

@@ -31,7 +31,7 @@ export class Eviction {
     const why =
       this.#killError === undefined
         ? 'It may belong to another database user. Let all holders connect as the same user, or grant them killAnySession'
-        : `MongoDB rejected killSessions (${this.#killError}), and the transaction was started by an earlier release of Pawl, or with another user or serverApi`;
+        : `MongoDB rejected killSessions (${this.#killError}), and the transaction was started with another user or serverApi`;
     warnOnce(
       'PAWL_FENCE_STALLED',
       `The fence in ${collection} cannot end the transaction of an earlier holder, so writes wait until MongoDB ends it, by default for up to 90 s. ${why}.`,

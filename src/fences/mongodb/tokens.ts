@@ -16,14 +16,14 @@ import { parseSortable, sortable } from '../sortable-token.ts';
  * The fence's collection has one document per resource, whose `_id` is the resource's name. Besides `token`, it has:
  *
  * - `sessions`: the holder's sessions that may be in a transaction.
- * - `transactions`: the same with each transaction's number. Earlier releases don't write this.
+ * - `transactions`: the same with each transaction's number. An older document may lack it.
  * - `writes`: a counter, because MongoDB only locks a document if a write changes it.
  * - `copied`: the last token that a call stored here in addition to its own database.
  *
  * The document with the empty `_id` has `layout`, and `floor`, the lowest token that `forget` still allows.
  */
 
-/** Revision 2 adds `copied`. Earlier releases don't update it, so the tokens that they store never count as copies. */
+/** Revision 2 adds `copied`. A token that was stored without it never counts as a copy. */
 const LAYOUT = `${FORMAT}.2`;
 const EARLIER_LAYOUT = `${FORMAT}.1`;
 const SHARED_ID = '';

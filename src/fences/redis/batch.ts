@@ -59,8 +59,8 @@ export class BatchKeys {
   }
 
   /**
-   * Adds the client's `keyPrefix` to each key. A key that already starts with it is left alone, because earlier releases
-   * required full keys.
+   * Adds the client's `keyPrefix` to each key. A key that already starts with it is left alone, so that users can also
+   * pass full keys.
    *
    * @returns the commands, and the keys to declare in a cluster
    * @throws FenceUsageError; the driver's errors

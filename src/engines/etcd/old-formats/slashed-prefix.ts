@@ -13,11 +13,11 @@ import { chunk, existing, rangeOf, transact } from '../transactions.ts';
 
 /*
  * 0.1.0 (4c317ed) kept leading and trailing slashes in a prefix, and later releases strip them, so its data can be under a
- * different prefix. One transaction copies the data, and marks the old prefix as closed.
+ * different prefix. One transaction copies the data, and marks the old prefix as moved.
  */
 
-/** The format number that marks a prefix as closed. 0.1.0 (4c317ed) won't start on it. */
-const CLOSED = '2';
+/** The format number of an old prefix whose data has been moved. */
+const MOVED = '2';
 /** etcd allows 128 operations, and adds up the longest list of each level of a transaction. */
 const MAX_RANGES = 90;
 const PUTS_PER_TXN = 30;
@@ -34,20 +34,18 @@ export async function leaveSlashedPrefix(
   current: Layout,
 ): Promise<void> {
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
-    if ((await closeIfUnused(connection, old)) || (await move(connection, old, current))) return;
+    if (!(await hasData(connection, old)) || (await move(connection, old, current))) return;
   }
   throw cannotMove(old, current, 'they keep changing. Stop the processes of Pawl 0.1.0');
 }
 
-/** @returns false if the old prefix has data from 0.1.0 (4c317ed) that still has to be moved. */
-async function closeIfUnused(connection: EtcdConnection, { format: key }: Layout): Promise<boolean> {
+/** Whether the old prefix has data that still has to be moved. */
+async function hasData(connection: EtcdConnection, { format: key }: Layout): Promise<boolean> {
   try {
-    const close = [{ put: { key, value: CLOSED } }];
-    const response = await transact(connection, [{ key, modRevision: 0 }], close, [{ range: { key } }]);
-    return response.succeeded || rangeOf(response, 0).kvs[0]?.value !== '1';
+    return rangeOf(await transact(connection, [], [{ range: { key } }]), 0).kvs[0]?.value === '1';
   } catch (error) {
     // This user can't access the old prefix, so 0.1.0 (4c317ed) can't have used it either.
-    if (codeOf(error) === STATUS.PERMISSION_DENIED) return true;
+    if (codeOf(error) === STATUS.PERMISSION_DENIED) return false;
     throw error;
   }
 }
@@ -70,7 +68,7 @@ async function move(connection: EtcdConnection, old: Layout, current: Layout): P
   const [contested] = await existing(connection, locks);
   if (contested !== undefined && alive.length > 0) {
     // Another process may have moved the data since it was read.
-    if (await closeIfUnused(connection, old)) return true;
+    if (!(await hasData(connection, old))) return true;
     throw cannotMove(
       old,
       current,
@@ -85,8 +83,7 @@ async function move(connection: EtcdConnection, old: Layout, current: Layout): P
     puts.push({ key: current.alive(id), value: '', lease: leaseOf(id) });
   if (from.offset > to.offset)
     puts.push({ key: current.floor, value: to.raised(from.versionAt(revision), revision) });
-  // An unparsable floor stops any running 0.1.0 (4c317ed) process, because it checks the floor in each read and write.
-  puts.push({ key: old.format, value: CLOSED }, { key: old.floor, value: 'moved' });
+  puts.push({ key: old.format, value: MOVED });
 
   const written = contested === undefined ? chunk(locks, Math.ceil(locks.length / MAX_RANGES)) : [];
   const spans = written.map((keys) => ({ key: keys[0] ?? '', end: `${keys.at(-1)}\0` }));

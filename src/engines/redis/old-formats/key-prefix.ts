@@ -2,8 +2,8 @@ import { type RedisHandle, rejectionOf, runScript } from '../../../adapters/redi
 import { StoreUnusableError } from '../../../errors/index.ts';
 
 /*
- * With some client libraries, earlier releases ignored the client's `keyPrefix`. Their processes may still use such a store, so
- * it stays where it is. The first process that opens a store records its location in the key `place`, under the `keyPrefix`.
+ * With some client libraries, earlier releases ignored the client's `keyPrefix`. Such a store stays where it is, because moving
+ * it would move its locks. The first process that opens a store records its location in the key `place`, under the `keyPrefix`.
  * All later ones follow it, whatever their library.
  */
 

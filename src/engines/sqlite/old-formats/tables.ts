@@ -43,10 +43,7 @@ export function upgradeToRevision1(db: DatabaseSync): void {
   db.exec('ALTER TABLE meta ADD COLUMN revision INTEGER NOT NULL DEFAULT 1; PRAGMA user_version = 2');
 }
 
-/**
- * Converts records from 0.1.0 (4c317ed) so that 0.1.0 (e9f8702) can read them. Their versions stay, because they are the
- * tokens.
- */
+/** Converts the records of 0.1.0 (4c317ed) to format 2. Their versions stay, because they are the tokens. */
 function rewriteRecords(entries: Entries): void {
   for (let page = entries.list('', PAGE); page.length > 0; page = entries.list('', PAGE, page.at(-1)?.key))
     for (const { key, value, version } of page) entries.put(key, rewriteRecord(key, value, version), version);

@@ -2,8 +2,7 @@ import type { MainConnection } from '../main-connection.ts';
 import { CODE, dataOperation, deleteOperation, type Operation } from '../protocol.ts';
 
 /**
- * The operations that delete the write counters of 0.1.0 (4c317ed), which it kept under `guard`. Each of its writes changes one
- * of them, so afterwards it can't write, and can't grant a lock that a newer release has granted.
+ * The operations that delete the write counters of 0.1.0 (4c317ed), which it kept under `guard`.
  *
  * @returns no operations if the store has no such counters.
  */
