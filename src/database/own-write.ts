@@ -76,7 +76,7 @@ export function runAndCommitWithRetries<T>(
   return retryOnDeadlock(attempt, () => wasOwn);
 }
 
-async function hasAutocommit(resource: string, db: SqlStatements): Promise<boolean> {
+export async function hasAutocommit(resource: string, db: SqlStatements): Promise<boolean> {
   return firstText(resource, await db.rows("SELECT CONCAT('is ', @@autocommit + 0) AS setting")) === 'is 1';
 }
 

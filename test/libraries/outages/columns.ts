@@ -51,12 +51,12 @@ async function occupyPool({ client }) {
 const endPool = ({ close }) => close();
 
 /** A trigger makes the server send the error for one test's table alone. */
-const raiseInPostgres =
+export const raiseInPostgres =
   (condition: string) =>
   ({ admin, name }) =>
     admin(`CREATE FUNCTION ${name}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ${condition}; END';
       CREATE TRIGGER fail BEFORE INSERT ON ${name}.${name} EXECUTE FUNCTION ${name}()`);
-const raiseInMysql =
+export const raiseInMysql =
   (errno: number) =>
   ({ admin, name }) =>
     admin(`CREATE TRIGGER ${name}.fail BEFORE INSERT ON ${name}.${name}
