@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { MongoClient } from 'mongodb';
 import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
 import * as present from '../../src/once/index.ts';
 import { steppingProxy } from '../engines/stepping-proxy.ts';
@@ -200,6 +200,30 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, tooLong })
       expect(await store.begin('k', 'two', hour)).toMatchObject({ state });
     },
   );
+
+  it.each([
+    [1062, 'ADD UNIQUE (amount)', '1'],
+    [1048, 'MODIFY amount INT NOT NULL', 'NULL'],
+    [1364, 'ADD other INT NOT NULL', '2'],
+    [1452, 'ADD FOREIGN KEY (amount) REFERENCES $table (id)', '2'],
+    [1264, 'MODIFY amount TINYINT', '1000'],
+  ])("O7: doesn't wait to record a result after error %i of a constraint", async (errno, change, amount) => {
+    const [pool, table] = [mysqlPool(server.port), newTable()];
+    const store = mysqlOnceStore(pool, { table });
+    await store.list();
+    const audit = `${table}_audit`;
+    await pool.query(`CREATE TABLE ${audit} (id INT PRIMARY KEY, amount INT) SELECT 1 AS id, 1 AS amount`);
+    await pool.query(`ALTER TABLE ${audit} ${change.replace('$table', audit)}`);
+    await pool.query(
+      `CREATE TRIGGER ${audit} AFTER UPDATE ON ${table} FOR EACH ROW INSERT INTO ${audit} (id, amount) VALUES (9, ${amount})`,
+    );
+    const finish = vi.fn(store.finish);
+    await expect(once({ ...store, finish }, 'k', () => 1, REFUSE)).rejects.toMatchObject({
+      code: 'PAWL_ONCE_UNRECORDED',
+      cause: { errno },
+    });
+    expect(finish).toHaveBeenCalledOnce();
+  });
 
   it('U1: cleans up through a view', async () => {
     const connection = closing(await createConnection(server.address));
