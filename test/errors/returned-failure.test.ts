@@ -1,0 +1,88 @@
+import { createServer, get } from 'node:http';
+import { describe, expect, it } from 'vitest';
+import { returnedFailure } from '../../src/errors/returned-failure.ts';
+
+const response = (status: number) => new Response(null, { status });
+const error = { name: 'unavailable', message: 'Try again later' };
+
+describe('returnedFailure', () => {
+  it.each([401, 408, 425, 429, 500, 503])('finds a response with the status %i', (status) => {
+    const cause = response(status);
+    expect(returnedFailure(cause)).toEqual({
+      description: `a response with the status ${status}`,
+      status,
+      cause,
+    });
+  });
+
+  it.each([200, 304, 400, 402, 403, 404, 409, 422])('accepts a response with the status %i', (status) => {
+    expect(returnedFailure(response(status))).toBeUndefined();
+  });
+
+  it.each([
+    ['a field', { id: 7, response: response(503) }],
+    ['a list', [response(200), response(503)]],
+    ['the result of Promise.allSettled', [{ status: 'fulfilled', value: response(503) }]],
+    ["undici's request", { statusCode: 503, headers: {}, trailers: {}, body: {} }],
+    ['axios', { status: 503, statusText: '', headers: {}, config: {}, data: '' }],
+  ])('finds a response in %s', (_, value) => {
+    expect(returnedFailure(value)?.status).toBe(503);
+  });
+
+  it("finds a response of Node's http", async () => {
+    await using server = createServer((_, out) => out.writeHead(503, { connection: 'close' }).end());
+    await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const message = await new Promise((resolve) =>
+      get({ host: '127.0.0.1', port: server.address().port }, resolve),
+    );
+    expect(returnedFailure(message.resume())?.status).toBe(503);
+  });
+
+  it.each([
+    ['Resend', { data: null, error: { ...error, statusCode: 429 }, headers: {} }, 429],
+    ['Supabase', { data: null, error, count: null, status: 503, statusText: '' }, 503],
+    [
+      'Supabase without a connection',
+      { data: null, error, count: null, status: 0, statusText: '' },
+      undefined,
+    ],
+    [
+      "Supabase's auth",
+      {
+        data: { user: null, session: null },
+        error: Object.assign(new Error(error.message), { status: 503 }),
+      },
+      503,
+    ],
+    ['openapi-fetch', { error, response: response(422) }, 422],
+  ])('finds the error of %s, also in a field', (_, envelope, status) => {
+    const failure = {
+      description: expect.stringContaining('Try again later'),
+      status,
+      cause: envelope.error,
+    };
+    expect([returnedFailure(envelope), returnedFailure({ sent: envelope })]).toEqual([failure, failure]);
+  });
+
+  it('finds the response of openapi-fetch if its error is empty', () => {
+    expect(returnedFailure({ error: undefined, response: response(503) })?.status).toBe(503);
+  });
+
+  const circular = { id: 7 };
+  circular.self = circular;
+  it.each([
+    ['a decline', { error: 'card_declined' }],
+    ['a decline with a flag', { ok: false, error }],
+    ['a decline with its own fields', { id: 'pi_1', data: null, error }],
+    ['a decline with an error', { error: Object.assign(new Error('Declined'), { response: response(503) }) }],
+    ['a success', { data: { id: 1 }, error: null }],
+    ['an empty success', { data: null, error: null }],
+    ['a status', { status: 503 }],
+    ["a handler's response", { statusCode: 500, headers: {}, body: '' }],
+    ['a circular object', circular],
+    ['an object that throws', new Proxy({}, { has: expect.unreachable })],
+    ['nothing', undefined],
+  ])('accepts %s', (_, value) => {
+    expect(returnedFailure(value)).toBeUndefined();
+  });
+});
