@@ -59,7 +59,9 @@ export async function top({ options, positionals }: Parsed<'top'>): Promise<numb
       else stdout.write(`${HOME}${lines.map((line) => `${line}${CLEAR_LINE}\n`).join('')}${CLEAR_BELOW}`);
       screensLeft -= 1;
     };
-    await follow(systemClock, everyMs, list, show, () => screensLeft > 0);
+    await follow(systemClock, everyMs, list, show, () => screensLeft > 0).finally(() =>
+      process.off('SIGINT', stop).off('SIGTERM', stop),
+    );
     return EXIT.ok;
   });
 }
