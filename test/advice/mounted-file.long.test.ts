@@ -20,15 +20,17 @@ const SERVICE = `
   import { openEngine } from '${new URL('../../src/engines/sqlite/engine.ts', import.meta.url)}';
 
   const { PAWL_DB: path, UNCHECKED } = process.env;
-  const pawl = await connect(UNCHECKED ? await openEngine({ path }) : path);
   let db;
   const data = () => (db ??= new DatabaseSync(process.env.DATA));
+  // A store only checks the mount of a file in WAL mode, which the new file isn't in yet.
+  const uncheckedStore = UNCHECKED && sqliteOnceStore(data());
+  const pawl = await connect(UNCHECKED ? await openEngine({ path }) : path);
   const take = async () => (await pawl.tryAcquire('invoice', { ttlMs: 600_000 })) !== null;
   const job = async (tick) => (await pawl.oncePer('report', tick, () => {})).ran;
   const write = () => pawl.transaction('invoice', data(), () => true);
   async function charge() {
     let hasRun = false;
-    await once(sqliteOnceStore(data()), 'charge', () => (hasRun = true), { onCrash: 'refuse' });
+    await once(uncheckedStore || sqliteOnceStore(data()), 'charge', () => (hasRun = true), { onCrash: 'refuse' });
     return hasRun;
   }
   for await (const line of createInterface(process.stdin)) console.log(await eval(line));
@@ -103,7 +105,7 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
     });
   });
 
-  describe('that have mounted only the file so far (docs/upgrading.md)', () => {
+  describe('that have mounted only the file so far (CHANGELOG.md)', () => {
     /** Makes these calls in a container that mounts only the file. @returns that file, and a new one in an empty directory */
     async function runOldContainer(how: 'stopped' | 'killed', ...calls: string[]) {
       const oldFile = newVolume('old');

@@ -1,12 +1,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { programsOf } from '../samples/assemble.ts';
-import { freePort, havePackage, runProgram, works } from '../support/servers/server-tools.ts';
+import { connect } from '../../src/index.ts';
+import { freePort, havePackage, works } from '../support/servers/server-tools.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const page = readFileSync(join(root, 'docs/monitoring.md'), 'utf8');
@@ -18,8 +18,6 @@ it.skipIf(!havePackage('prometheus', () => works('prometheus', ['--version'])))(
   async () => {
     const cwd = mkdtempSync(join(tmpdir(), 'pawl-alert-'));
     onTestFinished(() => rmSync(cwd, { recursive: true }));
-    mkdirSync(join(cwd, 'node_modules'));
-    symlinkSync(root, join(cwd, 'node_modules/pawl'));
     const PAWL_DB = join(cwd, 'locks.db');
     function start(command: string, ...args: string[]) {
       const child = spawn(command, args, { cwd, env: { ...process.env, PAWL_DB }, stdio: 'ignore' });
@@ -42,10 +40,12 @@ it.skipIf(!havePackage('prometheus', () => works('prometheus', ['--version'])))(
       return data.alerts.filter(({ state }) => state === 'firing').map(({ labels }) => labels.alertname);
     }
 
-    const job = programsOf('docs/monitoring.md')[0].text.replace('3_600_000', '1000');
-    runProgram(job.replace('7_200_000', '2000'), { PAWL_DB });
+    await using pawl = await connect(PAWL_DB);
+    const runJob = (overdueAfterMs: number) =>
+      pawl.oncePer('sync', { everyMs: 1000 }, () => {}, { overdueAfterMs });
+    await runJob(2000);
     await expect.poll(firing, { timeout: 120_000, interval: 500 }).toEqual(['PawlJobOverdue']);
-    runProgram(job, { PAWL_DB });
+    await runJob(7_200_000);
     await expect.poll(firing, { timeout: 120_000, interval: 500 }).toEqual([]);
   },
 );

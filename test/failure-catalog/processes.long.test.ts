@@ -23,7 +23,9 @@ describe('a program without global error handlers', () => {
       'work done',
       'rejected PAWL_LEASE_LOST',
     ]);
-    expect([code, stderr]).toEqual([7, '']);
+    expect(code).toBe(7);
+    // A client without a log prints its entries, but Node must report nothing.
+    expect(stderr).toMatch(/^(pawl: .*\n)+$/);
   });
 
   it('C3: keeps running while its callback only waits for the lease’s signal', async () => {

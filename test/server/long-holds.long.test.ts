@@ -21,12 +21,14 @@ const BOTH = ['PawlLockHeldTooLong', 'PawlLockAwaitedTooLong'];
 function expectAlerts(servers: Record<string, number>[][], firing: Record<number, string[]>): void {
   const folder = mkdtempSync(join(tmpdir(), 'pawl-rules-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const input_series = servers.flatMap((scrapes, instance) =>
-    Object.keys(scrapes.at(-1)).map((series) => ({
+  const input_series = servers.flatMap((responses, instance) => {
+    // Prometheus adds this series for each scrape that succeeds.
+    const scrapes = responses.map((each) => ({ ...each, up: 1 }));
+    return Object.keys(scrapes.at(-1)).map((series) => ({
       series: series.replace(/(?:\{(.*)\})?$/, `{job="pawl",instance="${instance}",$1}`),
       values: scrapes.map((each) => each[series] ?? '_').join(' '),
-    })),
-  );
+    }));
+  });
   const promql_expr_test = Object.entries(firing).map(([minute, names]) => ({
     // The range also finds an alert that fired for a while and stopped.
     expr: 'count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1d]))',
