@@ -57,7 +57,7 @@ export default defineConfig({
           include: TESTS,
           exclude: [...LONG, ...UPGRADE, ...LIBRARIES, ...EXAMPLES, ...PINNED, ...INSTALLED],
           env: { NODE_EXTRA_CA_CERTS: '' },
-          setupFiles: ['test/support/fail-on-warning.ts'],
+          setupFiles: ['test/support/fail-on-warning.ts', 'test/support/fail-on-leftovers.ts'],
         },
       },
       // Most of these tests wait until a session ends.

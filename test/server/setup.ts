@@ -13,22 +13,33 @@ export interface Running {
   readonly entries: LogEntry[];
 }
 
-/** A server on a free port. It closes at the end of the test. */
+const closing = new WeakSet<Engine>();
+
+/** The hooks of a test run in reverse order, so this closes the engine after everything that uses it. */
+function closeAtEnd(engine: Engine): void {
+  if (closing.has(engine)) return;
+  closing.add(engine);
+  onTestFinished(() => engine.close());
+}
+
+/** A server on a free port. It closes at the end of the test, and so does an engine in memory. */
 export async function running(options: Partial<ServeOptions> = {}): Promise<Running> {
   const engine = options.engine ?? memoryEngine();
+  if (engine.guarantees.engine === 'memory') closeAtEnd(engine);
   const entries: LogEntry[] = [];
   const log = (entry: LogEntry) => void entries.push(entry);
   const server = await serve({ engine, port: 0, graceMs: 50, log, ...options });
-  onTestFinished(async () => {
-    await server.close();
-    if (options.engine === undefined) await engine.close();
-  });
+  onTestFinished(() => server.close());
   return { server, engine, entries };
 }
 
-/** A client. It closes at the end of the test. */
-export async function client(urls: string | readonly string[], options: ConnectOptions = {}): Promise<Pawl> {
-  const pawl = await connect(urls, options);
+/** A client. It closes at the end of the test, and so does an engine in memory. */
+export async function client(
+  where: string | readonly string[] | Engine,
+  options: ConnectOptions = {},
+): Promise<Pawl> {
+  if (where?.guarantees?.engine === 'memory') closeAtEnd(where);
+  const pawl = await connect(where, options);
   onTestFinished(() => pawl.close());
   return pawl;
 }

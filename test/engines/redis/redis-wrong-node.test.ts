@@ -75,7 +75,7 @@ describe.skipIf(!haveRedis())('on a replica', () => {
   it('the fence asks for the primary, and not for a privilege', async () => {
     const fence = redisFence(await replicaClient());
     const error = await fence.raise('invoice', 1n).catch((error) => error);
-    expect(error).toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+    expect(error).toMatchObject({ code: 'PAWL_FENCE_BUSY' });
     expect(error.message).toContain('Connect to the primary');
     expect(error.message).not.toContain('Allow GET and SET');
   });
