@@ -1,4 +1,4 @@
-/* The hash of `input` on a table that the previous release has created, and keeps using. */
+/* The hash of `input` on a table that the previous release keeps using, and on one that was saved without its column. */
 import { execFile } from 'node:child_process';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,6 +13,7 @@ import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { PREVIOUS } from './release.ts';
+import { restore } from './saved.ts';
 
 const previous = await PREVIOUS.load('pawl/fences/once');
 const MISMATCH = 'PAWL_ONCE_MISMATCH';
@@ -28,10 +29,12 @@ function ownStore(url: string, options = {}) {
   return store;
 }
 
-async function postgres(options = {}) {
+/** @param layout that of a saved table to start from */
+async function postgres(layout?: string, options = {}) {
   const database = new PostgresDatabase();
   await database.create();
   const [{ url }, user] = [database, newName()];
+  if (layout) await restore('once', layout, { kind: 'postgres', address: url });
   const pool = new Pool({ connectionString: url });
   onTestFinished(() => pool.end());
   const old = previous.postgresOnceStore(pool, options);
@@ -45,10 +48,11 @@ async function postgres(options = {}) {
   return { url, pool, old, open: () => ownStore(url, options), limitedUrl, connect: () => pool.connect() };
 }
 
-async function mysql() {
+async function mysql(layout?: string) {
   const [name, admin] = [newName(), createPool(mariadb.address)];
   await admin.query(`CREATE DATABASE ${name}`).finally(() => admin.end());
   const url = new URL(`/${name}`, mariadb.address).href;
+  if (layout) await restore('once', layout, { kind: 'mariadb', address: url });
   const pool = createPool({ uri: url, multipleStatements: true });
   onTestFinished(() => pool.end());
   const old = previous.mysqlOnceStore(pool);
@@ -68,9 +72,14 @@ function sqlite() {
 }
 
 const SERVERS = [
-  ["Postgres's view", havePostgres(), () => postgres()],
-  ['a plain Postgres table', havePostgres(), () => postgres({ table: 'public.pawl_once' })],
-  ['MariaDB', haveMariadb(), mysql],
+  ["Postgres's view", havePostgres(), postgres, '0.9.10'],
+  [
+    'a plain Postgres table',
+    havePostgres(),
+    (layout) => postgres(layout, { table: 'public.pawl_once' }),
+    '811f433',
+  ],
+  ['MariaDB', haveMariadb(), mysql, '0.9.10'],
 ].filter(([, isInstalled]) => isInstalled);
 
 describe.each([...SERVERS, ['SQLite', true, sqlite]])('input on %s', (_, __, setUp) => {
@@ -115,7 +124,7 @@ describe.each([...SERVERS, ['SQLite', true, sqlite]])('input on %s', (_, __, set
   });
 });
 
-describe.each(SERVERS)('the column for input on %s', (_, __, setUp) => {
+describe.each(SERVERS)('the column for input on %s', (_, __, setUp, layout) => {
   it.each([
     [
       'pawl migrate',
@@ -130,7 +139,7 @@ describe.each(SERVERS)('the column for input on %s', (_, __, setUp) => {
     ],
     ['its SQL', ({ url, pool }) => pool.query(migrationSql({ db: url }).repeat(2))],
   ])('O8: without the privilege, only a call with input fails, until %s has run', async (_, migrate) => {
-    const database = await setUp();
+    const database = await setUp(layout);
     const store = ownStore(await database.limitedUrl());
     expect(await today.once(store, 'plain', () => 'paid', { onCrash: 'refuse' })).toBe('paid');
     await expect(today.once(store, 'k', expect.unreachable, { onCrash: 'refuse', input: 5 })).rejects.toThrow(
@@ -141,7 +150,7 @@ describe.each(SERVERS)('the column for input on %s', (_, __, setUp) => {
   });
 
   it("O8: doesn't queue behind a long transaction, and is added by a later call", async () => {
-    const { open, connect } = await setUp();
+    const { open, connect } = await setUp(layout);
     const [store, backup] = [open(), await connect()];
     await backup.query('BEGIN; SELECT * FROM pawl_once');
     const blocked = await pay(store, 5);
@@ -151,7 +160,7 @@ describe.each(SERVERS)('the column for input on %s', (_, __, setUp) => {
 });
 
 it.skipIf(!havePostgres())("U4: adding the column keeps the options of Postgres's view", async () => {
-  const { pool, open } = await postgres();
+  const { pool, open } = await postgres('0.9.10');
   await pool.query('ALTER VIEW pawl_once SET (security_barrier = true)');
   expect(await pay(open(), 5, () => 'paid')).toBe('paid');
   const { rows } = await pool.query(

@@ -1,5 +1,5 @@
 import { describe, it } from 'vitest';
-import { connect } from '../../src/index.ts';
+import { open } from '../../src/client/open.ts';
 import { clockAt } from './clock-at.ts';
 import { LIVE_TTL_MS } from './dumps/dump.ts';
 import { startSaved } from './saved.ts';
@@ -70,7 +70,7 @@ const HOUR_MS = 3_600_000;
 /** Starts a saved hourly job a minute after `tickMs`, and waits until that tick is done. @returns the ticks that have run */
 async function ticksAfterRestart(expect, engine, name: string, tickMs: number) {
   const ticks = [];
-  await using pawl = await connect(engine, { clock: clockAt(() => tickMs + 60_000) });
+  await using pawl = open(engine, { clock: clockAt(() => tickMs + 60_000) });
   pawl.every(name, HOUR_MS, (_, tick) => ticks.push(tick.getTime()), { ...LIVE, onCrash: 'repeat' });
   await expect.poll(async () => (await pawl.inspect(name)).doneTickMs).toBe(tickMs);
   return ticks;

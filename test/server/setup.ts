@@ -33,12 +33,11 @@ export async function running(options: Partial<ServeOptions> = {}): Promise<Runn
   return { server, engine, entries };
 }
 
-/** A client. It closes at the end of the test, and so does an engine in memory. */
+/** A client. It closes at the end of the test. */
 export async function client(
   where: string | readonly string[] | Engine,
   options: ConnectOptions = {},
 ): Promise<Pawl> {
-  if (where?.guarantees?.engine === 'memory') closeAtEnd(where);
   const pawl = await connect(where, options);
   onTestFinished(() => pawl.close());
   return pawl;

@@ -57,7 +57,12 @@ export const RECIPES: Record<string, Recipe> = {
   's3-fence': { write: fences.s3, in: { none: LAYOUTS } },
   once: {
     write: fences.once,
-    in: { postgres: ['811f433'], mariadb: ['811f433'], sqlite: ['811f433'], mongodb: ['811f433'] },
+    in: {
+      postgres: ['811f433', '0.9.10'],
+      mariadb: ['811f433', '0.9.10'],
+      sqlite: ['811f433'],
+      mongodb: ['811f433'],
+    },
   },
   'moved-once': { write: fences.movedOnce, in: { postgres: ['0.2.0'] } },
 
