@@ -94,7 +94,10 @@ async function stopTheFirst(
 
   first.kill('SIGCONT');
   await once(first, 'close');
-  const [error] = firstStderr().split('\n');
+  // Pawl's log shares the standard error.
+  const error = firstStderr()
+    .split('\n')
+    .find((line) => !line.startsWith('pawl: '));
   return `${describeTotal(totalIn(invoices))}; throws ${error ? `\`${error}\`` : 'nothing'}`;
 }
 

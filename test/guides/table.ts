@@ -106,6 +106,8 @@ const report: Row = {
   },
 };
 
+/** A tick is only repeated if the lease of its run expires before the next one is due. */
+const OUTLASTS_TTL = { '3_600_000': '25_000' };
 const payouts: Row = {
   name: 'payouts',
   page: 'docs/tasks/jobs.md',
@@ -119,8 +121,8 @@ const payouts: Row = {
   // No tick runs after a later one.
   always: (scene) => expect(callsOf(scene)).toEqual(callsOf(scene).sort()),
   cells: {
-    killed: { says: 'the other instance repeats the tick', check: repeatsTick },
-    paused: { says: 'the other instance repeats the tick', check: repeatsTick },
+    killed: { says: 'the other instance repeats the tick', replace: OUTLASTS_TTL, check: repeatsTick },
+    paused: { says: 'the other instance repeats the tick', replace: OUTLASTS_TTL, check: repeatsTick },
     restart: { says: 'the schedule continues' },
     fails: { says: 'the error is logged', check: firstPrints(/will be tried again. service failed/) },
     hangs: { says: 'maxHoldMs ends the run', check: firstPrints(/maxHoldMs/) },
@@ -598,8 +600,10 @@ const tutorial: Row = {
     },
     paused: {
       says: 'the charge is repeated after a minute, and the frozen checkout fails',
-      first: /^Checkout failed/,
+      // The log's entry about the rejected write can be the last line.
+      first: /\(1\)$/,
       second: `Checkout failed: PAWL_ONCE_RUNNING (1), ${PAID}`,
+      check: firstPrints(/^Checkout failed/m),
     },
     restart: {
       says: 'the charge is recorded, and a failed checkout can be run again',
