@@ -1,7 +1,7 @@
-import { formatComment } from '../database/format.ts';
-import type { OpenRuns } from './open-runs.ts';
-import { REVISION } from './sql.ts';
-import { HASHED_NOTE, hashInNote, readNote } from './sql-note.ts';
+import { formatComment } from '../../database/format.ts';
+import type { OpenRuns } from '../open-runs.ts';
+import { HASHED_NOTE, hashInNote, readNote } from './note.ts';
+import { REVISION } from './table.ts';
 
 /** An SQL condition for the finished records of early releases. */
 export const LACKS_FINISH_TIME = "done = 1 AND key <> '' AND run NOT LIKE '@%'";

@@ -1,8 +1,8 @@
 import { clientFor } from '../../engines/mongodb/from-address.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import type { UrlAddress } from '../../input/address.ts';
-import { mongodbOnceStore } from '../mongodb-store.ts';
-import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from './connections.ts';
+import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from '../own/connections.ts';
+import { mongodbOnceStore } from './store.ts';
 
 export async function openMongodb(
   address: UrlAddress,

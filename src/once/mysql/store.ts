@@ -1,18 +1,18 @@
-import { databaseError } from '../adapters/errors.ts';
-import type { MysqlDriver, OrmClient } from '../adapters/list.ts';
-import { joinsTransaction, type SqlHandle, type SqlStatements } from '../adapters/sql.ts';
-import { preparingOnce, sharingAttempts } from '../collections/caches.ts';
-import { checkFormat, formatComment } from '../database/format.ts';
-import { DEADLOCK, isDeadlock, mysqlHandle, retryOnDeadlock } from '../database/mysql.ts';
-import { runAndCommit, runAndCommitWithRetries } from '../database/own-write.ts';
-import { hex, rowsAfter } from '../database/sql.ts';
-import { FenceUsageError, WriteUnknownError } from '../errors/fence-errors.ts';
-import { messageOf } from '../errors/message-of.ts';
-import { withMessage } from '../errors/restate.ts';
-import { MarkerWatch } from './marker.ts';
-import { addMysqlHashColumn, HASH_COLUMN, NO_SUCH_COLUMN } from './mysql-hash-column.ts';
-import { listAndSettle, type OpenRuns } from './open-runs.ts';
-import { singleIfPoolOfOne } from './pool-of-one.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
+import { joinsTransaction, type SqlHandle, type SqlStatements } from '../../adapters/sql.ts';
+import { preparingOnce, sharingAttempts } from '../../collections/caches.ts';
+import { checkFormat, formatComment } from '../../database/format.ts';
+import { DEADLOCK, isDeadlock, mysqlHandle, retryOnDeadlock } from '../../database/mysql.ts';
+import { runAndCommit, runAndCommitWithRetries } from '../../database/own-write.ts';
+import { hex, rowsAfter } from '../../database/sql.ts';
+import { FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts';
+import { messageOf } from '../../errors/message-of.ts';
+import { withMessage } from '../../errors/restate.ts';
+import { MarkerWatch } from '../marker.ts';
+import { listAndSettle, type OpenRuns } from '../open-runs.ts';
+import { HASHED_NOTE, hashInNote, noteText, readNote } from '../sql/note.ts';
+import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
 import {
   checkOutsideTransaction,
   DEFAULT_TABLE,
@@ -28,10 +28,10 @@ import {
   tableOf,
   USE_SEPARATE_POOL,
   unconfirmedError,
-} from './sql.ts';
-import { HASHED_NOTE, hashInNote, noteText, readNote } from './sql-note.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from './store.ts';
-import { traitsOfClient, withTraits } from './traits.ts';
+} from '../sql/table.ts';
+import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from '../store.ts';
+import { traitsOfClient, withTraits } from '../traits.ts';
+import { addMysqlHashColumn, HASH_COLUMN, NO_SUCH_COLUMN } from './hash-column.ts';
 
 /** Stores idempotency keys and their results in MySQL. */
 export interface MysqlOnceStore extends DatabaseOnceStore {}

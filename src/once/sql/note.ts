@@ -1,7 +1,7 @@
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { withoutQuery } from '../runtime/query-text.ts';
-import { HASH_LENGTH } from './note.ts';
-import type { RunNote } from './store.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
+import { HASH_LENGTH } from '../note.ts';
+import type { RunNote } from '../store.ts';
 
 /*
  * While a row has no result, its column `value` holds the run's note: `#` and the hash of the input if there is one, and then JSON.

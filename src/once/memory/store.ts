@@ -1,14 +1,14 @@
-import { systemClock } from '../runtime/clock.ts';
-import { hashField } from './note.ts';
-import { listAndSettle } from './open-runs.ts';
+import { systemClock } from '../../runtime/clock.ts';
+import { hashField } from '../note.ts';
+import { listAndSettle } from '../open-runs.ts';
 import {
   checkAge,
   checkResult,
   type RunNote,
   type SettleableOnceStore,
   type UnfinishedRun,
-} from './store.ts';
-import { withTraits } from './traits.ts';
+} from '../store.ts';
+import { withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in memory. */
 export interface MemoryOnceStore extends SettleableOnceStore {

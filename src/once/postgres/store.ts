@@ -1,18 +1,21 @@
-import { databaseError } from '../adapters/errors.ts';
-import type { OrmClient } from '../adapters/list.ts';
-import { cancelledWaits, SHOWS_WARNINGS, WAIT_CANCELLED } from '../adapters/pg-standby.ts';
-import type { PostgresJs } from '../adapters/postgres-js.ts';
-import { joinsTransaction } from '../adapters/sql.ts';
-import { preparingOnce, sharingAttempts } from '../collections/caches.ts';
-import { DURABLY, postgresHandle } from '../database/postgres.ts';
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { MarkerWatch } from './marker.ts';
-import { listAndSettle, type OpenRuns } from './open-runs.ts';
-import { singleIfPoolOfOne } from './pool-of-one.ts';
-import { isUnstorable, unstorableKey, writeInAnyEncoding } from './postgres-encoding.ts';
-import { closeToDataApi, mayBeInTransaction } from './postgres-exposure.ts';
-import { addPostgresHashColumn } from './postgres-hash-column.ts';
-import { type Layout, postgresStatements, prepareTable } from './postgres-table.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { OrmClient } from '../../adapters/list.ts';
+import { cancelledWaits, SHOWS_WARNINGS, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
+import type { PostgresJs } from '../../adapters/postgres-js.ts';
+import { joinsTransaction } from '../../adapters/sql.ts';
+import { preparingOnce, sharingAttempts } from '../../collections/caches.ts';
+import { DURABLY, postgresHandle } from '../../database/postgres.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { MarkerWatch } from '../marker.ts';
+import { listAndSettle, type OpenRuns } from '../open-runs.ts';
+import { noteText, readNote } from '../sql/note.ts';
+import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
+import {
+  LACKS_FINISH_TIME,
+  type OnceStatements,
+  openRunsIn,
+  type StatementRunner,
+} from '../sql/statements.ts';
 import {
   checkOutsideTransaction,
   MAX_ATTEMPTS,
@@ -24,11 +27,13 @@ import {
   stateOf,
   tableOf,
   unconfirmedError,
-} from './sql.ts';
-import { noteText, readNote } from './sql-note.ts';
-import { LACKS_FINISH_TIME, type OnceStatements, openRunsIn, type StatementRunner } from './statements.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from './store.ts';
-import { traitsOfClient, withTraits } from './traits.ts';
+} from '../sql/table.ts';
+import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from '../store.ts';
+import { traitsOfClient, withTraits } from '../traits.ts';
+import { isUnstorable, unstorableKey, writeInAnyEncoding } from './encoding.ts';
+import { closeToDataApi, mayBeInTransaction } from './exposure.ts';
+import { addPostgresHashColumn } from './hash-column.ts';
+import { type Layout, postgresStatements, prepareTable } from './table.ts';
 
 /** A pool or client from `pg`. */
 export interface OncePostgresDatabase {

@@ -1,6 +1,6 @@
-import { isPoolOfOne } from '../adapters/pool-size.ts';
-import { type SqlHandle, serializeTransaction } from '../adapters/sql.ts';
-import { hasAutocommit, isInTransaction } from '../database/own-write.ts';
+import { isPoolOfOne } from '../../adapters/pool-size.ts';
+import { type SqlHandle, serializeTransaction } from '../../adapters/sql.ts';
+import { hasAutocommit, isInTransaction } from '../../database/own-write.ts';
 
 /**
  * Makes a pool of one look like the single connection that it is. An application can send `BEGIN` through such a pool, and the

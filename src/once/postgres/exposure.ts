@@ -1,8 +1,8 @@
-import { ON_PRIMARY } from '../adapters/pgpool.ts';
-import { joinsTransaction, type SqlHandle, type SqlStatements } from '../adapters/sql.ts';
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { IS_BACKING_TABLE } from './postgres-table.ts';
-import { RESULT_PREFIX, resultIn } from './sql.ts';
+import { ON_PRIMARY } from '../../adapters/pgpool.ts';
+import { joinsTransaction, type SqlHandle, type SqlStatements } from '../../adapters/sql.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { RESULT_PREFIX, resultIn } from '../sql/table.ts';
+import { IS_BACKING_TABLE } from './table.ts';
 
 /*
  * Supabase serves the tables and views of `public` over HTTP, as the roles `anon` and `authenticated`, and its default privileges

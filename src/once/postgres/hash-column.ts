@@ -1,9 +1,9 @@
-import { databaseError } from '../adapters/errors.ts';
-import type { SqlStatements } from '../adapters/sql.ts';
-import { BACKING_TABLE, HAS_BACKING_TABLE } from './postgres-table.ts';
-import { DEFAULT_TABLE, startInTransaction } from './sql.ts';
-import { cannotAddHashColumn } from './sql-note.ts';
-import { addHashColumnSql } from './statements.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { SqlStatements } from '../../adapters/sql.ts';
+import { cannotAddHashColumn } from '../sql/note.ts';
+import { addHashColumnSql } from '../sql/statements.ts';
+import { DEFAULT_TABLE, startInTransaction } from '../sql/table.ts';
+import { BACKING_TABLE, HAS_BACKING_TABLE } from './table.ts';
 
 /** The SQLSTATEs for a missing privilege, and for a view of the user's own. */
 const CANNOT_ALTER = ['42501', '42809'];

@@ -1,6 +1,6 @@
-import { databaseError } from '../adapters/errors.ts';
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { withoutQuery } from '../runtime/query-text.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
 
 /**
  * The SQLSTATEs for a character that the database's encoding lacks. Postgres 15 reports the second one for characters that it

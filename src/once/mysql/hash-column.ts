@@ -1,8 +1,8 @@
-import { databaseError } from '../adapters/errors.ts';
-import type { SqlHandle } from '../adapters/sql.ts';
-import { runAndCommit } from '../database/own-write.ts';
-import { DEFAULT_TABLE } from './sql.ts';
-import { cannotAddHashColumn } from './sql-note.ts';
+import { databaseError } from '../../adapters/errors.ts';
+import type { SqlHandle } from '../../adapters/sql.ts';
+import { runAndCommit } from '../../database/own-write.ts';
+import { cannotAddHashColumn } from '../sql/note.ts';
+import { DEFAULT_TABLE } from '../sql/table.ts';
 
 export const HASH_COLUMN = 'input_hash VARBINARY(64)';
 export const NO_SUCH_COLUMN = 1054;

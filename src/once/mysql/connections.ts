@@ -7,9 +7,9 @@ import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsForMysql2 } from '../../engines/mysql/url.ts';
 import type { UrlAddress } from '../../input/address.ts';
 import { turn } from '../../runtime/clock.ts';
-import { mysqlStoreOn } from '../mysql-store.ts';
-import { tableOf } from '../sql.ts';
-import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from './connections.ts';
+import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from '../own/connections.ts';
+import { tableOf } from '../sql/table.ts';
+import { mysqlStoreOn } from './store.ts';
 
 const MAX_CONNECTIONS = 10;
 /** MySQL's error numbers for a read-only server. */

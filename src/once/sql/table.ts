@@ -1,11 +1,11 @@
-import type { Row, SqlHandle } from '../adapters/sql.ts';
-import { QUALIFIED_NAME, textsOf } from '../database/sql.ts';
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { unknownOption } from '../objects/option-names.ts';
-import { withoutQuery } from '../runtime/query-text.ts';
-import { hashField } from './note.ts';
-import { finishedHash, readNote } from './sql-note.ts';
-import type { BeginOptions, OnceState } from './store.ts';
+import type { Row, SqlHandle } from '../../adapters/sql.ts';
+import { QUALIFIED_NAME, textsOf } from '../../database/sql.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { unknownOption } from '../../objects/option-names.ts';
+import { withoutQuery } from '../../runtime/query-text.ts';
+import { hashField } from '../note.ts';
+import type { BeginOptions, OnceState } from '../store.ts';
+import { finishedHash, readNote } from './note.ts';
 
 /*
  * A row's `until` is a time in ms since 1970. While the operation runs, it is when the run counts as crashed. Afterwards, it is

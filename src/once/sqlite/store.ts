@@ -1,6 +1,6 @@
-import type { Row } from '../adapters/sql.ts';
-import { checkFormat } from '../database/format.ts';
-import { firstText } from '../database/sql.ts';
+import type { Row } from '../../adapters/sql.ts';
+import { checkFormat } from '../../database/format.ts';
+import { firstText } from '../../database/sql.ts';
 import {
   atomically,
   definitionOf,
@@ -8,13 +8,15 @@ import {
   inTransaction,
   pragma,
   type SqliteDatabase,
-} from '../database/sqlite.ts';
-import { messageOf } from '../errors/message-of.ts';
-import { isError } from '../runtime/builtins.ts';
-import { sqliteResultCode } from '../sqlite/driver.ts';
-import { mountedFileError } from '../sqlite/mounts.ts';
-import { MarkerWatch } from './marker.ts';
-import { listAndSettle } from './open-runs.ts';
+} from '../../database/sqlite.ts';
+import { messageOf } from '../../errors/message-of.ts';
+import { isError } from '../../runtime/builtins.ts';
+import { sqliteResultCode } from '../../sqlite/driver.ts';
+import { mountedFileError } from '../../sqlite/mounts.ts';
+import { MarkerWatch } from '../marker.ts';
+import { listAndSettle } from '../open-runs.ts';
+import { noteText, readNote } from '../sql/note.ts';
+import { addHashColumnSql, type OnceStatements, onceStatements, openRunsIn } from '../sql/statements.ts';
 import {
   DEFAULT_TABLE,
   MARKED_REVISION,
@@ -24,9 +26,7 @@ import {
   stateOf,
   tableOf,
   unconfirmedError,
-} from './sql.ts';
-import { noteText, readNote } from './sql-note.ts';
-import { addHashColumnSql, type OnceStatements, onceStatements, openRunsIn } from './statements.ts';
+} from '../sql/table.ts';
 import {
   type BeginOptions,
   checkAge,
@@ -34,7 +34,7 @@ import {
   keyTooLong,
   type SettleableOnceStore,
   type UnfinishedRun,
-} from './store.ts';
+} from '../store.ts';
 
 /** A `DatabaseSync` from `node:sqlite`, or a database from `better-sqlite3`. */
 export interface OnceSqliteDatabase {

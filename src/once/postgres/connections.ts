@@ -5,10 +5,10 @@ import { urlForPg } from '../../engines/postgres/url.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import type { UrlAddress } from '../../input/address.ts';
 import { warnOnce } from '../../runtime/warnings.ts';
-import { NO_SUCH_TABLE, postgresOnceStore } from '../postgres-store.ts';
-import { IS_BACKING_TABLE, meansView } from '../postgres-table.ts';
-import { DEFAULT_TABLE } from '../sql.ts';
-import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from './connections.ts';
+import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from '../own/connections.ts';
+import { DEFAULT_TABLE } from '../sql/table.ts';
+import { NO_SUCH_TABLE, postgresOnceStore } from './store.ts';
+import { IS_BACKING_TABLE, meansView } from './table.ts';
 
 const MAX_CONNECTIONS = 5;
 /** A parameter with which an ORM chooses another schema than `public`. `pg` ignores it. */

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { handleOf } from '../adapters/list.ts';
+import { handleOf } from '../../adapters/list.ts';
 import {
   type Driver,
   isCollectionName,
@@ -7,19 +7,19 @@ import {
   type MongoCollection,
   type MongoDatabase,
   type MongoDocument,
-} from '../adapters/mongodb.ts';
-import { noteClientOfError } from '../adapters/mongodb-outages.ts';
-import { checkLayout, FORMAT } from '../database/layout.ts';
-import type { MongodbClient } from '../database/mongodb.ts';
-import { READ_OPTIONS } from '../database/mongodb.ts';
-import { FenceUsageError } from '../errors/fence-errors.ts';
-import { checkFenceOptions } from '../errors/unknown-option.ts';
-import { MarkerWatch } from './marker.ts';
-import { hashField } from './note.ts';
-import { listAndSettle, type OpenRun, type OpenRuns } from './open-runs.ts';
-import { unconfirmedError } from './sql.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong } from './store.ts';
-import { withTraits } from './traits.ts';
+} from '../../adapters/mongodb.ts';
+import { noteClientOfError } from '../../adapters/mongodb-outages.ts';
+import { checkLayout, FORMAT } from '../../database/layout.ts';
+import type { MongodbClient } from '../../database/mongodb.ts';
+import { READ_OPTIONS } from '../../database/mongodb.ts';
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { checkFenceOptions } from '../../errors/unknown-option.ts';
+import { MarkerWatch } from '../marker.ts';
+import { hashField } from '../note.ts';
+import { listAndSettle, type OpenRun, type OpenRuns } from '../open-runs.ts';
+import { unconfirmedError } from '../sql/table.ts';
+import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong } from '../store.ts';
+import { withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in MongoDB. */
 export interface MongodbOnceStore extends DatabaseOnceStore {}
