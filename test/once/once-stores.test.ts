@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryOnceStore, type OnceStore, once, sqliteOnceStore } from '../../src/once/index.ts';
-import { stateOf } from '../../src/once/sql/table.ts';
+import { stateOf } from '../../src/once/sql/row.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 import { expectWarning } from '../support/warnings.ts';
 import { keepsTheStoreContract } from './store-contract.ts';

@@ -6,7 +6,7 @@ import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import * as present from '../../src/once/index.ts';
-import { mysqlOnceSql } from '../../src/once/mysql/store.ts';
+import { mysqlOnceSql } from '../../src/once/mysql/statements.ts';
 import { postgresOnceSql } from '../../src/once/postgres/table.ts';
 import { sqliteOnceSql } from '../../src/once/sqlite/store.ts';
 import { resetWarnings } from '../../src/runtime/warnings.ts';

@@ -7,7 +7,7 @@ import { DEFAULT_SCHEMA, migration } from '../../fences/postgres/schema.ts';
 import { DEFAULT_TABLE } from '../../fences/sql.ts';
 import { readAddress } from '../../input/address.ts';
 import { mysqlHashColumnSql } from '../../once/mysql/hash-column.ts';
-import { mysqlOnceSql } from '../../once/mysql/store.ts';
+import { mysqlOnceSql } from '../../once/mysql/statements.ts';
 import { postgresHashColumnSql } from '../../once/postgres/hash-column.ts';
 import { postgresOnceSql } from '../../once/postgres/table.ts';
 import { UsageError } from '../arguments/usage-error.ts';

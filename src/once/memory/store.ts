@@ -1,13 +1,8 @@
 import { systemClock } from '../../runtime/clock.ts';
 import { hashField } from '../note.ts';
 import { listAndSettle } from '../open-runs.ts';
-import {
-  checkAge,
-  checkResult,
-  type RunNote,
-  type SettleableOnceStore,
-  type UnfinishedRun,
-} from '../store.ts';
+import type { RunNote, SettleableOnceStore, UnfinishedRun } from '../store.ts';
+import { checkAge, checkResult } from '../store-arguments.ts';
 import { withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in memory. */

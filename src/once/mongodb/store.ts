@@ -17,8 +17,9 @@ import { checkFenceOptions } from '../../errors/unknown-option.ts';
 import { MarkerWatch } from '../marker.ts';
 import { hashField } from '../note.ts';
 import { listAndSettle, type OpenRun, type OpenRuns } from '../open-runs.ts';
-import { unconfirmedError } from '../sql/table.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong } from '../store.ts';
+import { unconfirmedError } from '../sql/responses.ts';
+import type { DatabaseOnceStore } from '../store.ts';
+import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
 import { withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in MongoDB. */

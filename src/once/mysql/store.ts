@@ -2,7 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { MysqlDriver, OrmClient } from '../../adapters/list.ts';
 import { joinsTransaction, type SqlHandle, type SqlStatements } from '../../adapters/sql.ts';
 import { preparingOnce, sharingAttempts } from '../../collections/caches.ts';
-import { checkFormat, formatComment } from '../../database/format.ts';
+import { checkFormat } from '../../database/format.ts';
 import { DEADLOCK, isDeadlock, mysqlHandle, retryOnDeadlock } from '../../database/mysql.ts';
 import { runAndCommit, runAndCommitWithRetries } from '../../database/own-write.ts';
 import { hex, rowsAfter } from '../../database/sql.ts';
@@ -10,63 +10,46 @@ import { FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts
 import { messageOf } from '../../errors/message-of.ts';
 import { withMessage } from '../../errors/restate.ts';
 import { MarkerWatch } from '../marker.ts';
-import { listAndSettle, type OpenRuns } from '../open-runs.ts';
-import { HASHED_NOTE, hashInNote, noteText, readNote } from '../sql/note.ts';
+import { listAndSettle } from '../open-runs.ts';
+import { HASHED_NOTE, noteText, readNote } from '../sql/note.ts';
 import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
-import {
-  checkOutsideTransaction,
-  DEFAULT_TABLE,
-  MARKED_REVISION,
-  MAX_ATTEMPTS,
-  missingPrivileges,
-  type OnceRow,
-  RESULT_PREFIX,
-  REVISION,
-  resultIn,
-  startInTransaction,
-  stateOf,
-  tableOf,
-  USE_SEPARATE_POOL,
-  unconfirmedError,
-} from '../sql/table.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from '../store.ts';
+import { MAX_ATTEMPTS, unconfirmedError } from '../sql/responses.ts';
+import { type OnceRow, stateOf } from '../sql/row.ts';
+import { MARKED_REVISION, missingPrivileges, REVISION, tableOf } from '../sql/table.ts';
+import { checkOutsideTransaction, startInTransaction, USE_SEPARATE_POOL } from '../sql/transactions.ts';
+import type { DatabaseOnceStore } from '../store.ts';
+import { checkAge, checkResult } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
-import { addMysqlHashColumn, HASH_COLUMN, NO_SUCH_COLUMN } from './hash-column.ts';
+import { addMysqlHashColumn, NO_SUCH_COLUMN } from './hash-column.ts';
+import { mysqlOpenRuns } from './open-runs.ts';
+import {
+  commentOf,
+  ENDED,
+  IS_OVER,
+  idOf,
+  KEPT_HASH,
+  matchesRun,
+  mysqlOnceSql,
+  NOW,
+  type Select,
+  selectTexts,
+  untilOf,
+} from './statements.ts';
 
 /** Stores idempotency keys and their results in MySQL. */
 export interface MysqlOnceStore extends DatabaseOnceStore {}
 
-/* MariaDB's EMPTY_STRING_IS_NULL mode reads `''` as NULL, so all statements write an empty string as `X''`. */
-
-/** The time in ms since 1970, whatever the connection's time zone. */
-const NOW = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000`;
-const ENDED = `CONCAT('@', ${NOW})`;
-/** The `input_hash` of a run that finishes now. Assign it before `value`, because MySQL's assignments see each other. */
-const KEPT_HASH = `IF(value LIKE ${HASHED_NOTE}, CONCAT(${hashInNote('value')}, ${ENDED}), NULL)`;
-const IS_OVER = `(until_ms <= ${NOW}) IS TRUE`;
-/** InnoDB's longest key, in bytes. */
-const MAX_KEY_BYTES = 3072;
 /** How many keys a cleanup reads at a time. From 1,000 values on, MariaDB may turn an `IN` list into a subquery. */
 const BATCH = 900;
 /** If the keys of a batch take more SQL than this, the batch is split, so that it fits into a small `max_allowed_packet`. */
 const MAX_BATCH_BYTES = 128 * 1024;
 /** How many keys each statement of a split batch has. */
 const SPLIT_BATCH = 180;
-/** Overrides the server's `sql_select_limit`, which would silently drop rows. */
-const ALL_ROWS = 'LIMIT 4294967295';
 export const NO_SUCH_TABLE = 1146;
 /** MariaDB rejects a `DELETE` with an index hint if `sql_safe_updates` is on (1175), and any hint on a view (1176). */
 const HINT_REJECTED = [1175, 1176];
 /** Error numbers: the user lacks a privilege. */
 const NOT_ALLOWED = [1044, 1142];
-
-/** One statement that creates the table for `once` in MySQL. It is idempotent. */
-export function mysqlOnceSql(table = DEFAULT_TABLE): string {
-  return `CREATE TABLE IF NOT EXISTS ${table}
-  (id VARBINARY(${MAX_KEY_BYTES}) PRIMARY KEY, run BLOB NOT NULL, done INT NOT NULL, value LONGBLOB NOT NULL, until_ms BIGINT, ${HASH_COLUMN})
-  ENGINE = InnoDB ROW_FORMAT = DYNAMIC COMMENT = '${formatComment(REVISION)}'
-  SELECT X'' AS id, CAST(${NOW} AS BINARY) AS run, 1 AS done, X'' AS value;`;
-}
 
 /**
  * Creates a store for `once` that keeps its records in a MySQL or MariaDB table, which it creates on first use. All times come
@@ -302,66 +285,6 @@ export function mysqlStoreOn(
   });
 }
 
-type Select = (columns: readonly string[], where: string, from?: string) => Promise<string[][]>;
-
-/**
- * Reads each row as one hexadecimal string, which no library or character set alters. An extra `end` row proves that the
- * result really came from the database.
- */
-export async function selectTexts(
-  table: string,
-  read: SqlStatements['rows'],
-  columns: readonly string[],
-  where: string,
-  from = table,
-): Promise<string[][]> {
-  const texts = columns.map((column) => `HEX(CAST(${column} AS BINARY))`).join(", ' ', ");
-  const rows = await read(
-    `SELECT CONCAT('${RESULT_PREFIX}', ${texts}) AS fields FROM ${from} WHERE ${where} UNION ALL SELECT '${RESULT_PREFIX}end' ${ALL_ROWS}`,
-  );
-  const responses = Array.isArray(rows) ? rows.map((row) => resultIn(table, [row])) : [];
-  if (!responses.includes('end')) throw unconfirmedError(table);
-  return responses
-    .filter((response) => response !== 'end')
-    .sort()
-    .map((response) => response.split(' ').map((digits) => Buffer.from(digits, 'hex').toString()));
-}
-
-/** The runs without a result in MySQL. @param write returns the number of changed rows */
-export function mysqlOpenRuns(
-  table: string,
-  select: Select,
-  write: (statement: string, where: string) => Promise<number>,
-): OpenRuns {
-  const changes = async (statement: string, { key, run }: UnfinishedRun) =>
-    (await write(statement, `${matchesRun(key, run)} AND until_ms <= ${NOW}`)) > 0;
-  return {
-    async find(key) {
-      const where = key === undefined ? 'done = 0' : `done = 0 AND id = ${idOf(key)}`;
-      const rows = await select(['id', 'run', 'value', IS_OVER, 'COALESCE(until_ms, 0)'], where);
-      return rows.map(([key = '', run = '', value = '', over, until]) => ({
-        key,
-        run,
-        note: readNote(value),
-        isOverdue: over === '1',
-        untilMs: Number(until),
-      }));
-    },
-    finish(run, value, keepMs) {
-      const hash = run.note.hash === undefined ? '' : `input_hash = ${KEPT_HASH},`;
-      return changes(
-        `UPDATE ${table} SET ${hash} done = 1, run = ${ENDED}, value = X'${hex(value)}', until_ms = ${untilOf(keepMs)}`,
-        run,
-      );
-    },
-    forget: (run) => changes(`DELETE FROM ${table}`, run),
-  };
-}
-
-function untilOf(keepMs: number | null | undefined): string {
-  return keepMs === undefined || keepMs === null ? 'NULL' : `${NOW} + ${Number(keepMs)}`;
-}
-
 /** This error must not look like an outage, because an application that just called `once` again would hide the rollback itself. */
 function rolledBack(table: string, cause: unknown): FenceUsageError {
   const error = new FenceUsageError(
@@ -381,24 +304,4 @@ export function withoutFenceAdvice(error: unknown): unknown {
     error,
     `A write of once to ${error.resource} may or may not have been saved, because the response was lost (${messageOf(error.cause)}).`,
   );
-}
-
-/** An SQL condition for the record of a run that has no result yet. */
-function matchesRun(key: string, run: string): string {
-  return `id = ${idOf(key)} AND run = X'${hex(run)}' AND done = 0`;
-}
-
-export function idOf(key: string): string {
-  const digits = hex(key);
-  if (digits.length <= 2 * MAX_KEY_BYTES) return `X'${digits}'`;
-  throw keyTooLong(key, `A key can have at most ${MAX_KEY_BYTES} bytes in MySQL`);
-}
-
-/** @returns `undefined` if the table does not exist */
-export async function commentOf(client: SqlStatements, table: string): Promise<string | undefined> {
-  const [name, database] = table.split('.').reverse();
-  const lookup = `SELECT CONCAT_WS(' ', '${RESULT_PREFIX.trim()}', COUNT(*), MAX(CAST(table_comment AS CHAR))) AS state FROM information_schema.tables
-    WHERE table_schema = ${database === undefined ? 'DATABASE()' : `'${database}'`} AND table_name = '${name}'`;
-  const state = resultIn(table, await client.rows(lookup));
-  return state === '0' ? undefined : state;
 }

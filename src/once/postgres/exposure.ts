@@ -1,7 +1,7 @@
 import { ON_PRIMARY } from '../../adapters/pgpool.ts';
 import { joinsTransaction, type SqlHandle, type SqlStatements } from '../../adapters/sql.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
-import { RESULT_PREFIX, resultIn } from '../sql/table.ts';
+import { RESULT_PREFIX, resultIn } from '../sql/responses.ts';
 import { IS_BACKING_TABLE } from './table.ts';
 
 /*

@@ -2,7 +2,8 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { cannotAddHashColumn } from '../sql/note.ts';
 import { addHashColumnSql } from '../sql/statements.ts';
-import { DEFAULT_TABLE, startInTransaction } from '../sql/table.ts';
+import { DEFAULT_TABLE } from '../sql/table.ts';
+import { startInTransaction } from '../sql/transactions.ts';
 import { BACKING_TABLE, HAS_BACKING_TABLE } from './table.ts';
 
 /** The SQLSTATEs for a missing privilege, and for a view of the user's own. */

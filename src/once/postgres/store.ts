@@ -10,25 +10,18 @@ import { MarkerWatch } from '../marker.ts';
 import { listAndSettle, type OpenRuns } from '../open-runs.ts';
 import { noteText, readNote } from '../sql/note.ts';
 import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
+import { MAX_ATTEMPTS, RESULT_PREFIX, resultIn, unconfirmedError } from '../sql/responses.ts';
+import { type OnceRow, stateOf } from '../sql/row.ts';
 import {
   LACKS_FINISH_TIME,
   type OnceStatements,
   openRunsIn,
   type StatementRunner,
 } from '../sql/statements.ts';
-import {
-  checkOutsideTransaction,
-  MAX_ATTEMPTS,
-  missingPrivileges,
-  type OnceRow,
-  RESULT_PREFIX,
-  resultIn,
-  startInTransaction,
-  stateOf,
-  tableOf,
-  unconfirmedError,
-} from '../sql/table.ts';
-import { checkAge, checkResult, type DatabaseOnceStore, keyTooLong, type UnfinishedRun } from '../store.ts';
+import { missingPrivileges, tableOf } from '../sql/table.ts';
+import { checkOutsideTransaction, startInTransaction } from '../sql/transactions.ts';
+import type { DatabaseOnceStore, UnfinishedRun } from '../store.ts';
+import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
 import { isUnstorable, unstorableKey, writeInAnyEncoding } from './encoding.ts';
 import { closeToDataApi, mayBeInTransaction } from './exposure.ts';

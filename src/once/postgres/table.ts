@@ -2,8 +2,9 @@ import { ON_PRIMARY } from '../../adapters/pgpool.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { checkFormat, formatComment } from '../../database/format.ts';
 import { EngineUnavailableError } from '../../errors/index.ts';
+import { RESULT_PREFIX, resultIn } from '../sql/responses.ts';
 import { type OnceStatements, onceStatements } from '../sql/statements.ts';
-import { DEFAULT_TABLE, MARKED_REVISION, RESULT_PREFIX, REVISION, resultIn } from '../sql/table.ts';
+import { DEFAULT_TABLE, MARKED_REVISION, REVISION } from '../sql/table.ts';
 
 /*
  * The default table has two layouts, and both stay supported. Releases before 0.2.0 created a plain table in `public`, which we

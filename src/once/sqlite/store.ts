@@ -16,25 +16,13 @@ import { mountedFileError } from '../../sqlite/mounts.ts';
 import { MarkerWatch } from '../marker.ts';
 import { listAndSettle } from '../open-runs.ts';
 import { noteText, readNote } from '../sql/note.ts';
+import { MAX_ATTEMPTS, unconfirmedError } from '../sql/responses.ts';
+import { type OnceRow, stateOf } from '../sql/row.ts';
 import { addHashColumnSql, type OnceStatements, onceStatements, openRunsIn } from '../sql/statements.ts';
-import {
-  DEFAULT_TABLE,
-  MARKED_REVISION,
-  MAX_ATTEMPTS,
-  type OnceRow,
-  startInTransaction,
-  stateOf,
-  tableOf,
-  unconfirmedError,
-} from '../sql/table.ts';
-import {
-  type BeginOptions,
-  checkAge,
-  checkResult,
-  keyTooLong,
-  type SettleableOnceStore,
-  type UnfinishedRun,
-} from '../store.ts';
+import { DEFAULT_TABLE, MARKED_REVISION, tableOf } from '../sql/table.ts';
+import { startInTransaction } from '../sql/transactions.ts';
+import type { BeginOptions, SettleableOnceStore, UnfinishedRun } from '../store.ts';
+import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
 
 /** A `DatabaseSync` from `node:sqlite`, or a database from `better-sqlite3`. */
 export interface OnceSqliteDatabase {
