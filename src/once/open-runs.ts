@@ -8,7 +8,7 @@ import type { ListedRun, RunNote, SettleableOnceStore, UnfinishedRun } from './s
 /** A record without a result. */
 export interface OpenRun extends UnfinishedRun {
   readonly note: RunNote;
-  /** Whether it has thrown an error or exceeded its `runMs`. */
+  /** Whether it has thrown an error, has stopped renewing itself, or has exceeded its `runMs`. */
   readonly isOverdue: boolean;
   /** When it counts as overdue, in ms since 1970. It is 0 if the record doesn't tell. */
   readonly untilMs: number;
@@ -52,10 +52,7 @@ export function listAndSettle(runs: OpenRuns): Pick<SettleableOnceStore, 'list' 
           `belongs to another run, ${found.run}. That run may have had a different outcome, so check it first.`,
         );
       if (!found.isOverdue)
-        throw new OnceRunningError(
-          key,
-          unchanged('is still within its runMs, so it may be running. Try again later.'),
-        );
+        throw new OnceRunningError(key, unchanged('still counts as running. Try again later.'));
       const isSettled = await (outcome.happened
         ? runs.finish(found, text, found.note.keepMs)
         : runs.forget(found));

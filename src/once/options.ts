@@ -17,9 +17,10 @@ export interface OnceOptions {
    */
   readonly onCrash: 'repeat' | 'refuse';
   /**
-   * How long the run may take, in ms. After that, it is treated as crashed, but Pawl doesn't stop it. This includes any time that
-   * the database takes to record the start and the result, so allow for a stall. Give the operation a shorter timeout of its own,
-   * and don't pass it `lease.signal`. Default: 60,000.
+   * A fixed limit in ms, after which the run is treated as crashed even if its process is alive. Pawl doesn't stop the operation.
+   * The limit includes any time that the database takes to record the start and the result. Set it if the operation blocks the
+   * event loop for a minute, or if a hung one must free its key. Default: none, so Pawl renews the run until it ends, and treats it
+   * as crashed when its process has been silent for a minute.
    */
   readonly runMs?: number | undefined;
   /** How long to keep the result, in ms. After that, a call with the same key runs the operation again. Default: forever. */

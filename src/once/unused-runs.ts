@@ -21,7 +21,8 @@ interface UnusedRun {
 
 /** Deletes the records of runs whose operation never happened. Such a record would otherwise block the operation forever. */
 export class UnusedRuns {
-  readonly #clock: Clock;
+  /** The clock of the client whose calls these are. */
+  readonly clock: Clock;
   readonly #backgroundClock: Pick<Clock, 'setTimer'>;
   readonly #queue: UnusedRun[] = [];
   readonly #timers = new Set<Timer>();
@@ -30,7 +31,7 @@ export class UnusedRuns {
   #isClosed = false;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.clock = clock;
     this.#backgroundClock = { setTimer: (ms, fire) => clock.setTimer(ms, fire, { keepProcess: false }) };
   }
 
@@ -41,7 +42,7 @@ export class UnusedRuns {
 
   /** Deletes the record of a run, and keeps trying while the store fails. Resolves after the first attempt. Never rejects. */
   async forget(store: OnceStore, key: string, run: string, mayArriveLate: boolean): Promise<void> {
-    const unused = { store, key, run, sinceMs: this.#clock.monotonicMs(), isRepeat: false };
+    const unused = { store, key, run, sinceMs: this.clock.monotonicMs(), isRepeat: false };
     if (!(await this.#attempt(unused))) this.#enqueue(unused);
     else if (mayArriveLate) this.#scheduleRepeat(unused);
   }
@@ -75,7 +76,7 @@ export class UnusedRuns {
   }
 
   #enqueue(unused: UnusedRun): void {
-    const isOld = this.#clock.monotonicMs() - unused.sinceMs > GIVE_UP_MS;
+    const isOld = this.clock.monotonicMs() - unused.sinceMs > GIVE_UP_MS;
     if (this.#isClosed || isOld || this.#queue.length >= MAX_RUNS) return;
     this.#queue.push(unused);
     if (this.#isRetrying) return;

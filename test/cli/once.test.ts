@@ -43,6 +43,17 @@ describe('pawl once', () => {
     );
   });
 
+  it('O9: lists a run that has been renewed for an hour, because it may hang', async () => {
+    using db = new DatabaseSync(bench.db);
+    for (const minutes of [59, 61]) {
+      const note = { startedAtMs: Date.now() - minutes * 60_000, isRenewed: true };
+      sqliteOnceStore(db).begin(`after ${minutes}`, 'r1', { runMs: 60_000, takeOver: false, note });
+    }
+    expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toMatchObject([
+      { key: 'after 61', state: 'running' },
+    ]);
+  });
+
   it('reports what it has settled as JSON', async () => {
     leave(['a', 'r1', 1], ['b', 'r2', 1]);
     const finished = await pawlOnce('finish', 'a', '--run', 'r1', '--no-value', '--keep', '1h', '--json');

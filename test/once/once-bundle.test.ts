@@ -17,7 +17,7 @@ function bundleSize(contents: string): number {
 
 it("U1: onceStore adds nothing to a bundle that doesn't import it", () => {
   const unreachable = bundleSize(
-    "export { once } from './once.ts'; export { postgresOnceStore } from './postgres-store.ts'",
+    "export { once } from './once.ts'; export { postgresOnceStore } from './postgres/store.ts'",
   );
   // The minifier may choose other names.
   expect(bundleSize("export { once, postgresOnceStore } from './index.ts'")).toBeLessThan(unreachable + 200);

@@ -70,6 +70,34 @@ export function keepsTheStoreContract(make): void {
     expect(await statesOf(store, keys)).toEqual(['unfinished', 'running', 'unfinished', 'running']);
   });
 
+  it('O1: renews exactly the named runs, even if they are overdue', async () => {
+    const [store, keys] = [make(), ['k_', 'other run', 'swapped', ...SIMILAR_KEYS]];
+    for (const key of keys)
+      await store.begin(key, key === 'swapped' ? 'two' : 'one', { ...hour, runMs: SHORT_MS });
+    await pause();
+    const runs = Object.entries({ k_: 'one', 'other run': 'two', swapped: 'one', unknown: 'one' });
+    await store.renew([], LONG_MS);
+    await store.renew(
+      runs.map(([key, run]) => ({ key, run })),
+      LONG_MS,
+    );
+    await pause();
+    expect(await statesOf(store, [...keys, 'unknown'])).toEqual([
+      'running',
+      ...keys.slice(1).map(() => 'unfinished'),
+      'begun',
+    ]);
+  });
+
+  it("O3: doesn't let a late renewal shorten the life of a result", async () => {
+    const store = make();
+    await store.begin('k', 'one', hour);
+    await store.finish('k', '1', undefined);
+    await store.renew([{ key: 'k', run: 'one' }], SHORT_MS);
+    await pause();
+    expect(await statesOf(store, ['k'])).toEqual(['done']);
+  });
+
   it('treats the next run after forget as the first', async () => {
     const store = make();
     await store.begin('k', 'one', hour);

@@ -4,8 +4,8 @@ import { type CommandSpec, json } from './option-spec.ts';
 export const ONCE_COMMAND = {
   meaning: 'list and settle operations of once whose outcome is unknown',
   details:
-    'ACTION is ls, finish or forget. A run of once is unfinished if its operation threw an error, or if it recorded no result within its runMs. ' +
-    'pawl once ls lists these runs, oldest first, with the process that started each. It needs only read access, and exits with 0 whether or not it finds any.\n\n' +
+    'ACTION is ls, finish or forget. A run of once is unfinished if its operation threw an error, its process has been silent for a minute, or it has exceeded its runMs. ' +
+    'pawl once ls lists these runs, oldest first, with the process that started each. It also lists a run that has been renewed for an hour, because that one may hang. It needs only read access, and exits with 0 whether or not it finds any.\n\n' +
     "Before you settle a run, make sure that its process has stopped and isn't just paused. Then find out whether the operation happened. " +
     'If it did, run pawl once finish KEY --run RUN with --value or --no-value, and later calls of once return that result. ' +
     "If it didn't, run pawl once forget KEY --run RUN, and the next call runs the operation again. " +
@@ -27,7 +27,7 @@ export const ONCE_COMMAND = {
       meaning: "the store's table, or its collection in MongoDB",
       otherwise: 'pawl_once',
     },
-    all: { type: 'flag', meaning: 'for ls: also list the runs that are within their runMs' },
+    all: { type: 'flag', meaning: 'for ls: also list all runs that are still running' },
     run: { type: 'text', value: 'RUN', meaning: 'for finish and forget: the run id that ls shows' },
     value: { type: 'text', value: 'JSON', meaning: 'for finish: the result that your application gets' },
     'no-value': { type: 'flag', meaning: 'for finish: your application gets undefined' },

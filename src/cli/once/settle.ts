@@ -39,7 +39,8 @@ export async function settle(
       const why = `belongs to another run, ${escaped(record.run)}. That run may have had a different outcome, so check it first.`;
       throw new UsageError(rejection(key, why));
     }
-    const why = 'is still within its runMs, so it may be running. Try again when pawl once ls lists it.';
+    const why =
+      'still counts as running. If it hangs, stop its process. Try again when pawl once ls shows it as overdue.';
     throw new OnceRunningError(key, rejection(key, why));
   }
   const why = 'has no record. Put the key in single quotes, exactly as pawl once ls prints it.';

@@ -7,7 +7,7 @@ import { withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in memory. */
 export interface MemoryOnceStore extends SettleableOnceStore {
-  /** Lists the runs that started but didn't finish within their `runMs`. Their operations may or may not have happened. */
+  /** Lists the runs that have thrown an error or count as crashed. Their operations may or may not have happened. */
   unfinished(): UnfinishedRun[];
   /** Deletes the records whose `keepMs` has passed. Call it regularly, for example every night. */
   deleteExpired(): void;
@@ -76,6 +76,12 @@ export function memoryOnceStore(clock: { monotonicMs(): number } = systemClock):
     giveUp(key, run) {
       const entry = own(key, run);
       if (entry !== undefined) entries.set(key, { ...entry, untilMs: clock.monotonicMs() });
+    },
+    renew(runs, runMs) {
+      for (const { key, run } of runs) {
+        const entry = own(key, run);
+        if (entry !== undefined) entries.set(key, { ...entry, untilMs: clock.monotonicMs() + runMs });
+      }
     },
     ...listAndSettle({
       find: async (only) =>

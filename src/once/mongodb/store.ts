@@ -231,6 +231,15 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
             ?.matchedCount,
         );
       },
+      async renew(runs, runMs) {
+        if (runs.length === 0) return;
+        const open = { $or: runs.map(({ key, run }) => ({ _id: key, run })), done: false };
+        await (await records()).updateMany(
+          open,
+          [{ $set: { untilMs: { $add: [NOW_MS, runMs] } } }],
+          WRITE_OPTIONS,
+        );
+      },
       ...listAndSettle(mongodbOpenRuns(collection, records)),
       async unfinished() {
         const reading = { ...READ_OPTIONS, ...BYTEWISE, sort: { _id: 1 } };

@@ -1,3 +1,4 @@
+import { databaseError } from '../../adapters/errors.ts';
 import type { SqlStatements } from '../../adapters/sql.ts';
 import { formatComment } from '../../database/format.ts';
 import { hex } from '../../database/sql.ts';
@@ -75,4 +76,15 @@ export async function commentOf(client: SqlStatements, table: string): Promise<s
     WHERE table_schema = ${database === undefined ? 'DATABASE()' : `'${database}'`} AND table_name = '${name}'`;
   const state = resultIn(table, await client.rows(lookup));
   return state === '0' ? undefined : state;
+}
+
+/** MariaDB rejects a `DELETE` with an index hint if `sql_safe_updates` is on (1175), and any hint on a view (1176). */
+const HINT_REJECTED = [1175, 1176];
+
+/** Runs a write with an index hint if the server accepts one. Without it, a write to a large part of the table locks all of it. */
+export function withKeyHint(write: (hint: string) => Promise<number>): Promise<number> {
+  return write('FORCE INDEX (PRIMARY)').catch((error) => {
+    if (!HINT_REJECTED.includes(databaseError(error).errno)) throw error;
+    return write('');
+  });
 }

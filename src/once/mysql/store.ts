@@ -13,6 +13,7 @@ import { MarkerWatch } from '../marker.ts';
 import { listAndSettle } from '../open-runs.ts';
 import { HASHED_NOTE, noteText, readNote } from '../sql/note.ts';
 import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
+import { renewingAroundLocks } from '../sql/renewals.ts';
 import { MAX_ATTEMPTS, unconfirmedError } from '../sql/responses.ts';
 import { type OnceRow, stateOf } from '../sql/row.ts';
 import { MARKED_REVISION, missingPrivileges, REVISION, tableOf } from '../sql/table.ts';
@@ -22,6 +23,7 @@ import { checkAge, checkResult } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
 import { addMysqlHashColumn, NO_SUCH_COLUMN } from './hash-column.ts';
 import { mysqlOpenRuns } from './open-runs.ts';
+import { mysqlRenewals } from './renewals.ts';
 import {
   commentOf,
   ENDED,
@@ -34,6 +36,7 @@ import {
   type Select,
   selectTexts,
   untilOf,
+  withKeyHint,
 } from './statements.ts';
 
 /** Stores idempotency keys and their results in MySQL. */
@@ -46,8 +49,6 @@ const MAX_BATCH_BYTES = 128 * 1024;
 /** How many keys each statement of a split batch has. */
 const SPLIT_BATCH = 180;
 export const NO_SUCH_TABLE = 1146;
-/** MariaDB rejects a `DELETE` with an index hint if `sql_safe_updates` is on (1175), and any hint on a view (1176). */
-const HINT_REJECTED = [1175, 1176];
 /** Error numbers: the user lacks a privilege. */
 const NOT_ALLOWED = [1044, 1142];
 
@@ -196,16 +197,9 @@ export function mysqlStoreOn(
       after = last;
     }
   };
-  /** Without the hint, the server scans and locks the whole table when a batch is a large part of it. */
-  const byKey = `${table} FORCE INDEX (PRIMARY)`;
-  const writeWithHint = (hinted: string, fallback: string, where: string) =>
-    writeInBatches(hinted, where).catch((error) => {
-      if (!HINT_REJECTED.includes(Number(databaseError(error).errno))) throw error;
-      return writeInBatches(fallback, where);
-    });
   /** Only the multi-table form of `DELETE` accepts a hint. */
   const deleteInBatches = (where: string) =>
-    writeWithHint(`DELETE ${table} FROM ${byKey}`, `DELETE FROM ${table}`, where);
+    withKeyHint((hint) => writeInBatches(`DELETE ${hint && table} FROM ${table} ${hint}`, where));
   const isInTransaction = async () => {
     if (joinsTransaction(client)) return true;
     // A client that is known to be a pool needs no probe.
@@ -264,6 +258,7 @@ export function mysqlStoreOn(
     async giveUp(key, run) {
       await writeUntilNoMatch(`UPDATE ${table} SET until_ms = 0`, `${matchesRun(key, run)} AND until_ms > 0`);
     },
+    renew: renewingAroundLocks(mysqlRenewals(table, select, change), traits.isOutsideTransactions),
     ...listAndSettle(mysqlOpenRuns(table, select, writeUntilNoMatch)),
     async unfinished() {
       const rows = await select(['id', 'run'], `done = 0 AND until_ms <= ${NOW}`);
@@ -274,10 +269,8 @@ export function mysqlStoreOn(
     },
     async deleteOlderThan(ageMs) {
       checkAge(ageMs);
-      await writeWithHint(
-        `UPDATE ${byKey} SET run = ${ENDED}`,
-        `UPDATE ${table} SET run = ${ENDED}`,
-        `done = 1 AND run NOT LIKE '@%'`,
+      await withKeyHint((hint) =>
+        writeInBatches(`UPDATE ${table} ${hint} SET run = ${ENDED}`, `done = 1 AND run NOT LIKE '@%'`),
       );
       const endedMs = `CASE WHEN done = 1 AND run LIKE '@%' THEN CAST(SUBSTRING(run, 2) AS SIGNED) END`;
       return deleteInBatches(`${endedMs} <= ${(await nowMs()) - ageMs}`);

@@ -22,7 +22,7 @@ export class OpenCalls {
       leave: () => leave(),
       during: async (runMs, operation) => {
         let isOverdue = false;
-        const timer = systemClock.setTimer(runMs, () => {
+        const timer = systemClock.setTimer(runMs ?? 60_000, () => {
           isOverdue = true;
           leave();
         });
@@ -65,6 +65,6 @@ export class OpenCalls {
 
 interface OpenCall {
   /** Runs the call's operation. `close` stops waiting for it after `runMs`, because it may hang forever. */
-  during<T>(runMs: number, operation: () => Promise<T>): Promise<T>;
+  during<T>(runMs: number | undefined, operation: () => Promise<T>): Promise<T>;
   leave(): void;
 }

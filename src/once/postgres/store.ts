@@ -10,6 +10,7 @@ import { MarkerWatch } from '../marker.ts';
 import { listAndSettle, type OpenRuns } from '../open-runs.ts';
 import { noteText, readNote } from '../sql/note.ts';
 import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
+import { renewingAroundLocks } from '../sql/renewals.ts';
 import { MAX_ATTEMPTS, RESULT_PREFIX, resultIn, unconfirmedError } from '../sql/responses.ts';
 import { type OnceRow, stateOf } from '../sql/row.ts';
 import {
@@ -42,6 +43,12 @@ const NOT_ALLOWED = '42501';
 const LIMIT_EXCEEDED = '54000';
 /** The SQLSTATEs of a race with another connection over a table or row. A retry can succeed. */
 const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']);
+
+/** At a higher isolation level, a read before the start could be stale, or make the starts of different keys conflict. */
+const IS_READ_COMMITTED = "current_setting('transaction_isolation') = 'read committed'";
+/** How many runs the key has had if this one has begun, and otherwise the current record, if the read has found one. */
+type Begun = [runs: number | null, earlier: OnceRow | null];
+const BEGUN = 'json_build_array(max(runs), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0))';
 
 /** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
@@ -122,15 +129,24 @@ export function postgresOnceStore(
     return addPostgresHashColumn(client, table);
   });
 
-  /** Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id. */
-  const query = async <T>(text: string, values: unknown[], summary: string): Promise<[T, string | null]> => {
-    const whole = `WITH found AS (${text})
+  /**
+   * Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id.
+   *
+   * @param look for a start, the read of the record that comes before it
+   */
+  const query = async <T>(
+    text: string,
+    values: unknown[],
+    summary: string,
+    look?: string,
+  ): Promise<[T, string | null]> => {
+    const whole = `WITH ${look === undefined ? '' : `earlier AS (${look} AND ${IS_READ_COMMITTED}),`} found AS (${text})
       SELECT concat('${RESULT_PREFIX}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
     for (let tries = 1; ; tries += 1) {
       const prepared = prepare;
       try {
         await prepared();
-        if (text === sql.plain.begin || text === sql.hashed.begin) await closeToApi();
+        if (look !== undefined) await closeToApi();
         const cancelsBefore = cancelledWaits(client);
         const response = await client.rows(whole, values);
         // We can't tell which of the pool's connections ran the statement, so a cancelled wait on any of them counts.
@@ -193,7 +209,9 @@ export function postgresOnceStore(
     }
   };
 
-  return withTraits<PostgresOnceStore>(traitsOfClient(client), {
+  const traits = traitsOfClient(client);
+
+  return withTraits<PostgresOnceStore>(traits, {
     async begin(key, run, options) {
       if (key.includes('\0')) {
         throw new FenceUsageError(
@@ -204,9 +222,9 @@ export function postgresOnceStore(
       if (joinsTransaction(client)) throw startInTransaction(table);
       const isHashed = options.note?.hash !== undefined;
       const { begin, look } = isHashed ? sql.hashed : sql.plain;
-      const values = [key, run, noteText(options.note), options.runMs, options.takeOver ? 1 : 0];
+      const values = [key, key, run, noteText(options.note), options.runMs, options.takeOver ? 1 : 0];
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const [[begun], marker] = await rows<{ runs: number }>(begin, ...values).catch((error) => {
+        const [[runs, earlier], marker] = await query<Begun>(begin, values, BEGUN, look).catch((error) => {
           if (isUnstorable(key, error)) throw unstorableKey(key, error);
           throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
         });
@@ -218,15 +236,15 @@ export function postgresOnceStore(
         }
         markers.see(marker);
         hasHashes ||= isHashed;
-        if (begun !== undefined) {
+        if (runs !== null) {
           if (await isInTransaction()) {
             // The application may still commit, so put the key back into its earlier state.
-            await change(begun.runs > 1 ? sql.giveUp : sql.forget, key, run);
+            await change(runs > 1 ? sql.giveUp : sql.forget, key, run);
             throw startInTransaction(table);
           }
-          return { state: 'begun', repeat: begun.runs > 1 };
+          return { state: 'begun', repeat: runs > 1 };
         }
-        const found = stateOf(await readRecord(look, key), options);
+        const found = stateOf(earlier ?? (await readRecord(look, key)), options);
         if (found !== undefined) return found;
       }
       throw unconfirmedError(table);
@@ -246,6 +264,14 @@ export function postgresOnceStore(
     async giveUp(key, run) {
       await change(sql.giveUp, key, run);
     },
+    renew: renewingAroundLocks(
+      {
+        renewUnlocked: (runs, runMs) => change(...sql.renew(runs, runMs, 'FOR UPDATE SKIP LOCKED')),
+        findBehind: async (runs, leftMs) => (await rows<UnfinishedRun>(...sql.behind(runs, leftMs)))[0],
+        renewOne: (run, runMs) => change(...sql.renew([run], runMs, 'FOR UPDATE')),
+      },
+      traits.isOutsideTransactions,
+    ),
     ...listAndSettle(postgresOpenRuns(sql, { rows: async (...args) => (await rows(...args))[0], change })),
     unfinished: async () => (await rows<UnfinishedRun>(sql.unfinished))[0],
     async deleteExpired() {

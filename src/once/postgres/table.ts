@@ -32,12 +32,21 @@ export function meansView(table: string): string {
     : `${table === 'public.pawl_once'}`;
 }
 
+/**
+ * The store sends `look` in the same query as `begin`, under the name `earlier`. If that finds a current record, the start needs no
+ * write, whose conflict would lock the row and keep a renewal from it. But with a synchronous standby, a replay still takes the lock.
+ * Its commit then waits for the standby, which matters because a result is visible even if its own wait was cut short.
+ */
+const NEEDS_WRITE = `NOT EXISTS (SELECT FROM earlier
+  WHERE over = 0 AND (done = 0 OR (current_setting('synchronous_standby_names', true) <> '') IS NOT TRUE))`;
+
 export function postgresStatements(table: string): OnceStatements {
   return onceStatements(
     table,
     '(extract(epoch from clock_timestamp()) * 1000)::bigint',
     'md5(random()::text)',
     'to_json(key)::text',
+    NEEDS_WRITE,
   );
 }
 

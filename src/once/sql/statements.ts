@@ -1,10 +1,15 @@
 import { formatComment } from '../../database/format.ts';
 import type { OpenRuns } from '../open-runs.ts';
+import type { UnfinishedRun } from '../store.ts';
 import { HASHED_NOTE, hashInNote, readNote } from './note.ts';
 import { REVISION } from './table.ts';
 
 /** An SQL condition for the finished records of early releases. */
 export const LACKS_FINISH_TIME = "done = 1 AND key <> '' AND run NOT LIKE '@%'";
+
+type Value = string | number | null;
+/** A statement's text, followed by its parameters. */
+type Statement = [text: string, ...values: Value[]];
 
 /** The statements that start, read and finish a run. */
 interface RunStatements {
@@ -39,6 +44,10 @@ export interface OnceStatements {
   readonly forget: string;
   /** Parameters: key, run. */
   readonly giveUp: string;
+  /** @param locking a locking clause for the query that finds the rows */
+  renew(runs: readonly UnfinishedRun[], runMs: number, locking?: string): Statement;
+  /** Returns `key` and `run` of the runs that have less than `leftMs` left. */
+  behind(runs: readonly UnfinishedRun[], leftMs: number): Statement;
   readonly unfinished: string;
   /** The rows without a result, with their key as JSON. It ends in its `WHERE` clause. */
   readonly open: string;
@@ -57,12 +66,14 @@ export interface OnceStatements {
  * @param now an SQL expression for the present time, in ms since 1970
  * @param randomId an SQL expression for a random text
  * @param keyJson an SQL expression for the key as JSON, because some versions of `node:sqlite` cut a text off at its first NUL
+ * @param mayBegin a further SQL condition for `begin`
  */
 export function onceStatements(
   table: string,
   now: string,
   randomId: string,
   keyJson: string,
+  mayBegin = 'TRUE',
 ): OnceStatements {
   const marker = `(SELECT run FROM ${table} WHERE key = '')`;
   const endedMs = `CASE WHEN run LIKE '@%' THEN CAST(substr(run, 2) AS BIGINT) END`;
@@ -73,7 +84,7 @@ export function onceStatements(
   const forRuns = (isHashed: boolean): RunStatements => {
     const ifHashed = (text: string, otherwise = '') => (isHashed ? text : otherwise);
     return {
-      begin: `INSERT INTO ${table} AS record (key, run, runs, done, value, until) SELECT ?, ?, 1, 0, ?, ${now} + ? WHERE ${marker} IS NOT NULL
+      begin: `INSERT INTO ${table} AS record (key, run, runs, done, value, until) SELECT ?, ?, 1, 0, ?, ${now} + ? WHERE ${marker} IS NOT NULL AND ${mayBegin}
       ON CONFLICT (key) DO UPDATE SET run = excluded.run, until = excluded.until, done = 0, value = excluded.value,
         runs = CASE WHEN record.done = 1 THEN 1 ELSE record.runs + 1 END${ifHashed(', input_hash = NULL')}
       WHERE record.until <= ${now} AND (record.done = 1 OR ? = 1)
@@ -98,6 +109,15 @@ export function onceStatements(
     hashed: forRuns(true),
     forget: `DELETE FROM ${table} WHERE key = ? AND run = ? AND done = 0`,
     giveUp: `UPDATE ${table} SET until = ${now} WHERE key = ? AND run = ? AND done = 0`,
+    renew(runs, runMs, locking = '') {
+      const [where, ...values] = matchingRuns(runs);
+      const found = `SELECT key FROM ${table} WHERE ${where} ${locking}`;
+      return [`UPDATE ${table} SET until = ${now} + ? WHERE key IN (${found})`, runMs, ...values];
+    },
+    behind(runs, leftMs) {
+      const [where, ...values] = matchingRuns(runs);
+      return [`SELECT key, run FROM ${table} WHERE ${where} AND until < ${now} + ?`, ...values, leftMs];
+    },
     unfinished: `SELECT key, run FROM ${table} WHERE ${isOverdue} ORDER BY key`,
     open: `SELECT ${keyJson} AS quoted, run, value, until, ${over} FROM ${table} WHERE done = 0`,
     forgetOverdue: `DELETE FROM ${table} WHERE key = ? AND run = ? AND ${isOverdue}`,
@@ -108,11 +128,18 @@ export function onceStatements(
   };
 }
 
+/** A condition for the rows of these runs. Without the separate list of keys, SQLite would scan the table. */
+function matchingRuns(runs: readonly UnfinishedRun[]): Statement {
+  return [
+    `key IN (${runs.map(() => '?')}) AND (key, run) IN (VALUES ${runs.map(() => '(?, ?)')}) AND done = 0`,
+    ...runs.map(({ key }) => key),
+    ...runs.flatMap(({ key, run }) => [key, run]),
+  ];
+}
+
 export function addHashColumnSql(table: string): string {
   return `ALTER TABLE ${table} ADD COLUMN input_hash TEXT`;
 }
-
-type Value = string | number | null;
 
 /** Runs the statements of {@link OnceStatements}. */
 export interface StatementRunner {

@@ -36,7 +36,7 @@ export interface OnceSqliteDatabase {
 
 /** Stores idempotency keys and their results in SQLite. */
 export interface SqliteOnceStore extends SettleableOnceStore {
-  /** Lists the runs that started but didn't finish within their `runMs`. Their operations may or may not have happened. */
+  /** Lists the runs that have thrown an error or count as crashed. Their operations may or may not have happened. */
   unfinished(): UnfinishedRun[];
   /** Deletes the records whose `keepMs` has passed. Call it regularly, for example every night. */
   deleteExpired(): void;
@@ -51,6 +51,7 @@ export interface SqliteOnceStore extends SettleableOnceStore {
 
 /** SQLite's result code for a text or row above its length limit. `better-sqlite3` reports that as a RangeError instead. */
 const TOO_BIG = 18;
+const RENEWAL_BUSY_TIMEOUT_MS = 100;
 
 function isTooLong(error: unknown): boolean {
   return (
@@ -193,6 +194,17 @@ export function sqliteOnceStore(
     },
     forget: (key, run) => void change(sql.forget, key, run),
     giveUp: (key, run) => void change(sql.giveUp, key, run),
+    renew(runs, runMs) {
+      if (runs.length === 0 || (reportedTransaction(db) ?? inTransaction(database))) return;
+      // Waiting for another writer blocks the event loop, and that writer may be this process.
+      const usualMs = pragma(db, 'busy_timeout');
+      db.exec(`PRAGMA busy_timeout = ${RENEWAL_BUSY_TIMEOUT_MS}`);
+      try {
+        change(...sql.renew(runs, runMs));
+      } finally {
+        db.exec(`PRAGMA busy_timeout = ${usualMs}`);
+      }
+    },
     ...listAndSettle(openRunsIn(sql, { rows, change })),
     unfinished: () => rows<UnfinishedRun>(sql.unfinished).map(({ key, run }) => ({ key, run })),
     deleteExpired: () => void change(sql.deleteExpired),

@@ -22,11 +22,12 @@ export function remoteOnceStore(actor: Actor, database: Process, store: OnceStor
     finish: remote('finish'),
     forget: remote('forget'),
     giveUp: remote('giveUp'),
+    renew: remote('renew'),
   };
 }
 
 /** Does what `once` does, but on the actor's clock instead of the system's. */
-function once(actor: Actor, store: OnceStore, operation, options) {
+export function once(actor: Actor, store: OnceStore, operation, options) {
   const { clock } = actor.process;
   const finish = (text: string) => finishWithRetries(clock, store, 'order', text, undefined);
   return runOnce(new UnusedRuns(clock), store, 'order', operation, options, finish);
