@@ -35,6 +35,18 @@ const LASTING_ERRNOS: readonly number[] = [
 /** MongoDB's codes for a missing privilege, a validator, an oversized result and a unique index. */
 const LASTING_MONGODB_CODES: readonly unknown[] = [13, 121, 10334, 11000];
 
+/**
+ * Node's words for a certificate that it doesn't accept, and for a server that doesn't accept ours. `mysql2` replaces the code, and
+ * MongoDB's driver only keeps the message.
+ */
+const REJECTED_CERTIFICATE =
+  /self.signed certificate|unable to (verify the first|get (local )?issuer) certificate|certificate (has expired|is not yet valid|revoked|signature failure)|does not match certificate|alert (bad certificate|certificate \w+|unknown ca)/i;
+
+/** Whether TLS has failed because of a certificate, which no retry cures. */
+export function isRejectedCertificate(error: unknown): boolean {
+  return REJECTED_CERTIFICATE.test(`${messageOf(error)} ${databaseError(error).message}`);
+}
+
 /** Whether the connection to the database was lost, or could not be opened. */
 export function isDisconnected(error: unknown): boolean {
   return (

@@ -6,7 +6,6 @@ import { CHECKOUT } from '../samples/assemble.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
-import { warningsOf } from '../support/warnings.ts';
 import { mysql2, pgPool } from './clients/drivers.ts';
 import { knex } from './clients/knex.ts';
 import { prisma } from './clients/prisma.ts';
@@ -140,20 +139,29 @@ describe.skipIf(!havePostgres())('onceStore on Postgres', () => {
 
   it("O10: refuses a URL whose schema pg would ignore, unless the table's schema is named", async () => {
     const url = `${await newDatabase()}?schema=shop`;
-    await expect(once(ownStore(url), 'order', expect.unreachable, REFUSE)).rejects.toThrow(
-      'ignores schema=shop',
-    );
+    expect(() => onceStore(url)).toThrow('ignores schema=shop');
     expect(await payThrough(ownStore(url, { table: 'public.pawl_once' }), 'first')).toBe('first');
   });
 
-  it('O10: only warns of a table in another schema if its own has records', async () => {
-    const [url, warnings] = [await newDatabase(), warningsOf('PAWL_ONCE_RECORDS_GONE')];
+  it("O10: ignores another service's table if its own has had records, even after a cleanup", async () => {
+    const url = await newDatabase();
     const admin = await pgPool({ url });
     onTestFinished(admin.close);
     await payThrough(ownStore(url), 'first');
     await admin.db.query('CREATE SCHEMA other; CREATE TABLE other.pawl_once ()');
-    expect(await payThrough(ownStore(url), 'second')).toBe('first');
-    expect(warnings).toEqual([expect.stringContaining('other.pawl_once')]);
+    expect([await ownStore(url).deleteOlderThan(0), await ownStore(url).deleteOlderThan(0)]).toEqual([1, 0]);
+    expect(await once(ownStore(url), 'order', () => 'second', REFUSE)).toBe('second');
+  });
+
+  it('O10: names both tables if its own has never had a record', async () => {
+    const url = await newDatabase();
+    const admin = await pgPool({ url });
+    onTestFinished(admin.close);
+    await eventually(() => ownStore(url).deleteExpired());
+    await admin.db.query('CREATE SCHEMA other; CREATE TABLE other.pawl_once ()');
+    await expect(once(ownStore(url), 'order', expect.unreachable, REFUSE)).rejects.toThrow(
+      /use public\.pawl_once.* also has other\.pawl_once/,
+    );
   });
 });
 

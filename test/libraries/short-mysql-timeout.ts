@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import { vi } from 'vitest';
-import { TIMEOUT_MS } from '../../src/once/own/connections.ts';
+import { TIMEOUT_MS } from '../../src/once/statement-queue.ts';
 
 /** Makes `onceStore` give up on a silent MySQL connection sooner. @returns a function that undoes this */
 export function shortenMysqlTimeout(shortMs: number): () => void {

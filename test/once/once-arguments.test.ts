@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { memoryOnceStore, once, onceStore } from '../../src/once/index.ts';
+import { memoryOnceStore, onceStore } from '../../src/once/index.ts';
 import { pay, startPayment } from './call-contract.ts';
 
 const USAGE = 'PAWL_FENCE_USAGE';
@@ -57,11 +57,34 @@ it('O10: without a URL, only the first call of onceStore fails', async () => {
   await expect(onceStore(undefined).list()).rejects.toThrow('environment variable');
 });
 
-it.each(['', '/', '/?replicaSet=rs'])(
-  'O1: onceStore rejects mongodb://HOST%s, which names no database',
-  async (rest) => {
-    const store = onceStore(`mongodb://127.0.0.1:1${rest}`);
-    const call = once(store, 'charge-1', () => expect.unreachable(), { onCrash: 'refuse' });
-    await expect(call).rejects.toThrow('needs the name of the database');
-  },
-);
+// Nothing connects in these tests.
+it.each([
+  ['mongodb://db.invalid', {}, "name of your application's database"],
+  ['mongodb://db.invalid/?replicaSet=rs', {}, "name of your application's database"],
+  ['mongodb://db.invalid/admin?tls=true', {}, "{ database: 'admin' }"],
+  ['mongodb://db.invalid/shop?dbName=admin', {}, "{ database: 'admin' }"],
+  ['mongodb://db.invalid/shop', { table: 'a$b' }, 'names that MongoDB allows'],
+  ['mongodb://app:a@b@db.invalid/shop', {}, 'percent-encoded'],
+  ['postgres://db.invalid/app?schema=shop', {}, 'ignores schema=shop'],
+  ['postgres://db.invalid/app?search_path=public_old,public', {}, 'ignores search_path'],
+  ['postgres://db.invalid/app?query_timeout=5s', {}, 'query_timeout'],
+  ['postgres://db.invalid/app', { table: 'my-shop.pawl_once' }, 'table option'],
+  ['mysql://db.invalid', {}, 'a host and a database'],
+  ['mysql://db.invalid/shop?ssl-mode=maybe', {}, 'ssl-mode'],
+  ['mysql://db.invalid/shop', { table: 'my-shop.pawl_once' }, 'table option'],
+])('O10: onceStore itself rejects %s with %j', (url, options, text) => {
+  expect(() => onceStore(url, options)).toThrow(text);
+});
+
+it.each([
+  ['mongodb://db.invalid/shop?authSource=admin', {}],
+  ['mongodb://db.invalid/administration', {}],
+  ['mongodb://db.invalid/?dbName=shop', {}],
+  ['postgres://db.invalid/app?schema=public', {}],
+  ['postgres://db.invalid/app?search_path=public,extensions', {}],
+  ['postgres://db.invalid/app?schema=shop', { table: 'shop.pawl_once' }],
+  ['postgres://db.invalid/app?sslrootcert=missing-during-the-build.pem', {}],
+  ['mysql://db.invalid/shop?ssl-ca=missing-during-the-build.pem', {}],
+])('O10: onceStore accepts %s with %j', async (url, options) => {
+  await expect(onceStore(url, options).close()).resolves.toBeUndefined();
+});

@@ -22,7 +22,7 @@ describe.skipIf(!havePostgres())('the records of once in a database with a data 
   beforeAll(async () => {
     await server.start();
     await asAdmin(
-      'CREATE ROLE anon; CREATE ROLE authenticated LOGIN; CREATE ROLE heir LOGIN IN ROLE authenticated',
+      'CREATE ROLE reader; CREATE ROLE anonymous; CREATE ROLE anon IN ROLE reader; CREATE ROLE authenticated LOGIN; CREATE ROLE heir LOGIN IN ROLE authenticated',
     );
   });
   afterAll(() => server.stop());
@@ -38,9 +38,11 @@ describe.skipIf(!havePostgres())('the records of once in a database with a data 
       return pool;
     };
     const pool = connect();
-    await pool.query('ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon, authenticated');
+    await pool.query(
+      'ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon, anonymous, authenticated',
+    );
     const exposed = async (table = 'pawl_once') => {
-      const text = `SELECT name FROM unnest(ARRAY['anon', 'authenticated']) AS name
+      const text = `SELECT name FROM unnest(ARRAY['anon', 'anonymous', 'authenticated']) AS name
         WHERE has_any_column_privilege(name, $1, 'SELECT') OR has_table_privilege(name, $1, 'DELETE')`;
       return (await pool.query(text, [table])).rows.map((row) => row.name);
     };
@@ -60,6 +62,7 @@ describe.skipIf(!havePostgres())('the records of once in a database with a data 
     for (const grant of [
       '',
       'GRANT SELECT (value) ON pawl_once TO anon',
+      'GRANT SELECT ON pawl_once TO anonymous',
       'GRANT DELETE ON pawl_once.pawl_once TO anon',
     ]) {
       await pool.query(grant);
@@ -68,15 +71,22 @@ describe.skipIf(!havePostgres())('the records of once in a database with a data 
     }
   });
 
-  it('O3: keep once from starting until the REVOKE of its error has been run, if PUBLIC can use them', async () => {
-    const { pool } = await exposedDatabase();
-    await pool.query('GRANT SELECT ON pawl_once TO PUBLIC');
-    const error = await pay(pool).catch((thrown) => thrown);
-    expect(error).toMatchObject({ code: 'PAWL_FENCE_USAGE' });
-    expect(await postgresOnceStore(pool).finish('k', '1', undefined)).toBe('1');
-    await pool.query(/REVOKE .*/.exec(error.message)[0]);
-    expect(await pay(pool)).toBe(1);
-  });
+  it.each([
+    'SELECT ON pawl_once TO PUBLIC',
+    'DELETE ON pawl_once TO reader',
+    'SELECT (value) ON pawl_once TO reader',
+  ])(
+    'O3: keep once from starting until the REVOKE of its error has been run, after GRANT %s',
+    async (grant) => {
+      const { pool } = await exposedDatabase();
+      await pool.query(`GRANT ${grant}`);
+      const error = await pay(pool).catch((thrown) => thrown);
+      expect(error).toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+      expect(await postgresOnceStore(pool).finish('k', '1', undefined)).toBe('1');
+      await pool.query(/REVOKE .*/.exec(error.message)[0]);
+      expect(await pay(pool)).toBe(1);
+    },
+  );
 
   it("stay open to the connection's own role, which can't revoke the other one", async () => {
     const { pool, connect } = await exposedDatabase();

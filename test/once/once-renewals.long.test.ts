@@ -95,6 +95,16 @@ describe.each(SERVERS)(
       });
     });
 
+    it('O11: records a result while the retries of another key wait for its locked row', async () => {
+      const { store, runs, overdue, unlock } = await withLockedRow(ownStore, -1);
+      const retries = Array.from({ length: 20 }, (_, id) => store.begin('locked', `retry ${id}`, MINUTE));
+      const waiting = store.renew(runs, 60_000);
+      expect(await store.finish('a', '1', undefined)).toBe('1');
+      await unlock();
+      await Promise.all([waiting, ...retries]);
+      expect(await overdue()).toEqual([]);
+    });
+
     it('O6: sends no renewal on a single connection', async () => {
       const connection = closing(await connect(urlAt(server.port)));
       const store = storeOn(connection, { table: 'single' });

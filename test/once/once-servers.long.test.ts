@@ -1,5 +1,8 @@
+import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { promisify } from 'node:util';
 import { MongoClient } from 'mongodb';
 import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
@@ -14,6 +17,7 @@ import { serverHas } from '../support/servers/pinned-build.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { keepsTheCallContract } from './call-contract.ts';
 import { keepsCallsAtomic } from './races.ts';
+import { skipAhead } from './skip-ahead.ts';
 import { keepsTheStoreContract } from './store-contract.ts';
 
 const { mysqlOnceStore, once, sqliteOnceStore } = present;
@@ -44,6 +48,12 @@ function inMysqlBehindProxy(proxyPort, table, serverPort) {
   return mysqlOnceStore({ query }, { table });
 }
 
+async function renameInMysql(port, from, to) {
+  const pool = mysqlPool(port);
+  await pool.query(`DROP TABLE IF EXISTS ${to}`);
+  await pool.query(`RENAME TABLE ${from} TO ${to}`);
+}
+
 const newTable = () => `once_${randomBytes(6).toString('hex')}`;
 const SERVERS = [
   {
@@ -56,6 +66,10 @@ const SERVERS = [
         { table },
       ),
     urlAt: (port) => `postgres://postgres@127.0.0.1:${port}/postgres`,
+    async rename(port, from, to) {
+      const pool = closing(new pg.Pool({ host: '127.0.0.1', port, user: 'postgres' }));
+      await pool.query(`DROP TABLE IF EXISTS ${to}; ALTER TABLE ${from} RENAME TO ${to}`);
+    },
     tooLong: [2800, 20_000],
   },
   {
@@ -64,9 +78,18 @@ const SERVERS = [
     Server: MariadbServer,
     open: inMysql,
     urlAt: mysqlUrl,
+    rename: renameInMysql,
     tooLong: [3074],
   },
-  { kind: 'MySQL', have: haveMysql, Server: MysqlServer, open: inMysql, urlAt: mysqlUrl, tooLong: [3074] },
+  {
+    kind: 'MySQL',
+    have: haveMysql,
+    Server: MysqlServer,
+    open: inMysql,
+    urlAt: mysqlUrl,
+    rename: renameInMysql,
+    tooLong: [3074],
+  },
   {
     kind: 'MongoDB',
     have: haveMongodb,
@@ -79,11 +102,15 @@ const SERVERS = [
         },
       ),
     urlAt: (port) => `mongodb://127.0.0.1:${port}/test?directConnection=true`,
+    async rename(port, from, to) {
+      const client = closing(new MongoClient(`mongodb://127.0.0.1:${port}/test?directConnection=true`));
+      await client.db().renameCollection(from, to, { dropTarget: true });
+    },
     tooLong: [2 ** 24 - 20, 20_000_000],
   },
 ].filter(({ have }) => have());
 
-describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, tooLong }) => {
+describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, rename, tooLong }) => {
   const server = new Server();
   beforeAll(() => server.start(), 120_000);
   afterAll(() => server.stop());
@@ -100,6 +127,44 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, tooLong })
       const store = ownStore(table);
       expect(await once(store, 'k', expect.unreachable, REFUSE)).toBe('paid');
       expect(await store.deleteOlderThan(0)).toBe(1);
+    });
+
+    it('O10: keeps a script running until its operation is recorded, and no longer', async () => {
+      const table = newTable();
+      const args = [join(import.meta.dirname, 'once-script.ts'), urlAt(server.port), table];
+      // An idle connection would last for a minute or forever.
+      await promisify(execFile)(process.execPath, args, { timeout: 45_000 });
+      expect(await once(ownStore(table), 'k', expect.unreachable, REFUSE)).toBe('sent');
+    });
+
+    it.each([
+      ['its own connections', ownStore],
+      ["the application's client", (table) => open(server.port, table)],
+    ])('O11: leaves few operations without a record during a burst on %s', async (_, storeFor) => {
+      const store = storeFor(newTable());
+      let [inDoubt, mostInDoubt] = [0, 0];
+      const charge = () => {
+        mostInDoubt = Math.max(mostInDoubt, ++inDoubt);
+      };
+      const pay = (_, id) => once(store, `order-${id}`, charge, REFUSE).then(() => (inDoubt -= 1));
+      await Promise.all(Array.from({ length: 500 }, pay));
+      expect(mostInDoubt).toBeLessThanOrEqual(100);
+    });
+
+    it('O12: starts no operation while the records of a store in service are gone', async () => {
+      const [table, saved] = [newTable(), newTable()];
+      const store = ownStore(table);
+      await once(store, 'k', () => 'paid', REFUSE);
+      skipAhead(30_000);
+      await rename(server.port, table, saved);
+      for (const key of ['k', 'k', 'other'])
+        await expect(once(store, key, expect.unreachable, REFUSE)).rejects.toMatchObject({
+          code: 'PAWL_STORE_UNUSABLE',
+          message: expect.stringContaining('are gone'),
+        });
+      expect(await store.list()).toEqual([]);
+      await rename(server.port, saved, table);
+      expect(await once(store, 'k', expect.unreachable, REFUSE)).toBe('paid');
     });
   });
 
@@ -223,6 +288,13 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, tooLong })
       cause: { errno },
     });
     expect(finish).toHaveBeenCalledOnce();
+  });
+
+  it("O11: ignores the limits that the URL sets for the application's pool", async () => {
+    const url = `${urlAt(server.port)}?connectionLimit=2&queueLimit=1&waitForConnections=false`;
+    const store = closing(present.onceStore(url, { table: newTable() }));
+    const ids = Array.from({ length: 30 }, (_, id) => id);
+    expect(await Promise.all(ids.map((id) => once(store, `order-${id}`, () => id, REFUSE)))).toEqual(ids);
   });
 
   it('U1: cleans up through a view', async () => {

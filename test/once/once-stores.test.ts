@@ -8,7 +8,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { memoryOnceStore, type OnceStore, once, sqliteOnceStore } from '../../src/once/index.ts';
 import { stateOf } from '../../src/once/sql/row.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
-import { expectWarning } from '../support/warnings.ts';
+import { allowWarning, expectWarning } from '../support/warnings.ts';
+import { skipAhead } from './skip-ahead.ts';
 import { keepsTheStoreContract } from './store-contract.ts';
 
 const stores: [string, () => OnceStore][] = [
@@ -66,6 +67,22 @@ it("if SQLite can't commit, once doesn't start the operation, or reports its res
     code: 'PAWL_ONCE_UNRECORDED',
   });
 });
+
+it.each(['DELETE FROM pawl_once', 'DROP TABLE pawl_once'])(
+  'O12: after %s in SQLite, a store in service starts no operation until the records are back',
+  async (wipe) => {
+    using db = new DatabaseSync(':memory:');
+    const store = sqliteOnceStore(db);
+    const pay = (receipt) => once(store, 'k', () => receipt, { onCrash: 'refuse' }).catch(({ code }) => code);
+    await pay('first');
+    skipAhead(30_000);
+    db.exec(`CREATE TABLE saved AS SELECT * FROM pawl_once; ${wipe}`);
+    allowWarning('PAWL_ONCE_RECORDS_GONE', 'are gone');
+    expect([await pay('second'), await pay('third')]).toEqual(Array(2).fill('PAWL_STORE_UNUSABLE'));
+    db.exec('INSERT OR REPLACE INTO pawl_once SELECT * FROM saved');
+    expect(await pay('fourth')).toBe('first');
+  },
+);
 
 describe('expiry in memoryOnceStore', () => {
   it('lists runs that exceeded runMs as unfinished, and deleteExpired removes only expired results', async () => {

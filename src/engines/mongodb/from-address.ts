@@ -11,21 +11,7 @@ import { checkTls, withParameterNames } from './url.ts';
  * @throws InvalidArgumentError, which never shows a password; StoreUnusableError if the driver is not installed
  */
 export async function clientFor(parameter: string, { scheme, url }: UrlAddress): Promise<MongoClient> {
-  const [, credentials = '', hosts = '', rest = ''] = /:\/\/([^/?#]*@)?([^/?#]*)(.*)/s.exec(url) ?? [];
-  // The driver takes what follows the first `@` for a host.
-  if (/@./s.test(credentials)) throw wrongAddress(parameter, PERCENT_ENCODED, url);
-  const isValid = (host: string) => {
-    try {
-      checkDriverUrl(parameter, { scheme, url: `${scheme}://${credentials}${host}${rest}` });
-      return host !== '';
-    } catch {
-      return false;
-    }
-  };
-  if (!hosts.split(',').every(isValid)) {
-    const expected = rest.includes('@') ? PERCENT_ENCODED : `a URL such as ${scheme}://HOST/DATABASE`;
-    throw wrongAddress(parameter, expected, url);
-  }
+  checkHosts(parameter, { scheme, url });
   const { MongoClient } = await loadMongodb();
   const parameters = new UrlParameters(parameter, url);
   let client: MongoClient;
@@ -44,4 +30,23 @@ export async function clientFor(parameter: string, { scheme, url }: UrlAddress):
   }
   checkTls(parameters, client);
   return client;
+}
+
+/** The checks of {@link clientFor} that need no driver. @throws InvalidArgumentError */
+export function checkHosts(parameter: string, { scheme, url }: UrlAddress): void {
+  const [, credentials = '', hosts = '', rest = ''] = /:\/\/([^/?#]*@)?([^/?#]*)(.*)/s.exec(url) ?? [];
+  // The driver takes what follows the first `@` for a host.
+  if (/@./s.test(credentials)) throw wrongAddress(parameter, PERCENT_ENCODED, url);
+  const isValid = (host: string) => {
+    try {
+      checkDriverUrl(parameter, { scheme, url: `${scheme}://${credentials}${host}${rest}` });
+      return host !== '';
+    } catch {
+      return false;
+    }
+  };
+  if (!hosts.split(',').every(isValid)) {
+    const expected = rest.includes('@') ? PERCENT_ENCODED : `a URL such as ${scheme}://HOST/DATABASE`;
+    throw wrongAddress(parameter, expected, url);
+  }
 }

@@ -7,6 +7,7 @@ import {
   type MongoCollection,
   type MongoDatabase,
   type MongoDocument,
+  type MongoHandle,
 } from '../../adapters/mongodb.ts';
 import { noteClientOfError } from '../../adapters/mongodb-outages.ts';
 import { checkLayout, FORMAT } from '../../database/layout.ts';
@@ -18,9 +19,10 @@ import { MarkerWatch } from '../marker.ts';
 import { hashField } from '../note.ts';
 import { listAndSettle, type OpenRun, type OpenRuns } from '../open-runs.ts';
 import { unconfirmedError } from '../sql/responses.ts';
+import { DEFAULT_TABLE } from '../sql/table.ts';
 import type { DatabaseOnceStore } from '../store.ts';
 import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
-import { withTraits } from '../traits.ts';
+import { queueForClient, withTraits } from '../traits.ts';
 
 /** Stores idempotency keys and their results in MongoDB. */
 export interface MongodbOnceStore extends DatabaseOnceStore {}
@@ -119,12 +121,8 @@ function counted(collection: string, count: unknown): number {
  */
 export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions = {}): MongodbOnceStore {
   checkFenceOptions('once', options, { database: 1, collection: 1 });
-  const { database, collection = 'pawl_once' } = options;
-  if (!isCollectionName(collection) || (database !== undefined && !isDatabaseName(database)))
-    throw new FenceUsageError(
-      'once',
-      'The options "database" and "collection" must be names that MongoDB allows.',
-    );
+  const { database, collection = DEFAULT_TABLE } = options;
+  checkNames(collection, database);
   const handle = handleOf(db);
   if (handle?.dialect !== 'mongodb' || handle.session !== undefined) {
     throw new FenceUsageError(
@@ -132,7 +130,25 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
       "mongodbOnceStore needs a MongoClient, mongoose, or a Mongoose connection. It doesn't accept a session, because a rollback would lose its records.",
     );
   }
+  return mongodbStoreOn(handle, new MarkerWatch(collection, false), collection, database);
+}
 
+/** @throws FenceUsageError */
+export function checkNames(collection: string, database?: string): void {
+  if (!isCollectionName(collection) || (database !== undefined && !isDatabaseName(database)))
+    throw new FenceUsageError(
+      'once',
+      'The options "database" and "collection" must be names that MongoDB allows.',
+    );
+}
+
+/** @param handle is asked for its client at every use */
+export function mongodbStoreOn(
+  handle: Pick<MongoHandle, 'connect'>,
+  markers: MarkerWatch,
+  collection: string,
+  database?: string,
+): MongodbOnceStore {
   /** Creates or updates one document. @returns the new document, whose `over` field says whether `untilMs` has passed */
   const upsert = async (mongoDb: MongoDatabase, _id: string | 0, update: object): Promise<MongoDocument> => {
     const fields = {
@@ -159,11 +175,12 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
     if (document?._id === undefined) throw unconfirmedError(collection);
     return document;
   };
-  const markers = new MarkerWatch(collection);
   let isChecked = false;
   let client: Driver | undefined;
   const check = async (mongoDb: MongoDatabase): Promise<void> => {
     const [found] = await mongoDb.collection(collection).find({ _id: 0 }, READ_OPTIONS).toArray();
+    const loss = markers.lossError(found && String(found.marker ?? ''));
+    if (loss !== undefined) throw loss;
     const { layout, marker = '' } =
       found ?? (await upsert(mongoDb, 0, { $setOnInsert: { layout: LAYOUT, marker: randomUUID() } }));
     checkLayout(collection, layout, `The document 0 of the collection ${collection}`);
@@ -187,7 +204,7 @@ export function mongodbOnceStore(db: MongodbClient, options: MongodbOnceOptions 
 
   // The store never uses a session of the application.
   return withTraits<MongodbOnceStore>(
-    { isOutsideTransactions: () => true },
+    { isOutsideTransactions: () => true, queue: queueForClient() },
     {
       async begin(key, run, { runMs, takeOver, note = {} }) {
         const isUnfinished = { $eq: ['$done', false] };

@@ -5,35 +5,60 @@ import type { Row, SqlStatements } from '../../adapters/sql.ts';
 import { mysqlHandle } from '../../database/mysql.ts';
 import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsForMysql2 } from '../../engines/mysql/url.ts';
+import { StoreUnusableError } from '../../errors/index.ts';
 import type { UrlAddress } from '../../input/address.ts';
+import { UrlParameters } from '../../input/url-parameters.ts';
 import { turn } from '../../runtime/clock.ts';
-import { type ConnectionOptions, type Connections, TIMEOUT_MS, withStore } from '../own/connections.ts';
+import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
 import { tableOf } from '../sql/table.ts';
+import { TIMEOUT_MS } from '../statement-queue.ts';
 import { mysqlStoreOn } from './store.ts';
 
-const MAX_CONNECTIONS = 10;
+const LIMITS = { connections: 10, starts: 7 };
 /** MySQL's error numbers for a read-only server. */
 const READ_ONLY = [1290, 1792, 1836];
 
-export async function openMysql({ url }: UrlAddress, options: ConnectionOptions): Promise<Connections> {
-  const table = tableOf(options.table === undefined ? {} : { table: options.table });
+/** @throws FenceUsageError, InvalidArgumentError */
+export function mysqlAt({ url }: UrlAddress, table: string | undefined): Database {
+  const name = tableOf(table === undefined ? {} : { table });
+  try {
+    settingsForMysql2('address', url);
+  } catch (error) {
+    // A certificate's file may be missing during a build, so that only fails the first call.
+    if (!(error instanceof StoreUnusableError)) throw error;
+  }
+  const parameters = new UrlParameters('address', url);
+  if (parameters.get('connectTimeout') === '') parameters.set('connectTimeout', String(TIMEOUT_MS));
+  limitTimeouts(parameters, /^connectTimeout$/);
+  return { limits: LIMITS, open: (isForCleanup) => open(parameters.url, name, isForCleanup) };
+}
+
+async function open(url: string, table: string, isForCleanup: boolean): Promise<Connections> {
   const pool = (await loadMysql2()).createPool({
     ...settingsForMysql2('address', url),
-    connectionLimit: MAX_CONNECTIONS,
-    // An option would take precedence over the URL's parameter.
-    ...(!/[?&]connectTimeout=/.test(url) && { connectTimeout: TIMEOUT_MS }),
+    // These take precedence over the URL's parameters, which are meant for the application's pool. With a lower `maxIdle`, a
+    // timer of the pool would keep the process running.
+    connectionLimit: LIMITS.connections,
+    maxIdle: LIMITS.connections,
+    waitForConnections: true,
     multipleStatements: true,
   });
   const idle = new Set<PoolConnection>();
   pool.on('connection', (connection) => {
-    const { stream } = connection as unknown as { stream: Socket };
-    stream.on('close', () => idle.delete(connection));
-    if (options.hasTimeout) closeWhenSilent(stream);
+    const socket = socketOf(connection);
+    socket.on('close', () => idle.delete(connection));
+    if (!isForCleanup) closeWhenSilent(socket);
     // The driver sends this before any of the store's statements, none of which may run without it.
-    connection.query('SET autocommit = 1', (error) => error && stream.destroy(error));
+    connection.query('SET autocommit = 1', (error) => error && socket.destroy(error));
   });
-  pool.on('acquire', (connection) => idle.delete(connection));
-  pool.on('release', (connection) => idle.add(connection));
+  pool.on('acquire', (connection) => {
+    idle.delete(connection);
+    socketOf(connection).ref();
+  });
+  pool.on('release', (connection) => {
+    idle.add(connection);
+    socketOf(connection).unref();
+  });
 
   const promised = pool.promise();
   const client = mysqlHandle(table, promised);
@@ -48,10 +73,16 @@ export async function openMysql({ url }: UrlAddress, options: ConnectionOptions)
     change: (text) => client.change(text).catch(leaveIfReadOnly),
     lastRows: async (texts) => (await rows(texts.join(';\n'))).at(-1) as unknown as Row[],
   };
-  return withStore(
-    () => promised.end(),
-    () => mysqlStoreOn(table, client, autocommitted),
-  );
+  const end = () => {
+    // Otherwise, the process could exit before the caller of `close` has continued.
+    for (const connection of idle) socketOf(connection).ref();
+    return promised.end();
+  };
+  return { store: mysqlStoreOn(table, client, autocommitted), end };
+}
+
+function socketOf(connection: PoolConnection): Socket {
+  return (connection as unknown as { stream: Socket }).stream;
 }
 
 /** The pool of `mysql2` has no query timeout. */

@@ -87,7 +87,7 @@ export function mysqlStoreOn(
   autocommitted?: SqlStatements,
 ): MysqlOnceStore {
   const traits = traitsOfClient(client);
-  const markers = new MarkerWatch(table);
+  const markers = new MarkerWatch(table, autocommitted !== undefined);
   const explained = (error: unknown, wasOwn: boolean) =>
     !wasOwn && isDeadlock(error) ? rolledBack(table, error) : withoutFenceAdvice(error);
   /** Reads run in a transaction too. Without `autocommit`, they would leave a snapshot open on a connection of the pool. */
@@ -208,6 +208,12 @@ export function mysqlStoreOn(
       throw explained(error, false);
     });
   };
+  const forget = async (key: string, run: string) => {
+    await writeUntilNoMatch(`DELETE FROM ${table}`, matchesRun(key, run));
+  };
+  const giveUp = async (key: string, run: string) => {
+    await writeUntilNoMatch(`UPDATE ${table} SET until_ms = 0`, `${matchesRun(key, run)} AND until_ms > 0`);
+  };
   const nowMs = async () => Number((await select([`COUNT(*) + ${NOW}`], 'FALSE'))[0]?.[0]);
 
   return withTraits<MysqlOnceStore>(traits, {
@@ -224,12 +230,17 @@ export function mysqlStoreOn(
             : `UPDATE ${table} SET ${started} WHERE id = ${idOf(key)} AND done = ${earlier.done} AND until_ms <= ${NOW}`;
         const { row, marker } = await writeAndLook(write, key, isHashed);
         hasHashes ||= isHashed;
-        if (marker !== undefined) markers.see(marker);
-        else {
+        const hasBegun = row?.run === run && row.done === 0;
+        const loss = marker === undefined ? markers.lossError(marker) : markers.see(marker);
+        if (loss !== undefined) {
+          if (hasBegun) await (earlier?.done === 0 ? giveUp(key, run) : forget(key, run));
+          throw loss;
+        }
+        if (marker === undefined) {
           if (revision >= MARKED_REVISION || markers.hasSeenOne) markers.warn();
           await change(`INSERT IGNORE INTO ${table} SET id = X'', run = ${NOW}, done = 1, value = X''`);
         }
-        if (row?.run === run && row.done === 0) return { state: 'begun', repeat: earlier?.done === 0 };
+        if (hasBegun) return { state: 'begun', repeat: earlier?.done === 0 };
         const found = stateOf(row, options);
         if (found !== undefined) return found;
         earlier = row;
@@ -252,12 +263,8 @@ export function mysqlStoreOn(
       }
       throw unconfirmedError(table);
     },
-    async forget(key, run) {
-      await writeUntilNoMatch(`DELETE FROM ${table}`, matchesRun(key, run));
-    },
-    async giveUp(key, run) {
-      await writeUntilNoMatch(`UPDATE ${table} SET until_ms = 0`, `${matchesRun(key, run)} AND until_ms > 0`);
-    },
+    forget,
+    giveUp,
     renew: renewingAroundLocks(mysqlRenewals(table, select, change), traits.isOutsideTransactions),
     ...listAndSettle(mysqlOpenRuns(table, select, writeUntilNoMatch)),
     async unfinished() {

@@ -2,12 +2,12 @@ import { ON_PRIMARY } from '../../adapters/pgpool.ts';
 import { joinsTransaction, type SqlHandle, type SqlStatements } from '../../adapters/sql.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { RESULT_PREFIX, resultIn } from '../sql/responses.ts';
-import { IS_BACKING_TABLE } from './table.ts';
+import { API_ROLES, IS_BACKING_TABLE } from './table.ts';
 
 /*
- * Supabase serves the tables and views of `public` over HTTP, as the roles `anon` and `authenticated`, and its default privileges
- * can give those roles full access to a new table. Visitors could then read stored results, or delete a record so that a payment
- * runs again. So Pawl revokes those grants, unless it is itself connected as that role.
+ * Supabase and Neon serve the tables and views of `public` over HTTP, as roles such as `anon` and `authenticated`, and default
+ * privileges can give those roles full access to a new table. Visitors could then read stored results, or delete a record so that a
+ * payment runs again. So Pawl revokes those grants, unless it is itself connected as that role.
  */
 
 const canUse = (role: string) =>
@@ -16,16 +16,23 @@ const canUse = (role: string) =>
 /** Finds the exposed roles, and the relations that hold the records: `table`, and the table behind it if it is Pawl's view. */
 function exposureSql(table: string): string {
   return `WITH relations AS (
-      SELECT oid, relkind, relname, relnamespace, relrowsecurity, reloptions FROM pg_class WHERE oid = to_regclass('${table}')
+      SELECT oid, relkind, relname, relnamespace, relrowsecurity, reloptions, relowner, relacl FROM pg_class WHERE oid = to_regclass('${table}')
         OR ${IS_BACKING_TABLE} AND EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('${table}') AND relname = 'pawl_once' AND relkind = 'v')
     ), exposed AS (
-      SELECT api.name, ${canUse("'public'")} AS through_public
-      FROM relations c, (SELECT name, to_regrole(name)::oid AS id FROM unnest(ARRAY['anon', 'authenticated']) AS name) api
+      SELECT api.name, api.id, ${canUse("'public'")} AS through_public
+      FROM relations c, (SELECT name, to_regrole(name)::oid AS id FROM unnest(ARRAY[${API_ROLES}]) AS name) api
       WHERE api.name NOT IN (current_user, session_user) AND NOT c.relrowsecurity
         AND concat(c.reloptions) !~* 'security_invoker=(t|y|on|1)'
         AND has_schema_privilege(api.id, c.relnamespace, 'USAGE') AND ${canUse('api.id')}
+    ), grantees AS (
+      SELECT (aclexplode(acl)).grantee, relowner FROM relations c,
+        LATERAL (SELECT relacl AS acl UNION ALL SELECT attacl FROM pg_attribute WHERE attrelid = c.oid) AS lists
+    ), parents AS (
+      SELECT DISTINCT grantee::regrole::text AS name FROM grantees, exposed
+      WHERE CASE WHEN grantee NOT IN (0, relowner, exposed.id) THEN pg_has_role(exposed.id, grantee, 'USAGE') END
     )
-    SELECT concat('${RESULT_PREFIX}', json_build_array(array_agg(DISTINCT name), bool_or(through_public),
+    SELECT concat('${RESULT_PREFIX}', json_build_array(array_agg(DISTINCT name),
+      ARRAY(SELECT name FROM parents UNION ALL SELECT 'PUBLIC' WHERE EXISTS (SELECT FROM exposed WHERE through_public)),
       (SELECT string_agg(concat(relnamespace::regnamespace, '.', quote_ident(relname)), ', ' ORDER BY relkind DESC) FROM relations))) AS state
     FROM exposed`;
 }
@@ -42,7 +49,8 @@ export async function mayBeInTransaction(client: SqlHandle, table: string): Prom
   return resultIn(table, await client.rows(text)) === first;
 }
 
-type Exposure = [roles: string[], throughPublic: boolean, relations: string];
+/** `through` has the other roles whose privileges the exposed ones inherit, which may include `PUBLIC`. */
+type Exposure = [roles: string[], through: string[], relations: string];
 
 async function findExposure(client: SqlStatements, table: string): Promise<Exposure | undefined> {
   try {
@@ -62,7 +70,7 @@ function revokeSql(table: string, [roles, , relations]: Exposure): string {
   const inherits = roles.map((role) => `pg_has_role(oid, '${role}', 'USAGE')`).join(' OR ');
   return `DO $pawl$ DECLARE heir record; BEGIN PERFORM pg_advisory_xact_lock(hashtext('pawl once'));
     FOR heir IN SELECT oid::regrole AS name, privilege FROM pg_roles, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS privilege
-      WHERE rolcanlogin AND NOT rolsuper AND rolname NOT IN ('anon', 'authenticated') AND (${inherits})
+      WHERE rolcanlogin AND NOT rolsuper AND rolname NOT IN (${API_ROLES}) AND (${inherits})
         AND has_table_privilege(oid, '${table}', privilege) LOOP
       EXECUTE concat('GRANT ', heir.privilege, $on$ ON ${relations} TO $on$, heir.name);
     END LOOP;
@@ -71,7 +79,7 @@ function revokeSql(table: string, [roles, , relations]: Exposure): string {
 }
 
 /**
- * Revokes the privileges of a data API's roles. Those of `PUBLIC` are left alone, because other users may depend on them.
+ * Revokes the privileges of a data API's roles. Those that they inherit, as from `PUBLIC`, are left alone, because other users may depend on them.
  *
  * Don't call it inside the application's transaction, which Postgres would abort if a statement fails.
  *
@@ -83,11 +91,11 @@ export async function closeToDataApi(client: SqlStatements, table: string): Prom
   await client.change(revokeSql(table, before));
   const after = await findExposure(client, table);
   if (after === undefined) return;
-  const [roles, throughPublic, relations] = after;
+  const [roles, through, relations] = after;
   throw new FenceUsageError(
     table,
     `once has not run your operation, because ${roles.join(' and ')} can use ${table}, which holds its records. ` +
       "If a data API such as Supabase's serves this database, its users can read stored results, or make an operation run again. " +
-      `Run this as the table's owner: REVOKE ALL ON ${relations} FROM ${(throughPublic ? [...roles, 'PUBLIC'] : roles).join(', ')};`,
+      `Run this as the table's owner: REVOKE ALL ON ${relations} FROM ${[...new Set([...roles, ...through])].join(', ')};`,
   );
 }

@@ -2,7 +2,7 @@ import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
 import { cancelledWaits, SHOWS_WARNINGS, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
-import { joinsTransaction } from '../../adapters/sql.ts';
+import { joinsTransaction, type SqlHandle } from '../../adapters/sql.ts';
 import { preparingOnce, sharingAttempts } from '../../collections/caches.ts';
 import { DURABLY, postgresHandle } from '../../database/postgres.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
@@ -27,7 +27,7 @@ import { traitsOfClient, withTraits } from '../traits.ts';
 import { isUnstorable, unstorableKey, writeInAnyEncoding } from './encoding.ts';
 import { closeToDataApi, mayBeInTransaction } from './exposure.ts';
 import { addPostgresHashColumn } from './hash-column.ts';
-import { type Layout, postgresStatements, prepareTable } from './table.ts';
+import { type Layout, markUsedSql, postgresStatements, prepareTable } from './table.ts';
 
 /** A pool or client from `pg`. */
 export interface OncePostgresDatabase {
@@ -82,8 +82,8 @@ export function postgresOpenRuns(sql: OnceStatements, runner: StatementRunner): 
 
 /**
  * Creates a store for `once` that keeps its records in a Postgres table, which it creates on first use. All times come from the
- * database's clock. Each write waits for the disk, even with `synchronous_commit = off`. If the role `anon` or `authenticated`
- * can use the table, the store revokes its privileges.
+ * database's clock. Each write waits for the disk, even with `synchronous_commit = off`. If the role `anon`, `anonymous` or
+ * `authenticated` can use the table, the store revokes its privileges.
  *
  * Prefer `onceStore`, unless you need settings that a connection string can't hold. Your application's pool or ORM
  * is only safe if you never call `once` inside a transaction. There, a call can wait forever for a second connection. If it
@@ -101,10 +101,13 @@ export function postgresOnceStore(
   options: { readonly table?: string } = {},
 ): PostgresOnceStore {
   const table = tableOf(options);
-  const sql = postgresStatements(table);
   const client = singleIfPoolOfOne(table, postgresHandle(table, db));
   checkOutsideTransaction(table, client);
-  const markers = new MarkerWatch(table);
+  return postgresStoreOn(table, client, new MarkerWatch(table, false));
+}
+
+export function postgresStoreOn(table: string, client: SqlHandle, markers: MarkerWatch): PostgresOnceStore {
+  const sql = postgresStatements(table);
   let seen: Layout | undefined;
   let isClosedToApi = false;
   const closeToApi = async () => {
@@ -190,6 +193,7 @@ export function postgresOnceStore(
    * @returns the sum of what `clean` returns
    */
   const inBatches = async (clean: (batch: Batch) => Promise<number>): Promise<number> => {
+    await change(markUsedSql(table));
     const setting = "SELECT current_setting('statement_timeout') AS timeout";
     const [timeout] = await query<string>(setting, [], 'timeout');
     // Following the index takes about twice as long as scanning the table, so without a timeout the table is one batch.
@@ -229,21 +233,23 @@ export function postgresOnceStore(
           throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
         });
         if (marker === null) {
+          const loss = markers.lossError(marker);
+          if (loss !== undefined && tries > 0) throw loss;
           // Prepare again, because the records may still exist with only their view dropped.
           prepare = preparing();
-          await change(sql.mark);
+          if (loss === undefined) await change(sql.mark);
           continue;
         }
-        markers.see(marker);
         hasHashes ||= isHashed;
-        if (runs !== null) {
-          if (await isInTransaction()) {
-            // The application may still commit, so put the key back into its earlier state.
-            await change(runs > 1 ? sql.giveUp : sql.forget, key, run);
-            throw startInTransaction(table);
-          }
-          return { state: 'begun', repeat: runs > 1 };
+        const refusal =
+          markers.see(marker) ??
+          (runs !== null && (await isInTransaction()) ? startInTransaction(table) : undefined);
+        if (refusal !== undefined) {
+          // Put the key back into its earlier state. If it is in a transaction, the application may still commit that.
+          if (runs !== null) await change(runs > 1 ? sql.giveUp : sql.forget, key, run);
+          throw refusal;
         }
+        if (runs !== null) return { state: 'begun', repeat: runs > 1 };
         const found = stateOf(earlier ?? (await readRecord(look, key)), options);
         if (found !== undefined) return found;
       }

@@ -16,6 +16,8 @@ export const BACKING_TABLE = 'pawl_once.pawl_once';
 /** An SQL condition on `pg_class` that finds {@link BACKING_TABLE}. `to_regclass` would need a privilege on the schema. */
 export const IS_BACKING_TABLE = "relname = 'pawl_once' AND relnamespace = to_regnamespace('pawl_once')";
 export const HAS_BACKING_TABLE = `EXISTS (SELECT FROM pg_class WHERE ${IS_BACKING_TABLE})`;
+/** The roles as which the data APIs of Supabase and Neon run their users' requests. */
+export const API_ROLES = "'anon', 'anonymous', 'authenticated'";
 const ownerOf = (table: string) =>
   `(SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass('${table}'))`;
 const GRANTEE = "coalesce(nullif(granted.grantee, 0)::regrole::text, 'PUBLIC')";
@@ -48,6 +50,14 @@ export function postgresStatements(table: string): OnceStatements {
     'to_json(key)::text',
     NEEDS_WRITE,
   );
+}
+
+/** An SQL condition for a row which shows that its table has had records, even if a cleanup has deleted them all. */
+export const WAS_USED = "(key <> '' OR runs > 0)";
+
+/** Remembers in the marker that the table has had records. */
+export function markUsedSql(table: string): string {
+  return `UPDATE ${table} SET runs = 1 WHERE key = '' AND runs = 0 AND EXISTS (SELECT FROM ${table} WHERE key > '')`;
 }
 
 /**
@@ -123,7 +133,7 @@ ELSIF ${meansView(table)} AND ${HAS_BACKING_TABLE} THEN
 ELSE
   ${create};
   COMMENT ON TABLE ${table} IS '${formatComment(REVISION)}';
-  FOR granted IN SELECT name FROM unnest(ARRAY['anon', 'authenticated']) AS name
+  FOR granted IN SELECT name FROM unnest(ARRAY[${API_ROLES}]) AS name
     WHERE to_regrole(name) IS NOT NULL AND name NOT IN (current_user, session_user) LOOP
     EXECUTE concat('REVOKE ALL ON ${table} FROM ', granted.name);
   END LOOP;

@@ -109,7 +109,7 @@ export function sqliteOnceStore(
   const table = tableOf(options);
   const sql = sqliteStatements(table);
   const database = db as SqliteDatabase;
-  const markers = new MarkerWatch(table);
+  const markers = new MarkerWatch(table, true);
   const markerId = () => (db.prepare(`SELECT ${sql.marker} AS id`).get() as { id: string | null }).id;
   const prepare = () => {
     const definition = firstText(table, db.prepare(definitionOf(table)).all() as Row[]);
@@ -169,7 +169,11 @@ export function sqliteOnceStore(
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
         const begun = start(begin, key, run, options);
         const marker = markerId();
-        if (marker !== null) markers.see(marker);
+        const loss = marker === null ? markers.lossError(marker) : markers.see(marker);
+        if (loss !== undefined) {
+          if (begun !== undefined) change(begun.runs > 1 ? sql.giveUp : sql.forget, key, run);
+          throw loss;
+        }
         if (begun !== undefined) return { state: 'begun', repeat: begun.runs > 1 };
         if (marker === null) {
           prepare();
