@@ -1,5 +1,6 @@
 import { isError } from '../runtime/builtins.ts';
 import { messageOrCode, withoutDrizzleQuery, withoutQuery } from '../runtime/query-text.ts';
+import { messageOf } from './message-of.ts';
 import { withoutSecrets } from './secrets.ts';
 
 const MAX_LENGTH = 500;
@@ -7,32 +8,45 @@ const MAX_LENGTH = 500;
 const MAX_PARTS = 3;
 const UNKNOWN = 'a value that cannot be converted to a string';
 
+/** Describes one error, without its causes. */
+type OwnText = (error: Error, depth: number) => string;
+
 /**
  * Describes a thrown value for a record that operators read, in at most `maxLength` characters. It includes the causes, because
  * `fetch` only says "fetch failed", and leaves out secrets and the parameters of a failed query. Never throws.
  */
 export function thrownText(thrown: unknown, maxLength = MAX_LENGTH): string {
+  return forStoring(describe(thrown, 0, namedText), maxLength);
+}
+
+/** Like {@link thrownText}, but without the error's name, and without anything that looks like a query. */
+export function thrownMessage(thrown: unknown): string {
+  return forStoring(describe(thrown, 0, messageOf), MAX_LENGTH);
+}
+
+function forStoring(whole: string, maxLength: number): string {
   // Cut last, because a password is recognized by what follows it.
-  const text = withoutSecrets(describe(thrown, 0));
+  const text = withoutSecrets(whole);
   return (text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text).toWellFormed();
 }
 
-function describe(value: unknown, depth: number): string {
+function describe(value: unknown, depth: number, ownText: OwnText): string {
   try {
-    return isError(value) ? describeError(value, depth) : describeOther(value);
+    return isError(value) ? describeError(value, depth, ownText) : describeOther(value);
   } catch {
     return UNKNOWN;
   }
 }
 
-function describeError(error: Error, depth: number): string {
-  const { cause, errors } = error as Partial<AggregateError>;
-  const own = ownText(error, depth);
+function describeError(error: Error, depth: number, ownText: OwnText): string {
+  const { name, message, cause, errors } = error as Partial<AggregateError>;
+  // An SDK may copy an object from a response into `message`.
+  const own = typeof message === 'object' ? `${name}: ${describeOther(message)}` : ownText(error, depth);
   if (depth === MAX_PARTS) return own;
   const members = Array.isArray(errors) ? errors : [];
   const inner = [...members.slice(0, MAX_PARTS), ...(cause === undefined || cause === null ? [] : [cause])];
   // Many wrappers already quote their cause.
-  const reasons = [...new Set(inner.map((each) => describe(each, depth + 1)))].filter(
+  const reasons = [...new Set(inner.map((each) => describe(each, depth + 1, ownText)))].filter(
     (reason) => reason !== UNKNOWN && !own.includes(reason),
   );
   if (members.length > MAX_PARTS) reasons.push(`and ${members.length - MAX_PARTS} more`);
@@ -40,9 +54,7 @@ function describeError(error: Error, depth: number): string {
 }
 
 /** Only the outermost error is named, as in "TypeError: fetch failed". */
-function ownText(error: Error, depth: number): string {
-  // An SDK may copy an object from a response into `message`.
-  if (typeof error.message === 'object') return `${error.name}: ${describeOther(error.message)}`;
+function namedText(error: Error, depth: number): string {
   // The application's own message can begin like a query too, but only a library's error has one of these fields.
   const isFromLibrary = ['code', 'errno', 'clientVersion', 'params'].some((field) => field in error);
   const message = isFromLibrary ? withoutQuery(messageOrCode(error), error.cause) : messageOrCode(error);
@@ -71,7 +83,7 @@ function asJson(value: object): string {
   return (
     JSON.stringify(value, (_field, part) => {
       if (typeof part === 'bigint') return String(part);
-      if (isError(part)) return ownText(part, 1);
+      if (isError(part)) return messageOf(part);
       if (typeof part !== 'object' || part === null) return part;
       return seen.size === seen.add(part).size ? '…' : part;
     }) ?? UNKNOWN

@@ -25,8 +25,16 @@ export interface OpenRuns {
 }
 
 export function listedRun({ key, run, note, isOverdue }: OpenRun): ListedRun {
-  const { host = null, pid = null, startedAtMs = null } = note;
-  return { key, run, state: isOverdue ? 'unfinished' : 'running', host, pid, startedAtMs };
+  const { host = null, pid = null, startedAtMs = null, error } = note;
+  return {
+    key,
+    run,
+    state: isOverdue ? 'unfinished' : 'running',
+    host,
+    pid,
+    startedAtMs,
+    ...(typeof error === 'string' && { error }),
+  };
 }
 
 /** Creates a store's `list` and `settle`. */

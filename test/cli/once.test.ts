@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { escaped, unescaped } from '../../src/cli/output/escapes.ts';
-import { sqliteOnceStore } from '../../src/once/index.ts';
+import { once, sqliteOnceStore } from '../../src/once/index.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -52,6 +52,14 @@ describe('pawl once', () => {
     expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toMatchObject([
       { key: 'after 61', state: 'running' },
     ]);
+  });
+
+  it("O9: shows a run's error below its row, and escapes it", async () => {
+    using db = new DatabaseSync(bench.db);
+    const fail = () => Promise.reject(new Error('no\nmail'));
+    await once(sqliteOnceStore(db), 'k', fail, { onCrash: 'refuse' }).catch(() => {});
+    expect((await pawlOnce('ls')).stdout).toMatch(/ k\n {2}Error: no\\u\{a\}mail\n$/);
+    expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toMatchObject([{ error: 'no\nmail' }]);
   });
 
   it('reports what it has settled as JSON', async () => {

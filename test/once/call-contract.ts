@@ -80,6 +80,21 @@ export function keepsTheCallContract(make): void {
     expect(await store.list()).toEqual([]);
   });
 
+  it('O9: lists the error of a run without its password, until a repeat replaces it', async () => {
+    const store = await make();
+    const cause = new Error('$set ? \\ \0 拒否 😀 smtp://shop:hunter2@mail');
+    await pay(store, 5, () => Promise.reject(new TypeError('fetch failed', { cause })));
+    expect(await store.list()).toMatchObject([
+      {
+        state: 'unfinished',
+        pid: process.pid,
+        error: 'fetch failed: $set ? \\ \0 拒否 😀 smtp://shop:…@mail',
+      },
+    ]);
+    expect(await pay(store, 6, undefined, REPEAT)).toBe(MISMATCH);
+    expect(await pay(store, 5, async () => 'error' in (await store.list())[0], REPEAT)).toBe(false);
+  });
+
   it('O8, O9: settles only the named run, and keeps its hash', async () => {
     const store = await make();
     const run = await crashedRun(store);

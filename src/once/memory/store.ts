@@ -73,9 +73,10 @@ export function memoryOnceStore(clock: { monotonicMs(): number } = systemClock):
     forget(key, run) {
       if (own(key, run) !== undefined) entries.delete(key);
     },
-    giveUp(key, run) {
+    giveUp(key, run, note) {
       const entry = own(key, run);
-      if (entry !== undefined) entries.set(key, { ...entry, untilMs: clock.monotonicMs() });
+      if (entry !== undefined)
+        entries.set(key, { ...entry, note: note ?? entry.note, untilMs: clock.monotonicMs() });
     },
     renew(runs, runMs) {
       for (const { key, run } of runs) {

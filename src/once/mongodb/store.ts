@@ -42,7 +42,7 @@ export interface MongodbOnceOptions {
  * `marker.ts`).
  */
 
-/** Revision 2 has `doneMs` and `marker`, and revision 3 has `note` and `inputHash`. */
+/** Revision 2 has `doneMs` and `marker`, and revision 3 has `note` and `inputHash`. A note may have fields that its reader ignores. */
 const LAYOUT = `${FORMAT}.3`;
 const NOW_MS = { $toDouble: '$$NOW' };
 /** Whether a record's `untilMs` has passed. Also true for a new document, because a missing field sorts below any number. */
@@ -240,8 +240,8 @@ export function mongodbStoreOn(
       async forget(key, run) {
         await remove({ _id: key, run, done: false });
       },
-      async giveUp(key, run) {
-        const ended = [{ $set: { untilMs: NOW_MS } }];
+      async giveUp(key, run, note) {
+        const ended = [{ $set: { untilMs: NOW_MS, ...(note && { note: { $literal: note } }) } }];
         counted(
           collection,
           (await (await records()).updateOne({ _id: key, run, done: false }, ended, WRITE_OPTIONS))

@@ -18,7 +18,7 @@ import { MAX_ATTEMPTS, unconfirmedError } from '../sql/responses.ts';
 import { type OnceRow, stateOf } from '../sql/row.ts';
 import { MARKED_REVISION, missingPrivileges, REVISION, tableOf } from '../sql/table.ts';
 import { checkOutsideTransaction, startInTransaction, USE_SEPARATE_POOL } from '../sql/transactions.ts';
-import type { DatabaseOnceStore } from '../store.ts';
+import type { DatabaseOnceStore, RunNote } from '../store.ts';
 import { checkAge, checkResult } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
 import { addMysqlHashColumn, NO_SUCH_COLUMN } from './hash-column.ts';
@@ -211,8 +211,12 @@ export function mysqlStoreOn(
   const forget = async (key: string, run: string) => {
     await writeUntilNoMatch(`DELETE FROM ${table}`, matchesRun(key, run));
   };
-  const giveUp = async (key: string, run: string) => {
-    await writeUntilNoMatch(`UPDATE ${table} SET until_ms = 0`, `${matchesRun(key, run)} AND until_ms > 0`);
+  const giveUp = async (key: string, run: string, note?: RunNote) => {
+    const value = note === undefined ? '' : `, value = X'${hex(noteText(note))}'`;
+    await writeUntilNoMatch(
+      `UPDATE ${table} SET until_ms = 0${value}`,
+      `${matchesRun(key, run)} AND until_ms > 0`,
+    );
   };
   const nowMs = async () => Number((await select([`COUNT(*) + ${NOW}`], 'FALSE'))[0]?.[0]);
 

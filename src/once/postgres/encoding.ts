@@ -1,6 +1,7 @@
 import { databaseError } from '../../adapters/errors.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { withoutQuery } from '../../runtime/query-text.ts';
+import { inAscii } from '../result.ts';
 
 /**
  * The SQLSTATEs for a character that the database's encoding lacks. Postgres 15 reports the second one for characters that it
@@ -8,11 +9,10 @@ import { withoutQuery } from '../../runtime/query-text.ts';
  */
 const UNSTORABLE = new Set(['22P05', '22021']);
 const TRANSACTION_ABORTED = '25P02';
-const NOT_ASCII = /[\u0080-\uffff]/g;
 
 /** Whether a statement has failed because the database's encoding, such as LATIN1, lacks a character of `text`. */
 export function isUnstorable(text: string, error: unknown): boolean {
-  return UNSTORABLE.has(databaseError(error).code) && text.search(NOT_ASCII) !== -1;
+  return UNSTORABLE.has(databaseError(error).code) && inAscii(text) !== text;
 }
 
 /** The error for a key that {@link isUnstorable}. Postgres's own message names the encoding. */
@@ -34,11 +34,7 @@ export async function writeInAnyEncoding<T>(json: string, write: (json: string) 
     return await write(json);
   } catch (error) {
     if (!isUnstorable(json, error)) throw error;
-    const escaped = json.replace(
-      NOT_ASCII,
-      (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
-    );
-    return write(escaped).catch((second) => {
+    return write(inAscii(json)).catch((second) => {
       // Inside the application's transaction, the first failure has aborted it, and is the one that explains why.
       throw databaseError(second).code === TRANSACTION_ABORTED ? error : second;
     });

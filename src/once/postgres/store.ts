@@ -246,7 +246,8 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
           (runs !== null && (await isInTransaction()) ? startInTransaction(table) : undefined);
         if (refusal !== undefined) {
           // Put the key back into its earlier state. If it is in a transaction, the application may still commit that.
-          if (runs !== null) await change(runs > 1 ? sql.giveUp : sql.forget, key, run);
+          if (runs !== null)
+            await (runs > 1 ? change(sql.giveUp, null, key, run) : change(sql.forget, key, run));
           throw refusal;
         }
         if (runs !== null) return { state: 'begun', repeat: runs > 1 };
@@ -267,8 +268,8 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
     async forget(key, run) {
       await change(sql.forget, key, run);
     },
-    async giveUp(key, run) {
-      await change(sql.giveUp, key, run);
+    async giveUp(key, run, note) {
+      await change(sql.giveUp, note === undefined ? null : noteText(note), key, run);
     },
     renew: renewingAroundLocks(
       {

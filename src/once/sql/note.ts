@@ -1,6 +1,7 @@
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { withoutQuery } from '../../runtime/query-text.ts';
 import { HASH_LENGTH } from '../note.ts';
+import { inAscii } from '../result.ts';
 import type { RunNote } from '../store.ts';
 
 /*
@@ -23,7 +24,7 @@ export function hashInNote(column: string): string {
 }
 
 export function noteText({ hash, ...rest }: RunNote = {}): string {
-  return `${hash === undefined ? '' : `#${hash}`}${JSON.stringify(rest)}`;
+  return `${hash === undefined ? '' : `#${hash}`}${inAscii(JSON.stringify(rest))}`;
 }
 
 /** Reads the column `value` of a row without a result, which is empty if its run has left no note. */

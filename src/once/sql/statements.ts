@@ -42,7 +42,7 @@ export interface OnceStatements {
   readonly hashed: RunStatements;
   /** Parameters: key, run. */
   readonly forget: string;
-  /** Parameters: key, run. */
+  /** Parameters: note (NULL: unchanged), key, run. */
   readonly giveUp: string;
   /** @param locking a locking clause for the query that finds the rows */
   renew(runs: readonly UnfinishedRun[], runMs: number, locking?: string): Statement;
@@ -108,7 +108,7 @@ export function onceStatements(
     plain: forRuns(false),
     hashed: forRuns(true),
     forget: `DELETE FROM ${table} WHERE key = ? AND run = ? AND done = 0`,
-    giveUp: `UPDATE ${table} SET until = ${now} WHERE key = ? AND run = ? AND done = 0`,
+    giveUp: `UPDATE ${table} SET until = ${now}, value = coalesce(?, value) WHERE key = ? AND run = ? AND done = 0`,
     renew(runs, runMs, locking = '') {
       const [where, ...values] = matchingRuns(runs);
       const found = `SELECT key FROM ${table} WHERE ${where} ${locking}`;

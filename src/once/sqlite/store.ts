@@ -171,7 +171,8 @@ export function sqliteOnceStore(
         const marker = markerId();
         const loss = marker === null ? markers.lossError(marker) : markers.see(marker);
         if (loss !== undefined) {
-          if (begun !== undefined) change(begun.runs > 1 ? sql.giveUp : sql.forget, key, run);
+          if (Number(begun?.runs) === 1) change(sql.forget, key, run);
+          else if (begun !== undefined) change(sql.giveUp, null, key, run);
           throw loss;
         }
         if (begun !== undefined) return { state: 'begun', repeat: begun.runs > 1 };
@@ -197,7 +198,7 @@ export function sqliteOnceStore(
       throw unconfirmedError(table);
     },
     forget: (key, run) => void change(sql.forget, key, run),
-    giveUp: (key, run) => void change(sql.giveUp, key, run),
+    giveUp: (key, run, note) => void change(sql.giveUp, note === undefined ? null : noteText(note), key, run),
     renew(runs, runMs) {
       if (runs.length === 0 || (reportedTransaction(db) ?? inTransaction(database))) return;
       // Waiting for another writer blocks the event loop, and that writer may be this process.
