@@ -51,9 +51,9 @@ describe('a result that JSON cannot represent', () => {
 });
 
 describe('a Response as the result', () => {
-  it.each([429, 500, 503])('O2: counts as a thrown error with the status %i', async (status) => {
+  it.each([401, 408, 429, 500, 503])('O2: counts as a thrown error with the status %i', async (status) => {
     const [store, cause] = [memoryOnceStore(), new Response(null, { status })];
-    for (const result of [cause, [new Response(), cause]])
+    for (const result of [cause, [new Response(), cause], { id: 7, response: cause }])
       await expect(once(store, 'k', () => result, REPEAT)).rejects.toMatchObject({
         code: 'PAWL_UNEXPECTED_RESPONSE',
         status,
@@ -68,4 +68,28 @@ describe('a Response as the result', () => {
   it.each([200, 402, 409])('O3: is final with the status %i', async (status) => {
     await replayOf(new Response(null, { status }));
   });
+});
+
+describe("an SDK's { data, error } as the result", () => {
+  const cause = { statusCode: 422, message: 'No such address' };
+
+  it('O2: counts as a thrown error, which didNothing can judge', async () => {
+    const store = memoryOnceStore();
+    const options = { onCrash: 'refuse', didNothing: (error) => error.cause.statusCode === 422 };
+    await expect(once(store, 'k', () => ({ data: null, error: cause }), options)).rejects.toMatchObject({
+      code: 'PAWL_UNEXPECTED_RESPONSE',
+      message: expect.stringContaining('No such address'),
+      status: 422,
+    });
+    expect(await once(store, 'k', () => 'sent', options)).toBe('sent');
+  });
+
+  it.each([{ error: 'card_declined' }, { ok: false, error: cause }])(
+    'O3: is not confused with %j, which is final',
+    async (decline) => {
+      const store = memoryOnceStore();
+      await once(store, 'k', () => decline, REPEAT);
+      expect(await once(store, 'k', expect.unreachable, REPEAT)).toEqual(decline);
+    },
+  );
 });
