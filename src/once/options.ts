@@ -3,7 +3,7 @@ import { checkResource, textOf } from '../database/resource-name.ts';
 import { describeArgument } from '../errors/describe.ts';
 import { FenceUsageError } from '../errors/fence-errors.ts';
 import { checkFenceOptions } from '../errors/unknown-option.ts';
-import { missingValueIn } from '../runtime/suspicious-names.ts';
+import { missingPartOf } from './missing-parts.ts';
 
 /** Options for `once`. */
 export interface OnceOptions {
@@ -31,7 +31,7 @@ export interface OnceOptions {
    */
   readonly didNothing?: ((error: unknown) => boolean) | undefined;
   /**
-   * Accepts a key that seems to be built from a missing value, such as `charge-undefined`. Set this if your keys contain free text
+   * Accepts a key that seems to be built from a missing value, such as `charge-undefined`, `charge-` or `charge:{}`. Set this if your keys contain free text
    * or optional parts. Default: false.
    */
   readonly allowAnyKey?: boolean | undefined;
@@ -77,11 +77,11 @@ export function checkOnceOptions(key: string, options: OnceOptions): void {
     waitMs: 1,
     onUnrecorded: 'function',
   });
-  const missing = options?.allowAnyKey === true ? undefined : missingValueIn(key);
+  const missing = options?.allowAnyKey === true ? undefined : missingPartOf(key);
   if (missing !== undefined)
     throw new FenceUsageError(
       key,
-      `This key of once contains "${missing}", so different operations would share it, and get each other's results. Nothing has run. ` +
+      `This key of once ${missing}, so different operations would share it, and get each other's results. Nothing has run. ` +
         'Check the values that you build it from. If the key is right, pass { allowAnyKey: true } instead of changing it, because old operations run again under a new key.',
     );
   const isMs = (value: unknown) => value === undefined || (Number.isSafeInteger(value) && Number(value) > 0);
