@@ -1,6 +1,11 @@
 import { tagOf } from './tag.ts';
 
 const LAZY_ITERATORS = new Set(['Generator', 'AsyncGenerator', 'Iterator Helper']);
+/**
+ * An Observable with one of these runs without a subscriber: the result of Nest's `emit`, an RxJS `Subject`, an XState actor or a
+ * Redux store. Its work is done or under way, so an error would only make a retry repeat it.
+ */
+const HOT_METHODS = ['connect', 'next', 'getSnapshot', 'getState'];
 
 /** Whether the value is a promise, or a lazy query that runs when it is awaited. */
 export function isThenable(value: unknown): boolean {
@@ -16,6 +21,7 @@ export function unfinishedWork(value: unknown): string | undefined {
       : undefined;
   if (LAZY_ITERATORS.has(tagOf(value)))
     return 'a generator or a lazy iterator, which has not run yet. Loop over it before you return';
+  if (HOT_METHODS.some((name) => typeof Reflect.get(value, name) === 'function')) return undefined;
   // RxJS uses the symbol if a polyfill has defined it before RxJS was loaded.
   const { observable = '@@observable' } = Symbol as { observable?: symbol };
   return '@@observable' in value || observable in value

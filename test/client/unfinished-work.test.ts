@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
 import { memoryOnceStore, once } from '../../src/once/index.ts';
+import { allowWarning } from '../support/warnings.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const LAZY = {
@@ -57,3 +58,13 @@ describe('once', () => {
     expect(send).toHaveBeenCalled();
   });
 });
+
+it.each(['connect', 'next', 'getSnapshot'])(
+  'O2: once records an Observable with the method %s, which has already run, instead of repeating it',
+  async (method) => {
+    allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+    const [store, hot] = [memoryOnceStore(), { '@@observable'() {}, [method]() {} }];
+    expect(await once(store, 'k', () => hot, REFUSE)).toBe(hot);
+    await once(store, 'k', expect.unreachable, REFUSE);
+  },
+);
