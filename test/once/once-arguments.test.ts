@@ -11,6 +11,19 @@ it("O8: ignores the order of an input's fields, but not of its items", async () 
   expect(await pay(store, { a: [2, 1], b: { c: 1, d: 2 } })).toBe('PAWL_ONCE_MISMATCH');
 });
 
+it('O8: accepts an empty DTO as input, but not an instance that hides its data', async () => {
+  class RefundDto {}
+  class Money {
+    #cents = 5;
+    toString() {
+      return `${this.#cents}`;
+    }
+  }
+  const store = memoryOnceStore();
+  await pay(store, new RefundDto(), () => 'paid');
+  expect([await pay(store, {}), await pay(store, new Money())]).toEqual(['paid', USAGE]);
+});
+
 it.each([new Map(), Promise.resolve(5), { amount: Number.NaN }, 5n])(
   "O8: rejects the input %o, which JSON can't hold",
   async (input) => {

@@ -18,7 +18,11 @@ describe('a result that JSON cannot represent', () => {
     ['ok of a Response', new Response(), (response) => response.ok],
     ['the size of a nested Set', { failed: new Set([1]) }, ({ failed }) => failed.size],
     ['the items of a Set', new Set([1]), Array.from],
-    ['the message of an error', new Error('declined'), ({ message }) => message],
+    ['the stack of an error', new Error('declined'), ({ stack }) => stack],
+    ['a stream as a body', new Blob(['pdf']).stream(), (body) => new Response(body)],
+    ['bytes as a body', new Uint8Array([1]), (body) => new Response(body)],
+    ['the bytes of an ArrayBuffer', new ArrayBuffer(1), (buffer) => new Uint8Array(buffer)],
+    ['parameters in a template', new URLSearchParams('a=1'), (query) => `?${query}`],
   ])('O3: a replay throws when it reads %s', async (_, result, read) => {
     const replay = await replayOf(result);
     expect(() => read(replay)).toThrow(USAGE);
@@ -39,7 +43,37 @@ describe('a result that JSON cannot represent', () => {
   it('O3: a replay can still be copied, and its plain parts can be read', async () => {
     const replay = await replayOf({ id: 1, error: Object.assign(new Error(), { code: 51 }) });
     expect([replay.error.code, replay.error.other]).toEqual([51, undefined]);
-    expect(JSON.stringify(structuredClone(replay))).toBe('{"id":1,"error":{"code":51}}');
+    expect(JSON.stringify(structuredClone(replay))).toBe(
+      '{"id":1,"error":{"code":51,"name":"Error","message":""}}',
+    );
+  });
+
+  it('O3: a replay has the name and the message of a decline that was returned as an error', async () => {
+    const { error } = await replayOf({ error: new RangeError('declined') });
+    expect([error.name, error.message, `${error}`]).toEqual([
+      'RangeError',
+      'declined',
+      'RangeError: declined',
+    ]);
+  });
+
+  it('O3: the first call gets a Date as a string, like a replay, and the original of the Map next to it', async () => {
+    allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+    const rates = new Map([['a', 1]]);
+    const first = await once(memoryOnceStore(), 'k', () => ({ at: new Date(0), rates }), REPEAT);
+    expect(first.at).toBe('1970-01-01T00:00:00.000Z');
+    expect(first.rates).toBe(rates);
+  });
+
+  it('O5: names the cycle between entities that have a getter', async () => {
+    class Entity {
+      get label() {
+        return 'an entity';
+      }
+    }
+    const order = new Entity();
+    order.payment = Object.assign(new Entity(), { order });
+    await expect(once(memoryOnceStore(), 'k', () => order, REPEAT)).rejects.toThrow('circular');
   });
 
   it("U3: a record that doesn't name its missing members replays as it is", async () => {
