@@ -16,7 +16,7 @@ it.each([
   'ship-',
   'ship--',
   'send_invoice_',
-  'Tenant7:ship-12-',
+  'Tenant7:shop-12-ship-',
   `user-${UUID}-order-`,
   'shop-12-ship-null-null',
   'shop-12-ship-NaN',
@@ -32,6 +32,7 @@ it.each([
 
 it.each([
   'ship::7',
+  'order-12-',
   'Billing::Invoice:7',
   `ship-${UUID}`,
   'ship-V1StGXR8_Z5jdHi6B-my-',
