@@ -40,20 +40,16 @@ describe.skipIf(!havePostgres())('a message with two operations', () => {
 });
 
 describe.skipIf(!havePostgres())('a 429 that an SDK returns', () => {
-  const [limited, sent] = [{ error: { status: 429 } }, { id: 'mail' }];
+  const [limited, sent] = [{ data: null, error: { statusCode: 429 } }, { id: 'mail' }];
   const didNothing = ({ status }) => status === 429;
 
   it.each([
-    ['is final if the operation returns it', false, { onCrash: 'repeat' }, limited],
-    ["is retried with 'repeat' if the operation throws it", true, { onCrash: 'repeat' }, sent],
-    ["blocks the key with 'refuse' if the operation throws it", true, REFUSE, 'PAWL_ONCE_UNFINISHED'],
-    ["is retried with 'refuse' if didNothing applies", true, { ...REFUSE, didNothing }, sent],
-  ])('%s (docs/tasks/once.md, docs/tasks/reservations.md)', async (_, throws, options, outcome) => {
+    ["is retried with 'repeat'", { onCrash: 'repeat' }, sent],
+    ["blocks the key with 'refuse'", REFUSE, 'PAWL_ONCE_UNFINISHED'],
+    ["is retried with 'refuse' if didNothing applies", { ...REFUSE, didNothing }, sent],
+  ])('%s (docs/tasks/once.md, docs/reference/once.md)', async (_, options, outcome) => {
     const [store, responses] = [await newStore(), [limited, sent]];
-    const check = throws ? quote('tasks/once', /inside your operation, as in `(.+?)`/) : '';
-    const checked = new Function('result', `${check}; return result`);
-    const send = () =>
-      once(store, 'email-1', () => checked(responses.shift()), options).catch(({ code }) => code);
+    const send = () => once(store, 'email-1', () => responses.shift(), options).catch(({ code }) => code);
     await send();
     expect([await send(), await send()]).toEqual([outcome, outcome]);
   });
