@@ -170,6 +170,11 @@ export class Connection {
     return this.#untilNoConflict(this.#commitLimit, callback);
   }
 
+  /** Closes the connections until the next call. */
+  disconnect(): void {
+    if (this.#client !== undefined) this.#replace(this.#client);
+  }
+
   /** @param last a command that should reach the server first. */
   async close(last: Promise<void> = Promise.resolve()): Promise<void> {
     this.#isClosed = true;

@@ -32,6 +32,15 @@ describe.skipIf(!haveMongodb())('MongoDB as the only database', { timeout: 120_0
     expect(runProgram(program, { MONGO_URL: mongo.newStore().address })).toMatch(/with token \d+\n$/);
   });
 
+  it('lets a script exit without close, and reconnects for a lock that comes later', () => {
+    const program = `import { setTimeout as sleep } from 'node:timers/promises';
+      import { connect } from 'pawl';
+      const pawl = await connect(process.env.MONGO_URL);
+      await sleep(6000);
+      console.log(await pawl.withLock('report', () => sleep(6000, 'done')));`;
+    expect(runProgram(program, { MONGO_URL: mongo.newStore().address })).toBe('done\n');
+  });
+
   it('S7: the documented invoice program saves and exits, and its write is rejected if it was paused past its TTL', async () => {
     const { address, database } = mongo.newStore();
     const [, program] = documentedPrograms('databases/mongodb');
