@@ -97,6 +97,22 @@ describe.each([...SERVERS, ['SQLite', true, sqlite]])('input on %s', (_, __, set
     expect(await old.deleteOlderThan(0)).toBe(2);
   });
 
+  it('O1, O8: the previous release waits for a renewed run, and settles one that has kept its error', async () => {
+    const { old, open } = await setUp();
+    const store = open();
+    await store.begin('long', 'one', { runMs: -1, takeOver: false, note: { isRenewed: true } });
+    await store.renew([{ key: 'long', run: 'one' }], 60_000);
+    await expect(previous.once(old, 'long', expect.unreachable, { onCrash: 'repeat' })).rejects.toMatchObject(
+      {
+        code: 'PAWL_ONCE_RUNNING',
+      },
+    );
+    await pay(store, 5, () => Promise.reject(new Error('Die Karte wurde zurückgewiesen.')));
+    const [{ run, pid }] = await old.list({ key: 'k' });
+    await old.settle('k', { run, happened: true, value: 'paid' });
+    expect([pid, await pay(store, 5), await pay(store, 6)]).toEqual([process.pid, 'paid', MISMATCH]);
+  });
+
   it('O8: ignores the hash of an expired result after the previous release has reused its key', async () => {
     const { old, open } = await setUp();
     const store = open();
