@@ -21,7 +21,7 @@ export function unfinishedWork(value: unknown): string | undefined {
       : undefined;
   if (LAZY_ITERATORS.has(tagOf(value)))
     return 'a generator or a lazy iterator, which has not run yet. Loop over it before you return';
-  if (HOT_METHODS.some((name) => typeof Reflect.get(value, name) === 'function')) return undefined;
+  if (HOT_METHODS.some((name) => name in value)) return undefined;
   // RxJS uses the symbol if a polyfill has defined it before RxJS was loaded.
   const { observable = '@@observable' } = Symbol as { observable?: symbol };
   return '@@observable' in value || observable in value
