@@ -17,7 +17,7 @@ export default {
     ...linesOf('src/server/http/router.ts', /[iI]dentify\(|checkOrigin\(|isApi =/),
     'src/fences/{sequencer,bearer,fence}.ts',
     'src/fences/http/{gate,header,memory-fence,node,fastify,hono,response-end}.ts',
-    'src/once/{once,start,memory/store}.ts',
+    'src/once/{once,options,start,memory/store}.ts',
   ],
   // Nearly all strings in these files are messages.
   mutator: { excludedMutations: ['StringLiteral'] },
