@@ -6,8 +6,6 @@ import type { Grants } from './requests/request-state.ts';
 /** Implements `lease.finishRequested` for one lease. */
 export class FinishSignal {
   readonly #controller = new AbortController();
-  /** `FinishWatch` would take a read of `signal.aborted` for a poll by the job. */
-  #isAborted = false;
   /**
    * Requests to finish that haven't been matched to a grant yet. One can arrive before its grant, or be meant for an earlier
    * grant with the same request ID.
@@ -19,7 +17,7 @@ export class FinishSignal {
   }
 
   receive(name: string, token: Token): void {
-    if (!this.#isAborted) this.#received.push({ name, token });
+    if (!this.signal.aborted) this.#received.push({ name, token });
   }
 
   /** Aborts the signal if a message was about one of these grants. */
@@ -33,8 +31,7 @@ export class FinishSignal {
 
   /** The reason is an `AbortError`, which libraries treat as a deliberate stop rather than a failure. */
   abort(name: string): void {
-    if (this.#isAborted) return;
-    this.#isAborted = true;
+    if (this.signal.aborted) return;
     this.#controller.abort(
       new DOMException(`The holder of lock "${printable(name)}" was asked to finish.`, 'AbortError'),
     );
