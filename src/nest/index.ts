@@ -1,3 +1,4 @@
+export { Every } from './every.ts';
 export { OncePer, type OncePerOptions } from './once-per.ts';
 export {
   type PawlDynamicModule,

@@ -1,6 +1,6 @@
 /**
- * Writes the metadata that Nest's decorators write. Pawl imports nothing from Nest, so it needs no particular copy of it, and
- * works with its CommonJS and its ES module releases.
+ * Writes the metadata that Nest's decorators write. So Pawl needs no particular copy of Nest, and works with its CommonJS and its
+ * ES module releases.
  */
 
 import { invalidArgument } from '../errors/invalid-argument.ts';
@@ -38,6 +38,11 @@ export function injectIntoProperty(owner: object, key: string, token: unknown): 
 /** Whether `@Interval` of `@nestjs/schedule` has marked this function. */
 export function hasInterval(method: object): boolean {
   return metadata().getMetadata('SCHEDULE_INTERVAL_OPTIONS', method) !== undefined;
+}
+
+/** Whether any decorator of `@nestjs/schedule` has marked this function. */
+export function isScheduledByNest(method: object): boolean {
+  return metadata().getMetadata('SCHEDULER_TYPE', method) !== undefined;
 }
 
 /** Decorators such as `@Cron` mark the function of a method. A function that replaces it needs the same marks. */
