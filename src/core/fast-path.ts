@@ -15,6 +15,7 @@ import {
 } from './draft.ts';
 import { lockKey } from './names.ts';
 import { encodeLock, encodeRequest, type LockRecord, type RequestRecord, type Version } from './records.ts';
+import { notesSchedule } from './schedules.ts';
 import type { ConditionalWrite } from './write.ts';
 
 const NONE = [] as const;
@@ -40,7 +41,8 @@ function acquireFreeLock(command: AcquireCommand, sinceMs: number): Decision | u
   const asked = locks[0];
   if (asked === undefined || locks.length > 1 || command.claim === true) return undefined;
   const { name, mode, permits, tick } = asked;
-  if (mode !== 'exclusive' || permits !== null || tick !== undefined) return undefined;
+  if (mode !== 'exclusive' || permits !== null || tick !== undefined || notesSchedule(owner))
+    return undefined;
 
   const lockWith = (token: Version | undefined): LockRecord => ({
     permits,

@@ -4,6 +4,7 @@ import { type Draft, type DraftLock, MAX_OTHER_SESSIONS } from './draft.ts';
 import { markOf, startRun } from './jobs.ts';
 import { lostKey } from './names.ts';
 import { encodeLost, type Holder, type Mode, type RequestedLock } from './records.ts';
+import { noteSchedule } from './schedules.ts';
 import { finishTick, tickRejection } from './ticks.ts';
 
 /** The maximum number of clients that can hold a shared lock or a semaphore together. One record lists all of them. */
@@ -69,6 +70,7 @@ export function addHolder(
   };
   lock.holders = [...lock.holders, holder];
   if (mode === 'shared') lock.nextShared += 1;
+  noteSchedule(lock, owner, holder.sinceMs);
   if (tick !== undefined) startRun(lock, tick);
   if (tick?.takeOver === false) finishTick(lock, tick);
   lock.changed = true;

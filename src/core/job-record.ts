@@ -23,6 +23,12 @@ export interface EndedRun extends StartedRun {
   readonly error?: string | undefined;
 }
 
+/** A tick that an instance of `every` has noted as owed. The note only counts while `lastStartMs` is the start of the latest run. */
+export interface OwedTick {
+  readonly nextMs: number;
+  readonly lastStartMs?: number | undefined;
+}
+
 /** What the store remembers of a job besides its lock. Each write of this record also writes the record of the lock. */
 export interface JobRecord {
   /** When the job first ran, or first ran after it was reset. */
@@ -41,6 +47,10 @@ export interface JobRecord {
    * stores `untilMs` as its `doneTickMs`.
    */
   readonly covered?: { readonly tickMs: number; readonly untilMs: number } | undefined;
+  /** A new or changed schedule of `every`, which owes its ticks after `afterMs`. */
+  readonly registered?: (OwedTick & { readonly afterMs: number }) | undefined;
+  /** The tick at which a schedule has stopped, because it is further behind than `catchUpMs` allows. */
+  readonly stopped?: OwedTick | undefined;
 }
 
 export function encodeJob(record: JobRecord): string {

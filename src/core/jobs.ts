@@ -4,6 +4,7 @@ import type { ResetJobCommand, ResetJobOutcome, RunReport } from './commands.ts'
 import type { Draft, DraftLock } from './draft.ts';
 import type { EndedRun, JobRecord, StartedRun } from './job-record.ts';
 import type { Holder, MarkedTick, Tick } from './records.ts';
+import { lastStartOf, owedTicks } from './schedules.ts';
 import { finishTick, lastDoneTick, unitOf } from './ticks.ts';
 
 /** How much of an error's text the store keeps, in UTF-16 units. */
@@ -22,6 +23,10 @@ export interface JobState {
   readonly overdueAfterMs: number | null;
   /** True if no run has succeeded within `overdueAfterMs`. */
   readonly overdue: boolean;
+  /** For a job of `every`, the first tick that it owes. If that is in the past, the job is running or behind. */
+  readonly nextTickMs?: number | undefined;
+  /** For a new or changed schedule that has not run yet, the time after which it owes its ticks. */
+  readonly ticksAfterMs?: number | undefined;
 }
 
 /** Cuts the text of an error to {@link MAX_ERROR_LENGTH}. */
@@ -35,8 +40,11 @@ export function startRun(lock: DraftLock, { atMs, takeOver, everyMs, overdueAfte
   const holder = lock.holders.at(-1);
   if (holder === undefined) return;
   const { owner, slot, sinceMs: startMs } = holder;
+  // Counting from a registration would make the first run look overdue.
   const before =
-    lock.job === undefined ? { firstMs: startMs } : withLostRunEnded(lock.job, lock.holders.slice(0, -1));
+    lock.job === undefined || lastStartOf(lock.job) === undefined
+      ? { ...lock.job, firstMs: startMs }
+      : withLostRunEnded(lock.job, lock.holders.slice(0, -1));
   const running = { tickMs: atMs, owner, startMs, slot };
   lock.job = { ...before, takeOver, everyMs, overdueAfterMs, running };
 }
@@ -99,7 +107,7 @@ export function resetJob(draft: Draft, { name, doneTickMs }: ResetJobCommand): R
   lock.doneTickMs = doneTickMs;
   if (job !== undefined) {
     const isKept = doneTickMs !== undefined || withLostRunEnded(job, lock.holders).running !== undefined;
-    lock.job = isKept ? { ...job, covered: undefined } : undefined;
+    lock.job = isKept ? { ...job, covered: undefined, registered: undefined, stopped: undefined } : undefined;
   }
   return { kind: 'reset', previousTickMs };
 }
@@ -124,6 +132,7 @@ export function jobState(
     everyMs,
     overdueAfterMs,
     overdue: overdueAfterMs !== null && nowMs - sinceMs > overdueAfterMs,
+    ...owedTicks(job, lastDoneTick({ doneTickMs: lock.doneTickMs, job })),
   };
 }
 

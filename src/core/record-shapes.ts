@@ -65,14 +65,24 @@ export function isLostGrant(value: Fields): boolean {
 }
 
 export function isJobRecord(value: Fields): boolean {
-  const { running, lastRun, covered } = value;
+  const { running, lastRun, covered, registered, stopped } = value;
   return (
     typeof value.firstMs === 'number' &&
     hasJobSettings(value) &&
     (running === undefined || (isRun(running) && isCount(running.slot))) &&
     (lastRun === undefined || (isRun(lastRun) && hasEnded(lastRun))) &&
     (value.lastSuccessMs === undefined || typeof value.lastSuccessMs === 'number') &&
-    (covered === undefined || (isObject(covered) && isCount(covered.tickMs) && isCount(covered.untilMs)))
+    (covered === undefined || (isObject(covered) && isCount(covered.tickMs) && isCount(covered.untilMs))) &&
+    (registered === undefined || (isOwedTick(registered) && isCount(registered.afterMs))) &&
+    (stopped === undefined || isOwedTick(stopped))
+  );
+}
+
+function isOwedTick(value: unknown): value is Fields {
+  return (
+    isObject(value) &&
+    isCount(value.nextMs) &&
+    (value.lastStartMs === undefined || typeof value.lastStartMs === 'number')
   );
 }
 

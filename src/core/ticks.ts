@@ -58,6 +58,6 @@ export function finishTick(lock: DraftLock, { atMs, everyMs }: TickTime): void {
 }
 
 /** Calls are for the same tick if they are less than half an interval apart. */
-function marginOf(everyMs: number): number {
+export function marginOf(everyMs: number): number {
   return Math.ceil(everyMs / 2) - 1;
 }

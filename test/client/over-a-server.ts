@@ -6,12 +6,14 @@ import { World } from './world.ts';
 /** These test files take long if their clients use a server. */
 const LONG = [
   'at-any-moment',
+  'catch-up',
   'drain',
   'holding-together',
   'job-outages',
   'job-intervals',
   'jobs',
   'reconciling',
+  'schedule-changes',
   'schedules',
 ];
 

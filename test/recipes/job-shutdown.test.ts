@@ -1,9 +1,14 @@
 import { describe, expect, it } from 'vitest';
+import { PawlModule } from '../../src/nest/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 
 const STEPS = 5;
-const drain = ({ pawl }) => pawl.close({ drainMs: 5000 });
+const SHUTDOWNS = [
+  ['close()', ({ pawl }) => pawl.close()],
+  ['close({ drainMs })', ({ pawl }) => pawl.close({ drainMs: 5000 })],
+  ["Nest's hook", ({ pawl }) => new PawlModule(pawl).beforeApplicationShutdown()],
+] as const;
 const polls = (lease) => () => lease.finishRequested.aborted;
 
 /**
@@ -12,7 +17,7 @@ const polls = (lease) => () => lease.finishRequested.aborted;
  * @param watch returns the check that the job makes before each step
  * @returns how many steps each run has done
  */
-async function stepsOf(watch, duringStep: number, interrupt = drain): Promise<number[]> {
+async function stepsOf(watch, duringStep: number, interrupt): Promise<number[]> {
   const [world, runs] = [new World(), []];
   const instances = [world.process(), world.process()];
   const calls = instances.map(({ pawl, clock }) => {
@@ -38,42 +43,60 @@ function combines({ signal, finishRequested }) {
   return () => either.aborted;
 }
 
-describe('a job with takeOver that watches finishRequested', () => {
+describe.each(SHUTDOWNS)('a job with takeOver, in a shutdown by %s', (_, shutDown) => {
   it.each([
     ['polls the signal', polls],
     ['listens to the signal', listens],
     ['passes the signal to AbortSignal.any', combines],
   ])('J1: is taken over if it %s, and returns early for a shutdown', async (_, watch) => {
-    expect(await stepsOf(watch, 2)).toEqual([2, STEPS]);
+    expect(await stepsOf(watch, 2, shutDown)).toEqual([2, STEPS]);
+  });
+
+  it("J1: doesn't run again if it never uses the signal", async () => {
+    expect(await stepsOf(() => () => false, 2, shutDown)).toEqual([STEPS]);
+  });
+
+  it('J1: runs again if it has used the signal, even if the shutdown began during its last step', async () => {
+    expect(await stepsOf(polls, STEPS, shutDown)).toEqual([STEPS, STEPS]);
   });
 
   it.each([
-    ['ignores the shutdown', () => () => false, 2],
-    ['has polled for the last time before the shutdown', polls, STEPS],
-  ])("J1: doesn't run again if it %s", async (_, watch, duringStep) => {
-    expect(await stepsOf(watch, duringStep)).toEqual([STEPS]);
-  });
-
-  it("J1: doesn't run again after an operator has stopped it", async () => {
-    expect(await stepsOf(polls, 2, ({ pawl }) => pawl.requestFinish('job'))).toEqual([2]);
+    ['repeats its tick if that callback stops for a shutdown', polls, [2, STEPS]],
+    ["doesn't if that callback never looks at its signal", () => () => false, [STEPS]],
+  ])('J1: inside another lock, %s', async (_, watch, expected) => {
+    const [world, runs] = [new World(), []];
+    const instances = [world.process(), world.process()];
+    const calls = instances.map(({ pawl, clock }) => {
+      async function steps(lease) {
+        const [run, shouldStop] = [runs.push(0) - 1, watch(lease)];
+        for (; runs[run] < STEPS && !shouldStop(); runs[run] += 1) await sleep(clock, 100);
+      }
+      const job = () => pawl.withLock('outer', () => pawl.withLock('ledger', steps));
+      return pawl.oncePer('job', { exactly: 1 }, job, { takeOver: true });
+    });
+    await world.advance(150);
+    await world.settle(Promise.all([shutDown(instances[0]), ...calls]));
+    expect(runs).toEqual(expected);
   });
 });
 
-it.each([
-  ['repeats its tick if that callback stops for a shutdown', polls, [2, STEPS]],
-  ["doesn't if that callback never looks at its signal", () => () => false, [STEPS]],
-])('J1: a job that takes another lock %s', async (_, watch, expected) => {
-  const [world, runs] = [new World(), []];
-  const instances = [world.process(), world.process()];
-  const calls = instances.map(({ pawl, clock }) => {
-    async function steps(lease) {
-      const [run, shouldStop] = [runs.push(0) - 1, watch(lease)];
-      for (; runs[run] < STEPS && !shouldStop(); runs[run] += 1) await sleep(clock, 100);
-    }
-    const job = () => pawl.withLock('outer', () => pawl.withLock('ledger', steps));
-    return pawl.oncePer('job', { exactly: 1 }, job, { takeOver: true });
+it("J1: a job with takeOver doesn't run again after an operator has stopped it", async () => {
+  expect(await stepsOf(polls, 2, ({ pawl }) => pawl.requestFinish('job'))).toEqual([2]);
+});
+
+it("C8: Nest's hook also waits for a job that starts during it, and asks it and its locks to finish", async () => {
+  const world = new World();
+  const { pawl, clock } = world.process();
+  const asked = [];
+  void pawl.oncePer('first', { exactly: 1 }, () => sleep(clock, 100));
+  await world.advance(10);
+  const hook = new PawlModule(pawl).beforeApplicationShutdown();
+  const inner = (lease) => sleep(clock, 500).then(() => asked.push(lease.finishRequested.aborted));
+  void pawl.oncePer('second', { exactly: 1 }, () => pawl.withLock('ledger', inner));
+  await world.settle(hook);
+  expect(asked).toEqual([true]);
+  expect((await world.settle(pawl.inspect('second'))).job.lastRun).toMatchObject({
+    outcome: 'failed',
+    error: expect.stringContaining('for a shutdown'),
   });
-  await world.advance(150);
-  await world.settle(Promise.all([instances[0].pawl.close(), ...calls]));
-  expect(runs).toEqual(expected);
 });

@@ -5,7 +5,7 @@ import { simulateSchedules } from './schedules.ts';
 const RUNS = Number(process.env.PAWL_SIM_RUNS ?? 24);
 
 it(
-  'J3–J5, C8: under random faults, every loses no tick silently, repeats none with skip, and overlaps none',
+  'J3–J5, J7, C8: under random faults, every loses no tick silently, none with catchUpMs, and starts none that is outdated',
   async () => {
     const seen = new Set<string>();
     for (let seed = SEED; seed < SEED + RUNS; seed += 1) {
@@ -13,7 +13,9 @@ it(
       expect(violation, `npm run sim -- --only schedules --seed ${seed}`).toBeUndefined();
       for (const kind of counts.keys()) seen.add(kind);
     }
-    expect([...seen]).toEqual(expect.arrayContaining(['completed tick', 'missed tick', 'jobFailed', 'lost']));
+    expect([...seen]).toEqual(
+      expect.arrayContaining(['completed tick', 'missed tick', 'jobFailed', 'lost', 'downtime']),
+    );
   },
   10_000 * RUNS,
 );

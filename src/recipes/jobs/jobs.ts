@@ -1,14 +1,15 @@
 import { missingCallback } from '../../errors/call-arguments.ts';
 import { ClosedError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
-import type { Locks } from '../../leases/locks.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
 import { checkName } from '../../protocol/arguments.ts';
 import { within } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
 import { TickWarnings } from './job-schedule.ts';
 import { type Job, oncePer, type TickResult } from './once-per.ts';
-import { type Plan, Schedule } from './schedule.ts';
-import { checkScheduleSettings, type ScheduleSettings } from './schedule-settings.ts';
+import { Schedule } from './schedule.ts';
+import { checkScheduleSettings, type Plan, type ScheduleSettings } from './schedule-settings.ts';
+import { nowOf } from './schedule-waits.ts';
 import { Timetable, type When } from './timetable.ts';
 
 type Meter = <T>(call: Promise<TickResult<T>>) => Promise<TickResult<T>>;
@@ -19,7 +20,8 @@ export class Jobs {
   readonly #meter: Meter;
   readonly #warnings: TickWarnings;
   readonly #schedules = new Map<string, AbortController>();
-  readonly #runs = new Set<Promise<unknown>>();
+  readonly #runs = new Map<Promise<unknown>, HeldLock>();
+  #isFinishing = false;
 
   /** @param meter counts the result of a call */
   constructor(locks: Locks, meter: Meter) {
@@ -32,8 +34,9 @@ export class Jobs {
   /** See `Pawl.oncePer`. */
   oncePer<T>(job: Job<T>): Promise<TickResult<Awaited<T>>> {
     const forget = () => this.#runs.delete(call);
-    const onStart = () => {
-      this.#runs.add(call);
+    const onStart = (held: HeldLock) => {
+      this.#runs.set(call, held);
+      if (this.#isFinishing) held.askToFinish('shutdown');
       call.then(forget, forget);
     };
     const call: Promise<TickResult<Awaited<T>>> = oncePer(this.#locks, this.#warnings, job, onStart);
@@ -47,8 +50,9 @@ export class Jobs {
     checkName(name);
     locks.checkBuiltName(name);
     if (typeof callback !== 'function') throw missingCallback('every', callback);
-    checkScheduleSettings(locks, settings);
-    const timetable = new Timetable(when, Math.floor(locks.clock.wallMs()));
+    const checked = checkScheduleSettings(locks, settings);
+    const startMs = nowOf(locks.clock);
+    const timetable = new Timetable(when, startMs);
     if (locks.isDraining || locks.isClosed) throw new ClosedError('This Pawl client');
     if (this.#schedules.has(name))
       throw invalidArgument(
@@ -66,7 +70,7 @@ export class Jobs {
       signal?.removeEventListener('abort', stop);
       this.#schedules.delete(name);
     });
-    const plan = { name, timetable, callback, settings: { ...settings }, stopped };
+    const plan = { ...checked, name, timetable, startMs, callback, stopped };
     const schedule = new Schedule(locks, { ...plan, oncePer: (job) => this.oncePer(job) });
     // The caller may be inside a lock's callback, whose lease the runs must not share.
     void locks.scopes.outside(() => schedule.run()).finally(stop);
@@ -76,9 +80,21 @@ export class Jobs {
     for (const controller of [...this.#schedules.values()]) controller.abort();
   }
 
-  /** Stops the schedules, and waits for the runs in progress. @returns whether they have ended within `limitMs` */
+  /**
+   * Shuts the jobs down, while the client still accepts other calls. A run that starts meanwhile is asked to finish too.
+   *
+   * @returns whether all runs have ended within `limitMs`
+   */
   async finish(limitMs: number): Promise<boolean> {
+    const { clock } = this.#locks;
+    const untilMs = clock.monotonicMs() + limitMs;
+    this.#isFinishing = true;
     this.stopSchedules();
-    return (await within(this.#locks.clock, limitMs, Promise.allSettled(this.#runs))) !== undefined;
+    for (const held of this.#runs.values()) held.askToFinish('shutdown');
+    while (this.#runs.size > 0) {
+      const ended = Promise.allSettled(this.#runs.keys());
+      if (!(await within(clock, Math.max(0, untilMs - clock.monotonicMs()), ended))) return false;
+    }
+    return true;
   }
 }

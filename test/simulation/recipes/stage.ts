@@ -7,7 +7,7 @@ import { Timeline } from '../timeline.ts';
 /** What all parts of one run share. */
 export class Stage {
   readonly chance: Chance;
-  readonly faults: ReadonlySet<FaultKind>;
+  readonly faults: Set<FaultKind>;
   readonly time = new SimulatedTime();
   readonly store = new WatchedStore();
   readonly timeline = new Timeline(() => this.time.nowMs);
@@ -18,7 +18,7 @@ export class Stage {
 
   constructor(seed: number) {
     this.chance = new Chance(seed);
-    this.faults = faultsOf(seed);
+    this.faults = new Set(faultsOf(seed));
   }
 
   /** After a failover that loses writes, two processes may hold one lock, and a tick may run twice. */

@@ -1,0 +1,83 @@
+/** Decides whether a job's record belongs to an instance's schedule, and what a new or changed schedule owes. */
+
+import { type LatestRun, latestRun } from '../../core/schedules.ts';
+import { marginOf } from '../../core/ticks.ts';
+import type { LockState } from '../../protocol/service.ts';
+import { NEVER, type Timetable } from './timetable.ts';
+
+/** How far a scheduler's call of `oncePer` with `everyMs` may be from the time that it was scheduled for, in ms. */
+const MAX_JITTER_MS = 60_000;
+
+export const DISAGREEMENT =
+  'Unless you are changing the schedule, give all instances the same times and time zone, or give each schedule its own name.';
+
+/** Records that a new or changed schedule owes its ticks after a time, so that a restart can't hide the first one. */
+export interface Registration {
+  readonly kind: 'register';
+  readonly afterMs: number;
+  readonly nextMs: number;
+  /** The first tick of the previous schedule that is due, and that nobody will run. */
+  readonly missedFromMs: number | undefined;
+  /** Whether the record has the registration of another schedule. */
+  readonly replacesOther: boolean;
+}
+
+/** Whether a run belongs to this schedule. Without its next tick, that is a guess. */
+export function isOwnRun(
+  { tickMs, nextMs }: Pick<LatestRun, 'tickMs' | 'nextMs'>,
+  timetable: Timetable,
+): boolean {
+  return nextMs === undefined ? timetable.has(tickMs) : timetable.next(tickMs) === nextMs;
+}
+
+/** @returns the time after which the record's ticks are owed, or `undefined` if its newest entry isn't of this schedule */
+export function floorIn(
+  { job, doneTickMs }: LockState,
+  timetable: Timetable,
+  startMs: number,
+): number | undefined {
+  const afterMs = job?.ticksAfterMs;
+  // An instance that has started earlier also owes the ticks in between.
+  if (afterMs !== undefined)
+    return afterMs <= startMs && timetable.next(afterMs) === job?.nextTickMs ? afterMs : undefined;
+  const { tickMs = doneTickMs, nextMs } = latestRun(job, doneTickMs) ?? {};
+  if (tickMs === undefined) return undefined;
+  const isOwn = job?.everyMs
+    ? isCloseToTick(tickMs, job.everyMs, timetable)
+    : isOwnRun({ tickMs, nextMs }, timetable);
+  return isOwn ? -NEVER : undefined;
+}
+
+/** Whether a run of `oncePer` with `everyMs` stands for exactly one of this schedule's ticks. */
+function isCloseToTick(atMs: number, everyMs: number, timetable: Timetable): boolean {
+  const marginMs = marginOf(everyMs);
+  const jitterMs = Math.min(marginMs, MAX_JITTER_MS);
+  const tickMs = timetable.next(atMs - jitterMs - 1);
+  return tickMs <= atMs + jitterMs && timetable.next(tickMs) > atMs + marginMs;
+}
+
+/** Call this if the record's newest entry isn't of this schedule, and no run is in progress. */
+export function registrationFor(
+  { job, doneTickMs }: LockState,
+  { timetable, catchUpMs }: { readonly timetable: Timetable; readonly catchUpMs: number | undefined },
+  startMs: number,
+): Registration {
+  const run = latestRun(job, doneTickMs);
+  const owedMs = Math.min((run?.isOpen ? run.tickMs : run?.nextMs) ?? NEVER, job?.nextTickMs ?? NEVER);
+  const isRollback = run?.nextMs !== undefined && isOwnRun(run, timetable);
+  let afterMs = startMs;
+  // A rollback continues from its own last run. With catchUpMs, any schedule takes over the time that the old one still owes.
+  if (isRollback || catchUpMs !== undefined) {
+    const doneMs = run === undefined || (isRollback && !run.isOpen) ? doneTickMs : undefined;
+    if (doneMs !== undefined) afterMs = Math.min(startMs, doneMs);
+    else if (owedMs <= startMs) afterMs = timetable.justBefore(owedMs) ?? owedMs - 1;
+  }
+  const missedFromMs = Math.min(owedMs, run?.isOpen ? (run.missedFromMs ?? NEVER) : NEVER);
+  return {
+    kind: 'register',
+    afterMs,
+    nextMs: timetable.next(afterMs),
+    missedFromMs: missedFromMs <= afterMs ? missedFromMs : undefined,
+    replacesOther: job?.ticksAfterMs !== undefined && timetable.next(job.ticksAfterMs) !== job.nextTickMs,
+  };
+}

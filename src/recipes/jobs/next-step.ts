@@ -1,0 +1,166 @@
+/** Decides what an instance of `every` does next, from the job's record and the time. Nothing here has a side effect. */
+
+import { type LatestRun, latestRun } from '../../core/schedules.ts';
+import { marginOf, tickText } from '../../core/ticks.ts';
+import type { LockState } from '../../protocol/service.ts';
+import { DISAGREEMENT, floorIn, isOwnRun, type Registration, registrationFor } from './agreement.ts';
+import { describeMissedTicks } from './missed-ticks.ts';
+import { NEVER, type Timetable } from './timetable.ts';
+
+/** A last tick that is further ahead of this instance's clock is reported, in ms. */
+const MAX_SKEW_MS = 60_000;
+
+export interface Rules {
+  readonly timetable: Timetable;
+  readonly catchUpMs: number | undefined;
+}
+
+/** What an instance carries from one step to the next. */
+export interface Memory {
+  readonly startMs: number;
+  /** The schedule owes no tick up to this time. It is missing until the record has had this schedule. */
+  readonly floorMs?: number | undefined;
+  /** The last done tick that this instance has read, in case the record disappears. */
+  readonly doneMs?: number | undefined;
+  /** With `'skip'`, the last tick that this instance has started. It never does so again, even if the store loses its writes. */
+  readonly usedMs?: number | undefined;
+  readonly seenRun?: LatestRun | undefined;
+  /** Whether another schedule has run since this one started. */
+  readonly hasMetOther?: boolean;
+}
+
+export interface Run {
+  readonly kind: 'run';
+  readonly tickMs: number;
+  /** The first of the earlier ticks that this run leaves behind. */
+  readonly missedFromMs: number | undefined;
+  /** What to log about those ticks, if this instance gets the run. */
+  readonly missed: string | undefined;
+}
+
+export type Step =
+  | Registration
+  | Run
+  /** `untilMs` is {@link NEVER} if the schedule has ended. */
+  | { readonly kind: 'sleep'; readonly untilMs: number }
+  /** Nobody queues behind a run, because by its end the tick may be outdated. */
+  | { readonly kind: 'poll' }
+  | { readonly kind: 'stop'; readonly owedMs: number };
+
+/** An entry for the log. `what` completes "The job … ". */
+export interface Report {
+  readonly event: 'jobFailed' | 'jobMissed';
+  readonly what: string;
+}
+
+export interface Decision {
+  readonly step: Step;
+  readonly memory: Memory;
+  readonly reports: readonly Report[];
+}
+
+/** @throws the errors of the schedule's function */
+export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: number): Decision {
+  const { timetable } = rules;
+  const run = latestRun(state.job, state.doneTickMs);
+  // A clock that is set back must not leave anything that we remember in the future.
+  const startMs = Math.min(before.startMs, nowMs);
+  const floorMs = before.floorMs ?? floorIn(state, timetable, startMs);
+  if (floorMs === undefined) {
+    const step: Step = state.job?.running ? { kind: 'poll' } : registrationFor(state, rules, startMs);
+    return { step, memory: { startMs, seenRun: run }, reports: [] };
+  }
+
+  const seen = before.floorMs === undefined ? run : before.seenRun;
+  const other = run?.startMs !== seen?.startMs && isOtherSchedule(run, timetable, nowMs) ? run : undefined;
+  const doneMs = state.doneTickMs ?? (isLost(state, before.doneMs) ? before.doneMs : undefined);
+  const memory = {
+    startMs,
+    // Once the schedule has run, it continues from there, even if this instance has registered it with a later time.
+    floorMs: run?.nextMs !== undefined && isOwnRun(run, timetable) ? -NEVER : Math.min(floorMs, nowMs),
+    doneMs: doneMs && Math.min(doneMs, nowMs),
+    usedMs: before.usedMs && Math.min(before.usedMs, nowMs),
+    seenRun: run,
+    hasMetOther: before.hasMetOther === true || other !== undefined,
+  };
+  // A single run may be the old schedule's last one in a deployment. It only stands for a tick in the first half of its gap.
+  if (other !== undefined && (before.hasMetOther || nowMs - other.tickMs <= other.nextMs - nowMs)) {
+    const what = `skips a tick here, because an instance with another schedule has run it at ${tickText(other.tickMs)}, and will again at ${tickText(other.nextMs)}. ${DISAGREEMENT}`;
+    return {
+      step: { kind: 'sleep', untilMs: timetable.next(nowMs) },
+      memory,
+      reports: [{ event: 'jobFailed', what }],
+    };
+  }
+
+  const { step, report } = stepForOwedTick(state, rules, memory, seen, nowMs);
+  const reports = report === undefined ? [] : [report];
+  if (run === undefined && isLost(state, seen?.tickMs))
+    reports.unshift({
+      event: 'jobMissed',
+      what: 'has been reset, or the store has lost its record. A tick may run twice.',
+    });
+  return { step, memory, reports };
+}
+
+/** Whether another schedule has made this run, and its next tick is still to come. */
+function isOtherSchedule(
+  run: LatestRun | undefined,
+  timetable: Timetable,
+  nowMs: number,
+): run is LatestRun & { readonly nextMs: number } {
+  return run?.nextMs !== undefined && run.nextMs > nowMs && timetable.next(run.tickMs) !== run.nextMs;
+}
+
+/** Whether the record has forgotten a tick. If it still has an earlier registration, the tick's run was only undone. */
+function isLost({ job, doneTickMs }: LockState, tickMs: number | undefined): boolean {
+  return tickMs !== undefined && doneTickMs === undefined && tickMs <= (job?.ticksAfterMs ?? NEVER);
+}
+
+function stepForOwedTick(
+  state: LockState,
+  { timetable, catchUpMs }: Rules,
+  memory: Memory & { readonly floorMs: number },
+  seen: LatestRun | undefined,
+  nowMs: number,
+): { step: Step; report?: Report } {
+  const { job, doneTickMs } = state;
+  const run = memory.seenRun;
+  // A run of `oncePer` with `everyMs` can start a little before the tick that it stands for.
+  const marginMs = job?.everyMs ? marginOf(job.everyMs) : 0;
+  const doneMs = Math.max(
+    memory.floorMs,
+    memory.usedMs ?? -NEVER,
+    doneTickMs === undefined ? (memory.doneMs ?? -NEVER) : doneTickMs + marginMs,
+  );
+  const lastMs = Math.max(doneMs, run?.tickMs ?? (doneMs === -NEVER ? memory.startMs : doneMs));
+  if (lastMs > nowMs) {
+    const step: Step = { kind: 'sleep', untilMs: timetable.next(nowMs) };
+    if (lastMs - marginMs <= nowMs + MAX_SKEW_MS) return { step };
+    const what = `skips its ticks until ${tickText(lastMs)}, which has already started. Check the clocks of all instances, and then reset the job.`;
+    return { step, report: { event: 'jobMissed', what } };
+  }
+
+  // Each tick follows from the one before. Around a change of the clocks, cron libraries respond differently to other times.
+  const isOpen =
+    run?.isOpen === true && run.tickMs > doneMs && (isOwnRun(run, timetable) || timetable.has(lastMs));
+  const owedMs = isOpen ? lastMs : timetable.next(lastMs);
+  if (owedMs > nowMs) return { step: { kind: 'sleep', untilMs: owedMs } };
+  // An instance whose run has reached maxHoldMs needs a moment to take the lock back.
+  const mayBeCutOff = isOpen && run.outcome === 'lost' && seen?.outcome === 'running';
+  if (job?.running || mayBeCutOff) return { step: { kind: 'poll' } };
+
+  if (catchUpMs !== undefined && nowMs - timetable.next(owedMs) > catchUpMs) {
+    const what = `has stopped, because it owes every tick from ${tickText(owedMs)} on, which is more than catchUpMs allows. Check this instance's clock. Then raise catchUpMs to run those ticks, or skip them with "pawl reset-job --done-tick".`;
+    return { step: { kind: 'stop', owedMs }, report: { event: 'jobFailed', what } };
+  }
+  const tickMs = catchUpMs === undefined ? timetable.latestFrom(owedMs, nowMs) : owedMs;
+  // An unfinished run says where its backlog begins. The last done tick may be another schedule's, or there may be none.
+  const ofRun = run?.isOpen && run.nextMs !== undefined ? (run.missedFromMs ?? run.tickMs) : undefined;
+  const afterDoneMs = doneMs === -NEVER ? undefined : timetable.next(doneMs);
+  const fromMs = Math.max(ofRun ?? afterDoneMs ?? owedMs, afterDoneMs ?? -NEVER);
+  const missedFromMs = fromMs < tickMs ? fromMs : undefined;
+  return {
+    step: { kind: 'run', tickMs, missedFromMs, missed: describeMissedTicks(state, tickMs, missedFromMs) },
+  };
+}

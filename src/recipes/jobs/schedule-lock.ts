@@ -1,0 +1,74 @@
+/** The cases in which a schedule takes its job's lock without running a tick. */
+
+import { AFTER_LABEL, NEXT_LABEL, STOPPED_LABEL } from '../../core/schedules.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import { askedLock, NO_LIMITS } from '../../leases/options.ts';
+import type { Registration } from './agreement.ts';
+import { linkedTo } from './ask-for-tick.ts';
+import type { Plan } from './schedule-settings.ts';
+import { backOff, MAX_RETRY_MS, sleep } from './schedule-waits.ts';
+
+/** @returns whether the store has recorded the schedule @throws the errors of an acquire */
+export async function register(
+  locks: Locks,
+  plan: Plan,
+  { afterMs, nextMs }: Registration,
+): Promise<boolean> {
+  const held = await acquire(locks, plan, { [AFTER_LABEL]: String(afterMs), [NEXT_LABEL]: String(nextMs) });
+  // A node of 0.10.0 stores no registration. There, mark the period that has begun as done, as its own clients do.
+  let doneTickMs: number | undefined;
+  const ending = await held.run({ demand: 'whole', report: () => ({ doneTickMs }) }, async () => {
+    const { job } = await locks.inspect(plan.name);
+    if (job?.ticksAfterMs === undefined) doneTickMs = plan.timetable.latest(afterMs);
+  });
+  if (ending.gives === 'error') throw ending.error;
+  return ending.gives === 'value';
+}
+
+/** Records that the job has stopped at this tick, so that a lock server can raise an alert. @throws the errors of an acquire */
+export async function noteStop(locks: Locks, plan: Plan, tickMs: number): Promise<void> {
+  const held = await acquire(locks, plan, { [STOPPED_LABEL]: String(tickMs) });
+  await held.run({ demand: 'alone' }, () => {});
+}
+
+/**
+ * Holds the lock for a callback that has outlasted its `maxHoldMs`, so that no instance repeats its tick next to it. That ends
+ * when the callback does, when the schedule stops, or at `untilMs`.
+ */
+export async function holdDuring(
+  locks: Locks,
+  plan: Plan,
+  callback: Promise<unknown>,
+  untilMs: number,
+): Promise<void> {
+  const { clock } = locks;
+  const { controller: over, unlink } = linkedTo(plan.stopped);
+  const ends = [callback, sleep(clock, { untilMs }, over.signal)];
+  void Promise.race(ends.map((end) => Promise.allSettled([end]))).then(() => over.abort());
+  while (!over.signal.aborted) {
+    const held = await acquire(locks, plan, {}, over.signal).catch(() => undefined);
+    // Keep trying through an outage, which can also end this lease.
+    do await sleep(clock, { delayMs: backOff(0) }, over.signal);
+    while (held?.lease.held && !over.signal.aborted);
+    await held?.lease.release().catch(() => {});
+  }
+  unlink();
+}
+
+async function acquire(
+  locks: Locks,
+  plan: Plan,
+  labels: Record<string, string>,
+  signal = plan.stopped,
+): Promise<HeldLock> {
+  const { ttlMs, owner } = plan.settings;
+  // It has to outwait a lock-delay, and callers of `withLock`.
+  const checked = locks.check({
+    ...NO_LIMITS,
+    ttlMs,
+    owner: { ...owner, ...labels },
+    waitMs: MAX_RETRY_MS,
+    signal,
+  });
+  return locks.acquire(askedLock(plan.name, null, checked), checked);
+}

@@ -1,0 +1,140 @@
+import { sleep } from '../../src/runtime/clock.ts';
+import type { SimulatedProcess } from './process.ts';
+import type { Stage } from './recipes/stage.ts';
+
+export const PERIOD_MS = 5000;
+/** How long after the next tick is due a run may still start (J4). */
+const GRACE_MS = 5000;
+
+/** Runs one job of `every` in the simulation, and checks J3 to J5 and J7. */
+export class WatchedJob {
+  readonly name: string;
+  /** The ticks whose callback has returned. */
+  readonly completed = new Set<number>();
+  readonly #stage: Stage;
+  readonly #settings: { onCrash: 'repeat' | 'skip'; catchUpMs?: number };
+  readonly #shiftMs: number;
+  readonly #runs: { tickMs: number; process: SimulatedProcess; lease; isOver: boolean }[] = [];
+  /** The first and the last tick that each log entry accounts for. */
+  readonly #reported: [number, number][] = [];
+  /** When the store first had the job, and when the first instance with the changed schedule started. */
+  #recordedMs: number | undefined;
+  #changedMs: number | undefined;
+
+  /** @param options `shiftMs`: how much later the job's ticks are after the change */
+  constructor(stage: Stage, name: string, settings, { shiftMs = 0 } = {}) {
+    this.#stage = stage;
+    this.name = name;
+    this.#settings = settings;
+    this.#shiftMs = shiftMs;
+  }
+
+  schedule(process: SimulatedProcess, isChanged: boolean): void {
+    const { pawl, clock, name } = process;
+    const shiftMs = isChanged ? this.#shiftMs : 0;
+    if (shiftMs > 0) this.#changedMs ??= clock.wallMs();
+    pawl.on('acquired', (lease) => {
+      if (lease.name === this.name) this.#recordedMs ??= clock.wallMs();
+    });
+    pawl.every(
+      this.name,
+      shiftMs === 0 ? PERIOD_MS : (after) => new Date(tickAfter(after.getTime(), shiftMs)),
+      (lease, tick) => this.#run(process, lease, tick.getTime()),
+      { ...this.#settings, ttlMs: 4000, owner: { name } },
+    );
+  }
+
+  async #run(process: SimulatedProcess, lease, tickMs: number): Promise<void> {
+    const stage = this.#stage;
+    const { chance, timeline } = stage;
+    timeline.note('run', `${process.name} ${this.#textOf(tickMs)}`);
+    const violation = this.#checkStart(process, lease, tickMs);
+    if (violation !== undefined) stage.fail(`${violation}: ${this.#textOf(tickMs)}`);
+    const run = { tickMs, process, lease, isOver: false };
+    this.#runs.push(run);
+    const isHostile = !stage.isCalm;
+    // Some runs outlast their period.
+    await sleep(
+      process.clock,
+      isHostile && chance.happens(0.1) ? chance.from(4000, 12_000) : chance.from(0, 1500),
+    );
+    run.isOver = true;
+    if (isHostile && chance.happens(0.15)) throw new Error('planned');
+    this.completed.add(tickMs);
+  }
+
+  #checkStart(process: SimulatedProcess, lease, tickMs: number): string | undefined {
+    const { onCrash, catchUpMs } = this.#settings;
+    const runs = this.#runs;
+    if (catchUpMs === undefined && process.clock.wallMs() >= tickMs + PERIOD_MS + GRACE_MS)
+      return 'J4: a run starts for an outdated tick';
+    if (this.#hasTrueClocks && tickMs % PERIOD_MS !== 0 && tickMs <= this.#changedMs)
+      return 'J4: a changed schedule runs a tick from before its deployment';
+    if (this.#stage.mayLoseWrites) return undefined;
+    if (onCrash === 'skip' && runs.some((run) => run.tickMs === tickMs)) return 'J3: a tick runs twice';
+    // The public getters would end an overdue session, even in a paused process.
+    const isValid = ({ request }) => request.isHeld && request.remainingMs > 0;
+    if (!isValid(lease)) return undefined;
+    if (runs.some((run) => !run.isOver && run.process.alive && isValid(run.lease)))
+      return 'J3: two runs overlap';
+    if (catchUpMs === undefined || runs.length === 0) return undefined;
+    const lastMs = Math.max(...runs.map((run) => run.tickMs));
+    const isNext = tickMs === lastMs + PERIOD_MS && this.completed.has(lastMs);
+    return tickMs === lastMs || isNext ? undefined : 'J7: a tick starts out of order';
+  }
+
+  /** Reads the entry as an operator would. */
+  read(message: string): void {
+    const timeAfter = (words: string) => Date.parse(new RegExp(`${words} (\\S+Z)`).exec(message)?.[1]);
+    const [tickMs, fromMs, successMs] = ['for', 'ticks from', 'ended at'].map(timeAfter);
+    const mayDisagree = this.#changedMs !== undefined || this.#stage.mayLoseWrites || !this.#hasTrueClocks;
+    if (!mayDisagree && /another schedule|has changed|lost its record|has stopped/.test(message))
+      this.#stage.fail(`J8: a false alarm: ${message}`);
+    if (fromMs) this.#reported.push([fromMs, timeAfter('continues with') - 1]);
+    if (!tickMs || !message.includes("won't be repeated")) return;
+    const lastSuccess = Math.max(0, ...[...this.completed].filter((each) => each < tickMs));
+    this.#reported.push([
+      successMs || message.includes('No run has succeeded') ? lastSuccess : tickMs,
+      tickMs,
+    ]);
+  }
+
+  /** Checks the ticks from the job's first record to its last run, except while its instances had different schedules. */
+  checkLosses(): void {
+    const ticks = this.#runs.map(({ tickMs }) => tickMs);
+    const firstMs = Math.min(
+      ...ticks,
+      this.#hasTrueClocks ? tickAfter(this.#recordedMs, 0) : Number.POSITIVE_INFINITY,
+    );
+    const lastMs = Math.max(...this.completed);
+    if (this.#changedMs === undefined) this.#checkTicks(firstMs, lastMs);
+    // With wrong clocks, the old schedule can run after the new one.
+    if (this.#changedMs === undefined || !this.#hasTrueClocks) return;
+    const lastOldMs = Math.max(0, ...ticks.filter((tickMs) => tickMs % PERIOD_MS === 0));
+    this.#checkTicks(firstMs, Math.min(lastOldMs, this.#changedMs));
+    this.#checkTicks(Math.min(...ticks.filter((tickMs) => tickMs > lastOldMs)), lastMs);
+  }
+
+  #checkTicks(firstMs: number, untilMs: number): void {
+    const stage = this.#stage;
+    for (let tickMs = firstMs; tickMs < untilMs; tickMs += PERIOD_MS) {
+      stage.timeline.note(this.completed.has(tickMs) ? 'completed tick' : 'missed tick', this.name);
+      if (this.completed.has(tickMs) || stage.mayLoseWrites) continue;
+      if (this.#settings.catchUpMs !== undefined) stage.fail(`J7: ${this.#textOf(tickMs)} is lost`);
+      if (!this.#reported.some(([fromMs, toMs]) => fromMs <= tickMs && tickMs <= toMs))
+        stage.fail(`J5: ${this.#textOf(tickMs)} is lost without a log entry`);
+    }
+  }
+
+  get #hasTrueClocks(): boolean {
+    return !this.#stage.faults.has('wallJumps');
+  }
+
+  #textOf(tickMs: number): string {
+    return `${this.name} ${new Date(tickMs).toISOString()}`;
+  }
+}
+
+function tickAfter(afterMs: number, shiftMs: number): number {
+  return (Math.floor((afterMs - shiftMs) / PERIOD_MS) + 1) * PERIOD_MS + shiftMs;
+}
