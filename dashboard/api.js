@@ -53,6 +53,7 @@
  * @property {number | null} lastSuccessMs
  * @property {number | null} overdueAfterMs
  * @property {boolean} overdue
+ * @property {number} [nextTickMs]
  *
  * @typedef {{ nowMs: number, found: number, jobs: readonly Job[] }} JobsPage
  *

@@ -2,7 +2,7 @@
 
 import { byId, element, setText, show } from './dom.js';
 import { cell, cellOr, lockLink } from './lock-table.js';
-import { age } from './running.js';
+import { age, due } from './running.js';
 import { danger, who } from './sentences.js';
 import { ageText, countText, measuredText, ownerText, printable, shortened } from './text.js';
 
@@ -65,7 +65,7 @@ export function explainJob(job, maxErrorLength = MAX_ERROR_LENGTH) {
  * @param {Job} job
  */
 export function jobPart(job) {
-  const { lastRun, overdue } = job;
+  const { lastRun, overdue, nextTickMs } = job;
   const lastRunPart =
     lastRun === null
       ? element('p', {}, 'No run has finished yet.')
@@ -79,6 +79,7 @@ export function jobPart(job) {
           '.',
         );
   const parts = overdue || hasFailed(job) ? explainJob(job, Number.POSITIVE_INFINITY) : [lastRunPart];
+  if (nextTickMs !== undefined) parts.push(element('p', {}, 'Next tick: ', due(nextTickMs), '.'));
   return element(
     'section',
     { id: 'job', class: 'card', 'data-key': 'job' },
@@ -94,13 +95,14 @@ function errorPart(error) {
 
 /** @param {Job} job */
 function rowOf(job) {
-  const { name, running, lastRun, lastSuccessMs, overdue } = job;
+  const { name, running, lastRun, lastSuccessMs, overdue, nextTickMs } = job;
   const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
   if (lastRun?.error !== undefined) title.append(errorPart(lastRun.error));
   const state = element('span', { class: 'states' });
   if (running !== null) state.append(element('span', {}, 'Running'));
   if (lastRun !== null && (hasFailed(job) || (running === null && !overdue)))
     state.append(element('span', { class: hasFailed(job) ? 'risk' : 'safe' }, OUTCOMES[lastRun.outcome]));
+  if (running === null && lastRun === null) state.append(element('span', {}, 'Not run yet'));
   if (overdue) state.append(element('span', { class: 'overdue' }, 'Overdue'));
   const run = running ?? lastRun;
   const holder = ownerText(run?.owner ?? null);
@@ -116,6 +118,7 @@ function rowOf(job) {
     cellOr('number', 'Started', run === null ? undefined : ago(run.startMs)),
     cellOr('number', 'Duration', duration),
     cell('number', 'Last success', lastSuccessMs === null ? 'never' : ago(lastSuccessMs)),
+    cellOr('number', 'Next tick', nextTickMs === undefined ? undefined : due(nextTickMs)),
   );
 }
 

@@ -30,6 +30,15 @@ export function left(atMs) {
 }
 
 /**
+ * Makes an element that always shows how far a job's next tick is ahead or behind.
+ *
+ * @param {number} atMs the tick, in ms since the epoch
+ */
+export function due(atMs) {
+  return element('span', { 'data-runs': 'due', 'data-at': String(atMs) });
+}
+
+/**
  * Makes a bar that becomes shorter until an event.
  *
  * @param {number} atMs when the bar is empty, in ms since the epoch
@@ -48,7 +57,9 @@ export function updateTimes() {
     if (!(each instanceof HTMLElement)) continue;
     const { runs, at, whole } = each.dataset;
     const leftMs = Math.max(0, Number(at) - nowMs);
-    if (runs === 'age') setText(each, ageText(Math.max(0, nowMs - Number(at))));
+    const past = ageText(Math.max(0, nowMs - Number(at)));
+    if (runs === 'age') setText(each, past);
+    else if (runs === 'due') setText(each, leftMs > 0 ? `in ${ageText(leftMs)}` : `${past} behind`);
     else if (runs === 'left') setText(each, leftText(leftMs));
     else if (each.firstElementChild instanceof HTMLElement)
       each.firstElementChild.style.transform = `scaleX(${Math.min(1, leftMs / Number(whole)).toFixed(3)})`;

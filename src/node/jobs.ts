@@ -2,6 +2,8 @@ import { withoutExpired } from '../core/holders.ts';
 import { type JobState, jobState } from '../core/jobs.ts';
 import { encodeName, JOB_PREFIX, jobKey, lockKey, nameOfKey } from '../core/names.ts';
 import { decodeLock } from '../core/records.ts';
+import { hasStopped } from '../core/schedules.ts';
+import { lastDoneTick } from '../core/ticks.ts';
 import type { Engine } from '../engines/engine.ts';
 import { MAX_PAGE_SIZE } from '../protocol/arguments.ts';
 import type { CallOf, ResponseOf } from '../protocol/calls.ts';
@@ -9,12 +11,38 @@ import { turn } from '../runtime/clock.ts';
 import { findEndedSessions } from './inspection.ts';
 import { inHalves, jobIn } from './reading.ts';
 
+export interface FoundJob {
+  readonly state: JobState;
+  /** Whether it has stopped, because it is further behind than its `catchUpMs` allows. */
+  readonly isStopped: boolean;
+}
+
 /** Reads one page of jobs. The cost does not depend on the number of other locks. */
 export async function listJobs(
   engine: Engine,
-  { prefix, limit, after }: Omit<CallOf<'jobs'>, 'method'>,
+  call: Omit<CallOf<'jobs'>, 'method'>,
   nowMs: number,
 ): Promise<ResponseOf<'jobs'>> {
+  const { jobs, next } = await readPage(engine, call, nowMs);
+  return { jobs: jobs.map(({ state }) => state), next };
+}
+
+/** Reads all jobs of the store, sorted by encoded name. */
+export async function allJobs(engine: Engine, nowMs: number): Promise<FoundJob[]> {
+  const found: FoundJob[] = [];
+  for (let after: string | undefined; ; await turn()) {
+    const { jobs, next } = await readPage(engine, { prefix: '', limit: MAX_PAGE_SIZE, after }, nowMs);
+    found.push(...jobs);
+    if (next === null) return found;
+    after = next;
+  }
+}
+
+async function readPage(
+  engine: Engine,
+  { prefix, limit, after }: Omit<CallOf<'jobs'>, 'method'>,
+  nowMs: number,
+): Promise<{ jobs: readonly FoundJob[]; next: string | null }> {
   const from = after === undefined ? undefined : jobKey(after);
   const entries = await engine.list(JOB_PREFIX + encodeName(prefix), limit, from);
   const names = entries.map(({ key }) => nameOfKey(key));
@@ -22,19 +50,8 @@ export async function listJobs(
   return { jobs, next: names.length === limit ? (names.at(-1) ?? null) : null };
 }
 
-/** Reads all jobs of the store, sorted by encoded name. */
-export async function allJobs(engine: Engine, nowMs: number): Promise<JobState[]> {
-  const found: JobState[] = [];
-  for (let after: string | undefined; ; await turn()) {
-    const { jobs, next } = await listJobs(engine, { prefix: '', limit: MAX_PAGE_SIZE, after }, nowMs);
-    found.push(...jobs);
-    if (next === null) return found;
-    after = next;
-  }
-}
-
 /** Reads each job again together with its lock. Otherwise a run that ends between two reads would look lost. */
-async function statesOf(engine: Engine, names: readonly string[], nowMs: number): Promise<JobState[]> {
+async function statesOf(engine: Engine, names: readonly string[], nowMs: number): Promise<FoundJob[]> {
   const { entries } = await engine.read({ keys: [...names.map(jobKey), ...names.map(lockKey)], ranges: [] });
   const found = names.flatMap((name) => {
     const job = jobIn(entries, name)?.record;
@@ -46,9 +63,10 @@ async function statesOf(engine: Engine, names: readonly string[], nowMs: number)
     engine,
     found.flatMap(({ holders }) => holders),
   );
-  return found.map(({ name, job, holders, doneTickMs }) =>
-    jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
-  );
+  return found.map(({ name, job, holders, doneTickMs }) => ({
+    state: jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
+    isStopped: hasStopped(job, lastDoneTick({ doneTickMs, job })),
+  }));
 }
 
 /** Whether the last run threw, or lost its lock before its end. */

@@ -28,6 +28,8 @@ export interface StoreTotals {
   readonly jobs: number;
   readonly failedJobs: number;
   readonly overdueJobs: number;
+  /** How long the oldest tick that a job of `every` owes has been due. Jobs that `catchUpMs` has stopped are counted apart. */
+  readonly backlogMs: { readonly active: number; readonly stopped: number };
 }
 
 /** Reads every lock of the store. It keeps only one page of locks in memory, so there is no limit. */
@@ -55,6 +57,11 @@ export async function readTotals(engine: Engine, clock: Clock): Promise<StoreTot
     }
   }
   const jobs = await allJobs(engine, nowMs);
+  const backlogMs = { active: 0, stopped: 0 };
+  for (const { state, isStopped } of jobs) {
+    const kind = isStopped ? 'stopped' : 'active';
+    backlogMs[kind] = Math.max(backlogMs[kind], nowMs - (state.nextTickMs ?? nowMs));
+  }
   return {
     held,
     waiting,
@@ -65,8 +72,9 @@ export async function readTotals(engine: Engine, clock: Clock): Promise<StoreTot
     losses: await readLosses(engine),
     behind: await readBehindNotes(engine),
     jobs: jobs.length,
-    failedJobs: jobs.filter(hasFailed).length,
-    overdueJobs: jobs.filter(({ overdue }) => overdue).length,
+    failedJobs: jobs.filter(({ state }) => hasFailed(state)).length,
+    overdueJobs: jobs.filter(({ state }) => state.overdue).length,
+    backlogMs,
   };
 }
 

@@ -176,6 +176,13 @@ export class ServerMetrics {
     this.#gauges.push(new Metric(name, help, 'gauge', samples));
   }
 
+  /** Adds a gauge that has a value for each `state`. */
+  addStateGauge(name: string, help: string, read: () => Readonly<Record<string, number>> | undefined): void {
+    const samples = () =>
+      Object.entries(read() ?? {}).map(([state, value]) => `${name}{state="${state}"} ${value}`);
+    this.#gauges.push(new Metric(name, help, 'gauge', samples));
+  }
+
   /** All metrics in the text format of Prometheus, version 0.0.4. */
   text(): string {
     const metrics = Object.values(this).filter((value) => value instanceof Metric);

@@ -82,7 +82,7 @@ export function addStoreGauges(
     "Locks whose holder was rejected in the last 15 minutes because the store's tokens are behind a fence's.",
     ({ behind }) => behind.filter(isRecent).length,
   );
-  gauge('pawl_store_jobs', 'Jobs in the store that have a recorded run.', ({ jobs }) => jobs);
+  gauge('pawl_store_jobs', 'Jobs in the store that have a recorded run or schedule.', ({ jobs }) => jobs);
   gauge(
     'pawl_store_jobs_failed',
     'Jobs in the store whose last run failed or was lost.',
@@ -92,6 +92,11 @@ export function addStoreGauges(
     'pawl_store_jobs_overdue',
     'Jobs in the store that have not succeeded for overdueAfterMs.',
     ({ overdueJobs }) => overdueJobs,
+  );
+  metrics.addStateGauge(
+    'pawl_store_job_backlog_seconds',
+    'How long the oldest tick that a job of every owes has been due, by state: stopped if the job is further behind than its catchUpMs, otherwise active.',
+    () => last && { active: last.backlogMs.active / 1000, stopped: last.backlogMs.stopped / 1000 },
   );
 
   const read = sharedRead(clock, CACHE_FACTOR, async () => {

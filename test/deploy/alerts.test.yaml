@@ -119,6 +119,31 @@ tests:
         eval_time: 15m
         exp_samples: []
 
+  - name: PawlJobStopped fires once, and ends, although another job is still catching up
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - {
+          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="a", state="active"}',
+          values: 900000x21,
+        }
+      - {
+          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="a", state="stopped"}',
+          values: 90x10 0x10,
+        }
+      - {
+          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="b", state="stopped"}',
+          values: 90x10 0x10,
+        }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlJobStopped"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
   - name: PawlStoreRefusesWrites fires once, and ends
     interval: 1m
     input_series:

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { ask, client, running, until } from './setup.ts';
@@ -120,6 +121,22 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard doesn't mislead an operat
     await waitForText(page, '#job', 'The last run of this job failed', error);
     await page.evaluate("location.hash = 'view=jobs&from=500'");
     await waitForText(page, '#job-rows', 'report-0');
+  });
+
+  it("shows a schedule's next tick, and the backlog of one that is behind", async () => {
+    const { server } = await running();
+    const DAY = 86_400_000;
+    (await client(server.url)).every('ahead', 900 * DAY, () => {}, { onCrash: 'skip' });
+    const wallMs = () => Date.now() - 5 * DAY;
+    const clock = new Proxy(systemClock, {
+      get: (real, key) => (key === 'wallMs' ? wallMs : real[key]?.bind(real)),
+    });
+    (await client(server.url, { clock })).every('billing', DAY, () => {}, { onCrash: 'repeat' });
+    const page = await BrowserPage.open(`${server.url}/#view=jobs`);
+    await waitForText(page, '#job-rows [data-key="ahead"]', 'Not run yet', 'in ');
+    await waitForText(page, '#job-rows [data-key="billing"]', '4 d', 'h behind');
+    await page.click('#job-rows [data-key="billing"] a');
+    await waitForText(page, '#job', 'Next tick: 4 d');
   });
 
   it('shows whole names on a phone, a name that is only a space, and units on its graphs', async () => {

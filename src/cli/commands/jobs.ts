@@ -11,13 +11,14 @@ import { printStoreName, storeName } from '../stores/store.ts';
 const COLUMNS: readonly Column[] = [
   { head: 'JOB', mayCut: true },
   { head: 'STATE' },
+  { head: 'NEXT TICK' },
   { head: 'LAST RUN' },
   { head: 'AGO', align: 'right' },
   { head: 'TOOK', align: 'right' },
   { head: 'RUN BY', mayCut: true },
 ];
 
-/** Runs `pawl jobs`: lists the scheduled jobs with their last runs. @returns the exit code. */
+/** Runs `pawl jobs`: lists the scheduled jobs with their next ticks and last runs. @returns the exit code. */
 export async function jobs({ options, positionals }: Parsed<'jobs'>): Promise<number> {
   const [prefix = ''] = positionals;
   return withLockReader(options, async (reader) => {
@@ -35,10 +36,15 @@ export async function jobs({ options, positionals }: Parsed<'jobs'>): Promise<nu
   });
 }
 
-function rowOf({ name, running, lastRun, overdue }: JobState, nowMs: number): Cell[] {
+function rowOf({ name, running, lastRun, overdue, nextTickMs }: JobState, nowMs: number): Cell[] {
   const activity = running === null ? 'idle' : 'running';
   const state: Cell = overdue ? { text: `${activity}, overdue`, style: 'red' } : activity;
-  return [printable(name), state, ...(lastRun === null ? ['', '', '', ''] : cellsOf(lastRun, nowMs))];
+  const next = nextTickMs === undefined ? '' : nextTickText(nextTickMs - nowMs);
+  return [printable(name), state, next, ...(lastRun === null ? ['', '', '', ''] : cellsOf(lastRun, nowMs))];
+}
+
+function nextTickText(inMs: number): string {
+  return inMs > 0 ? `in ${shortDuration(inMs)}` : `${shortDuration(-inMs)} behind`;
 }
 
 function cellsOf({ outcome, startMs, durationMs, owner }: EndedRun, nowMs: number): Cell[] {
