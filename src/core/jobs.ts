@@ -1,5 +1,6 @@
 /** Records the runs of scheduled jobs. `ticks.ts` decides whether a run may start. */
 
+import { withoutSecrets } from '../errors/secrets.ts';
 import type { ResetJobCommand, ResetJobOutcome, RunReport } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
 import type { EndedRun, JobRecord, StartedRun } from './job-record.ts';
@@ -77,7 +78,8 @@ export function endRun(lock: DraftLock, holder: Holder, report: RunReport, nowMs
   const { tickMs, owner, startMs } = job.running;
   const outcome =
     result?.outcome ?? (doneTickMs !== undefined ? 'succeeded' : job.takeOver ? 'failed' : 'unknown');
-  const error = result?.error === undefined ? undefined : cutError(result.error);
+  // Clients over HTTP send their errors as they are.
+  const error = result?.error === undefined ? undefined : cutError(withoutSecrets(result.error));
   const lastRun: EndedRun = {
     tickMs,
     owner,

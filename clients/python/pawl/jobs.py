@@ -47,8 +47,8 @@ def result_of(error: BaseException | None, record_error: bool) -> dict[str, str]
     # The lock must be released also if the error's own `__str__` fails.
     with suppress(Exception):
         text += f": {error}"
-    # One character too many makes the server mark the cut.
-    return {"outcome": "failed", "error": text[: MOST_ERROR_LENGTH + 1]}
+    # The server makes the final cut, after hiding passwords. It only recognizes one by what follows it.
+    return {"outcome": "failed", "error": text[: 4 * MOST_ERROR_LENGTH]}
 
 
 def _interval_ms(parameter: str, interval: object) -> int:

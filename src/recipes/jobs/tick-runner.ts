@@ -5,7 +5,7 @@ import type { Locks } from '../../leases/locks.ts';
 import type { LockState } from '../../protocol/service.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { Run } from './next-step.ts';
-import type { JobSettings } from './once-per.ts';
+import { failureIn, type JobSettings } from './once-per.ts';
 import { holdDuring } from './schedule-lock.ts';
 import type { Plan } from './schedule-settings.ts';
 import { backOff, MAX_RETRY_MS, nowOf, type Wait } from './schedule-waits.ts';
@@ -52,7 +52,11 @@ export class TickRunner {
         if (nowOf(clock) >= Math.max(outdatedAtMs, askedMs + GRACE_MS))
           throw new Error('It got the lock after the next tick was due, so it has not started.');
         overrun = this.#watchOverrun(tickMs, nextMs);
-        await callback(lease, new Date(tickMs));
+        const value = await callback(lease, new Date(tickMs));
+        // Nobody else sees this value, so its failure has to reach the log.
+        const failure = failureIn(value);
+        if (failure !== undefined) throw failure.error;
+        return value;
       } finally {
         isOver = true;
       }
