@@ -1,6 +1,7 @@
-/** How the cost of `every` grows with the number of schedules, and what idle schedules send to the store. */
+/** How the cost of `every` grows with the number of schedules, what their start costs, and what idle schedules send to the store. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Gateway } from '../../test/engines/gateway.ts';
+import { cronLibraries } from '../../test/support/cron-libraries.ts';
 import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
 import { TODAY } from '../packages.ts';
 import { started, suite } from '../resources.ts';
@@ -13,9 +14,18 @@ const TICKS = quick ? 1 : 3;
 /** By then, the runs have ended, and the client has closed its idle session. */
 const QUIET_FROM_MS = PERIOD_MS * 0.6;
 const QUIET_UNTIL_MS = PERIOD_MS * 0.95;
+const CRON_SCHEDULES = 400;
 
 await suite(haveRedis(), async () => {
   const { port } = await started(new RedisServer());
+  // This comes first, because an application's start doesn't run on warm code.
+  const start = await measureStart(port);
+  printTable(`The start of ${CRON_SCHEDULES} new schedules on croner, on Redis`, [
+    ['', 'measured'],
+    ['CPU time in ms for which the calls block', start.blockedMs],
+    ['CPU time in ms until the store has them all', start.totalMs],
+    ['messages while they are idle', start.idleMessages],
+  ]);
   // The first round only warms up the code.
   await measure(port, 1000, 1);
   const [few, many] = [await measure(port, 100, TICKS), await measure(port, 1000, TICKS)];
@@ -26,6 +36,36 @@ await suite(haveRedis(), async () => {
     ['messages between two ticks', few.idleMessages, many.idleMessages, ''],
   ]);
 });
+
+async function measureStart(port: number) {
+  const { connect } = await TODAY.load('pawl');
+  const { croner } = cronLibraries();
+  const gateway = await new Gateway(port).start();
+  const pawl = await connect(`redis://127.0.0.1:${gateway.port}`);
+  const schedules = Array.from({ length: CRON_SCHEDULES }, (_, i) =>
+    croner(`${i % 60} 3 1 * *`, 'Europe/Berlin'),
+  );
+  try {
+    const before = process.cpuUsage();
+    for (const [i, when] of schedules.entries())
+      pawl.every(`digest:${i}`, when, () => {}, { onCrash: 'skip' });
+    const blockedMs = cpuMsSince(before);
+    while ((await Array.fromAsync(pawl.jobs('digest:'))).length < CRON_SCHEDULES) await sleep(500);
+    const totalMs = cpuMsSince(before);
+    await sleep(QUIET_FROM_MS + 5000);
+    const messages = gateway.messages;
+    await sleep(QUIET_UNTIL_MS - QUIET_FROM_MS);
+    return { blockedMs, totalMs, idleMessages: gateway.messages - messages };
+  } finally {
+    await pawl.close();
+    await gateway.stop();
+  }
+}
+
+function cpuMsSince(before: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1000;
+}
 
 async function measure(port: number, count: number, ticks: number) {
   const { connect } = await TODAY.load('pawl');
@@ -50,10 +90,10 @@ async function measure(port: number, count: number, ticks: number) {
       await sleepUntil(tickMs + QUIET_FROM_MS);
       const messages = gateway.messages;
       await sleepUntil(tickMs + QUIET_UNTIL_MS);
-      const { user, system } = process.cpuUsage(before);
+      const cpuMs = cpuMsSince(before);
       if (!quick && runs !== round * count) throw new Error(`${runs} runs instead of ${round * count}.`);
       rounds.push({
-        cpuMs: (user + system) / 1000,
+        cpuMs,
         lateMs: lastRunMs - tickMs,
         idle: gateway.messages - messages,
       });

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
-import { systemClock } from '../../src/runtime/clock.ts';
 import { hashToken } from '../../src/server/index.ts';
+import { clockAt } from '../releases/clock-at.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { ask, client, running, until } from './setup.ts';
 
@@ -127,10 +127,7 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard doesn't mislead an operat
     const { server } = await running();
     const DAY = 86_400_000;
     (await client(server.url)).every('ahead', 900 * DAY, () => {}, { onCrash: 'skip' });
-    const wallMs = () => Date.now() - 5 * DAY;
-    const clock = new Proxy(systemClock, {
-      get: (real, key) => (key === 'wallMs' ? wallMs : real[key]?.bind(real)),
-    });
+    const clock = clockAt(() => Date.now() - 5 * DAY);
     (await client(server.url, { clock })).every('billing', DAY, () => {}, { onCrash: 'repeat' });
     const page = await BrowserPage.open(`${server.url}/#view=jobs`);
     await waitForText(page, '#job-rows [data-key="ahead"]', 'Not run yet', 'in ');

@@ -1,6 +1,6 @@
 /** Two instances share a schedule of `every`. They stop once a tick has run that began after all faults. */
 import { TTL_MS } from '../checks.ts';
-import { EVERYWHERE } from '../setups.ts';
+import { EVERYWHERE, type SetupName } from '../setups.ts';
 import type { User } from '../user.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
@@ -8,28 +8,70 @@ const PERIOD_MS = 5000;
 /** How long after the last fault the job must have run again (J4). */
 const RUNS_WITHIN_MS = 2 * TTL_MS + 2 * PERIOD_MS;
 
-function schedule(onCrash: 'repeat' | 'skip', { failsFirst = false } = {}): Scenario['create'] {
+/** How long after the next tick is due a run may still start (J4). */
+const GRACE_MS = 5000;
+
+interface Story {
+  readonly onCrash: 'repeat' | 'skip';
+  readonly catchUpMs?: number;
+  /** If set, the first run fails after this long. */
+  readonly failsAfterMs?: number;
+  /** If set, A stops at the first of these times, and B starts at the second. */
+  readonly handOverMs?: [number, number];
+  /** Whether another client holds the job's lock when the first tick is due, so that the instances queue. */
+  readonly isBusy?: boolean;
+  /** How much later B's ticks are than A's. */
+  readonly shiftMs?: number;
+  /** Faults in the later ticks would only repeat those of the earlier ones. */
+  readonly faultsUntilMs?: number;
+}
+
+function schedule(story: Story): Scenario['create'] {
+  const {
+    onCrash,
+    catchUpMs,
+    failsAfterMs,
+    handOverMs,
+    shiftMs = 0,
+    faultsUntilMs = 1.5 * PERIOD_MS,
+  } = story;
   return (world) => {
     const { scheduler, checks } = world;
     const runs: { tickMs: number; atMs: number; hasReturned: boolean }[] = [];
     const logged: string[] = [];
     const stop = Promise.withResolvers<void>();
+    /** The first tick that the schedule of B owes. */
     let firstMs: number;
     const serve = async (user: User) => {
-      firstMs ??= (Math.floor(user.process.clock.wallMs() / PERIOD_MS) + 1) * PERIOD_MS;
+      const { clock } = user.process;
+      const [isLeaving, ownShiftMs] = user.name === 'A' ? [handOverMs !== undefined, 0] : [false, shiftMs];
+      const tickAfter = (ms: number) =>
+        (Math.floor((ms - ownShiftMs) / PERIOD_MS) + 1) * PERIOD_MS + ownShiftMs;
+      const ownFirstMs = tickAfter(clock.wallMs());
+      // An instance that leaves only passes its ticks on if it has reached the store.
+      if (!isLeaving) firstMs ??= ownFirstMs;
+      else if (shiftMs === 0) user.pawl.on('acquired', () => (firstMs ??= ownFirstMs));
       const job = async (lease, tick: Date) => {
         const run = { tickMs: tick.getTime(), atMs: scheduler.nowMs, hasReturned: false };
         if (onCrash === 'skip' && runs.some(({ tickMs }) => tickMs === run.tickMs))
           checks.fail(`J3: ${user.name} runs a tick again`);
+        if (catchUpMs === undefined && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
+          checks.fail(`J4: ${user.name} starts a run for an outdated tick`);
+        if (ownShiftMs > 0 && run.tickMs < ownFirstMs)
+          checks.fail(`J4: ${user.name} runs a tick from before its schedule was deployed`);
+        if (catchUpMs !== undefined && lease.request.isHeld && runs.some(({ tickMs }) => tickMs > run.tickMs))
+          checks.fail(`J7: ${user.name} runs a tick out of order`);
         runs.push(run);
-        await user.work(lease, 500);
-        if (failsFirst && run === runs[0]) throw new Error('The job has failed.');
+        const fails = failsAfterMs !== undefined && run === runs[0];
+        await user.work(lease, fails ? failsAfterMs : 500);
+        if (fails) throw new Error('The job has failed.');
         run.hasReturned = true;
       };
       await user.call(
         async (owner) => {
-          user.pawl.every('x', PERIOD_MS, job, { onCrash, owner });
-          await stop.promise;
+          const when = (after: Date) => new Date(tickAfter(after.getTime()));
+          user.pawl.every('x', when, job, { onCrash, owner, ...(catchUpMs && { catchUpMs }) });
+          await (isLeaving ? user.sleep(handOverMs[0]) : stop.promise);
           await user.pawl.close();
         },
         { isSeries: true },
@@ -37,19 +79,22 @@ function schedule(onCrash: 'repeat' | 'skip', { failsFirst = false } = {}): Scen
     };
     const log = ({ event, message }) => event.startsWith('job') && logged.push(message);
     world.user('A', { log }, serve);
-    world.user('B', { startMs: 100, log }, serve);
+    world.user('B', { startMs: handOverMs?.[1] ?? 100, log }, serve);
+    if (story.isBusy)
+      world.user('C', { startMs: PERIOD_MS - 200, isReliable: true }, (user) =>
+        user.withLock('x', { workMs: 300 }),
+      );
     world.actor('Supervisor', {}, async (supervisor) => {
       const hasRecovered = () =>
         runs.some(
-          ({ atMs, hasReturned }) => hasReturned && atMs > Math.max(scheduler.lastFaultMs, 1.5 * PERIOD_MS),
+          ({ atMs, hasReturned }) => hasReturned && atMs > Math.max(scheduler.lastFaultMs, faultsUntilMs),
         );
       for (;;) {
         await supervisor.sleep(250);
-        // Faults in the later ticks would only repeat those of the first.
-        scheduler.isInjecting &&= scheduler.nowMs < 1.5 * PERIOD_MS;
+        scheduler.isInjecting &&= scheduler.nowMs < faultsUntilMs;
         if (scheduler.isInjecting || scheduler.hasActiveFaults) continue;
         if (hasRecovered()) break;
-        if (scheduler.nowMs > scheduler.lastFaultMs + RUNS_WITHIN_MS)
+        if (scheduler.nowMs > Math.max(scheduler.lastFaultMs, faultsUntilMs) + RUNS_WITHIN_MS)
           checks.fail("J4: the job doesn't run again");
       }
       supervisor.note('sees a later tick');
@@ -62,15 +107,45 @@ function schedule(onCrash: 'repeat' | 'skip', { failsFirst = false } = {}): Scen
           const times = message.match(/\d{4}-\S+?Z/g)?.map(Date.parse) ?? [];
           return Math.min(...times) <= tickMs && tickMs <= Math.max(...times);
         });
-        if (!done.includes(tickMs) && !isReported) checks.fail('J5: a tick is lost without a log entry');
+        if (done.includes(tickMs)) continue;
+        if (catchUpMs !== undefined) checks.fail('J7: a tick is lost');
+        if (!isReported) checks.fail('J5: a tick is lost without a log entry');
       }
     });
   };
 }
 
-const reaches = 'Supervisor sees a later tick';
+/** A second server only repeats what the first two scenarios find with it. */
+const FEW: SetupName[] = ['no server', 'one server'];
+
+const scenario = (story: Story, setups = EVERYWHERE): Scenario => ({
+  setups,
+  reaches: 'Supervisor sees a later tick',
+  create: schedule(story),
+});
 
 export const SCHEDULES: Scenarios = {
-  'schedule that skips': { setups: EVERYWHERE, reaches, create: schedule('skip') },
-  'schedule that repeats': { setups: EVERYWHERE, reaches, create: schedule('repeat', { failsFirst: true }) },
+  'schedule that skips': scenario({ onCrash: 'skip' }, [...EVERYWHERE, 'an old client and no server']),
+  'schedule that repeats': scenario({ onCrash: 'repeat', failsAfterMs: 500 }, [
+    ...EVERYWHERE,
+    'an old and a new server',
+  ]),
+  'schedule on a busy lock': scenario({ onCrash: 'repeat', isBusy: true }, FEW),
+  'schedule with a slow run': scenario(
+    { onCrash: 'repeat', failsAfterMs: 2.2 * PERIOD_MS, faultsUntilMs: 3.5 * PERIOD_MS },
+    FEW,
+  ),
+  'schedule that restarts': scenario(
+    {
+      onCrash: 'repeat',
+      catchUpMs: 600_000,
+      handOverMs: [1000, 2.1 * PERIOD_MS],
+      faultsUntilMs: 2.5 * PERIOD_MS,
+    },
+    FEW,
+  ),
+  'schedule that changes': scenario(
+    { onCrash: 'skip', handOverMs: [7500, 7000], shiftMs: 1500, faultsUntilMs: 2.5 * PERIOD_MS },
+    FEW,
+  ),
 };
