@@ -5,15 +5,12 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 import { runProgram } from '../support/servers/server-tools.ts';
 
 it.skipIf(!havePostgres())(
-  "the sample for locking a record doesn't overwrite the job sample's update (docs/tasks/every-tick.md, docs/fences.md)",
+  "the sample for locking a record doesn't overwrite the job sample's update (docs/tasks/jobs.md, docs/fences.md)",
   async () => {
     const database = new PostgresDatabase();
     await database.create();
-    const [, table] = /^```sql\n(.*?)^```/ms.exec(CHECKOUT.read('docs/tasks/every-tick.md'));
-    const job = assemble('// sample: pay-interest\n', 'docs/tasks/every-tick.md').replace(
-      'pawl.every',
-      'void ',
-    );
+    const [, table] = /^```sql\n(.*?)^```/ms.exec(CHECKOUT.read('docs/tasks/jobs.md'));
+    const job = assemble('// sample: pay-interest\n', 'docs/tasks/jobs.md').replace('pawl.every', 'void ');
     const request = assemble('// sample: async function addUsage\n', 'docs/tasks/entity.md');
     const program = `
     import { AsyncResource } from 'node:async_hooks';
@@ -25,11 +22,10 @@ it.skipIf(!havePostgres())(
     const pawl = await connect(pool);
     await pool.query(${JSON.stringify(table)});
     await pool.query('CREATE TABLE account (id int, balance int); INSERT INTO account VALUES (1, 0), (2, 0)');
-    await pool.query("UPDATE next_tick SET tick = now() - interval '1 hour'");
     ${job}
     ${request.replaceAll('invoice', 'account').replaceAll('total', 'balance')}
 
-    const runJob = AsyncResource.bind(() => pawl.withLock('pay-interest', payInterest));
+    const runJob = AsyncResource.bind(() => pawl.withLock('pay-interest', (lease) => payInterest(lease, new Date(0))));
     let running;
     const pricing = {
       // Between the request's read and its write, the job gets as far as it can.

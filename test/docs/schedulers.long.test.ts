@@ -109,17 +109,28 @@ async function expectEachTickOnce(cwd: string, count: number): Promise<ChildProc
 describe('the schedulers of the docs', { timeout: 600_000 }, () => {
   it('J1: three Nest instances run each of 30 ticks of a @Cron once, and exit on SIGTERM', async () => {
     const cwd = project('nest-12', 'module');
-    compile(cwd, example('pawl/nest'));
+    compile(cwd, example('@nestjs/schedule'));
     const replicas = await expectEachTickOnce(cwd, 30);
     await Promise.all(replicas.map((replica) => replica.kill('SIGTERM') && once(replica, 'exit')));
   });
 
   it('J1: a CommonJS Nest project runs each tick once, with @OncePer above @Cron', async () => {
     const cwd = project('nest-11', 'commonjs');
-    const program = example('pawl/nest');
+    const program = example('@nestjs/schedule');
     const swapped = program.replace(/( {2}@Cron.*\n)( {2}@OncePer.*\n)/, '$2$1');
     expect(swapped).not.toBe(program);
     compile(cwd, swapped);
+    await expectEachTickOnce(cwd, 4);
+  });
+
+  it('J3: three Nest instances run each tick of @Every once (docs/deploy/nest.md)', async () => {
+    const cwd = project('nest-12', 'module');
+    compile(
+      cwd,
+      documentedPrograms('deploy/nest')
+        .find((text) => text.includes('@Every'))
+        .replace('3_600_000', String(EVERY_MS)),
+    );
     await expectEachTickOnce(cwd, 4);
   });
 
@@ -146,7 +157,6 @@ it.each([
       `import assert from 'node:assert/strict';
 import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { Interval } from '@nestjs/schedule';
 import { type Lease, Pawl } from 'pawl';
 import { OncePer, PawlModule } from 'pawl/nest';
 
@@ -157,9 +167,6 @@ class Jobs {
   async works(lease?: Lease) {
     return (await this.pawl.inspect('works')).holders[0].token === lease?.token;
   }
-  @Interval(3_600_000)
-  @OncePer('drifts', { everyMs: 3_600_000 })
-  async drifts() {}
   @OncePer('fails', { everyMs: 3_600_000, recordError: false })
   async fails() {
     throw new Error('mine');
@@ -188,9 +195,6 @@ async function main() {
   const apps = [await start('./one.db'), await start('./one.db'), await start('./other.db')];
   const jobs = apps.map((app) => app.get(Jobs));
   assert.deepEqual([await jobs[0].works(), await jobs[1].works(), await jobs[2].works()], [true, undefined, true]);
-  const warned = new Promise<Error>((resolve) => process.on('warning', (warning) => /drifts/.test(warning.message) && resolve(warning)));
-  await jobs[0].drifts();
-  assert.match((await warned).message, /has @Interval/);
   await assert.rejects(jobs[0].fails(), /mine/);
   const { lastRun } = (await jobs[1].pawl.inspect('fails')).job!;
   assert.deepEqual([lastRun?.outcome, lastRun?.error], ['failed', undefined]);
@@ -316,6 +320,107 @@ await closing;
   );
   expect(runMain(cwd)).toBe('a request\nthe job ends held\nthe pool closes\n');
 });
+
+it.each([
+  ['nest-11', 'commonjs'],
+  ['nest-12', 'module'],
+] as const)(
+  '@Every on %s either starts its schedule or fails the startup',
+  { timeout: 600_000 },
+  (packages, type) => {
+    // As after npm install, Pawl can import the project's Nest.
+    const cwd = join(project(packages, type), 'app');
+    for (const path of ['package.json', 'dist', 'dist-cjs'])
+      cpSync(join(folder, 'node_modules/pawl', path), join(cwd, 'node_modules/pawl', path), {
+        recursive: true,
+      });
+    compile(
+      cwd,
+      `import { Controller, Inject, Injectable, Module, type ModuleMetadata, Scope } from '@nestjs/common';
+import { LazyModuleLoader, NestFactory, REQUEST } from '@nestjs/core';
+import { Cron, Interval } from '@nestjs/schedule';
+import type { Lease } from 'pawl';
+import { Every, OncePer, PawlModule } from 'pawl/nest';
+import { memoryEngine } from 'pawl/testing';
+
+let onRun = (_what: string) => {};
+@Injectable()
+class Plain {
+  readonly steps: string[] = [];
+  onApplicationBootstrap() { this.steps.push('own hook'); }
+  @Every('job', 1000, { onCrash: 'skip' })
+  run(lease: Lease, tick: Date) { onRun([...this.steps, lease.name, tick.getTime() % 1000].join()); }
+}
+@Injectable() class Overriding extends Plain { override onApplicationBootstrap() {} }
+@Controller() class OnController extends Plain {}
+@Injectable({ scope: Scope.REQUEST }) class PerRequest extends Plain {}
+@Injectable({ scope: Scope.TRANSIENT }) class Transient extends Plain {}
+@Injectable() class Tenant { constructor(@Inject(REQUEST) readonly request: unknown) {} }
+@Injectable() class Dependent extends Plain { constructor(readonly tenant: Tenant) { super(); } }
+class InSeconds { @Every('job', 60, { onCrash: 'skip' }) run() {} }
+class WithCron { @Cron('0 3 * * *') @Every('job', 1000, { onCrash: 'skip' }) run() {} }
+class IntervalAbove { @Interval(1000) @OncePer('job', { everyMs: 1000 }) run() {} }
+class IntervalBelow { @OncePer('job', { everyMs: 1000 }) @Interval(1000) run() {} }
+@Module({ providers: [Plain] }) class Lazy {}
+
+async function outcomeOf(metadata: ModuleMetadata, lazy?: typeof Lazy) {
+  @Module({ imports: [PawlModule.forRoot({ where: memoryEngine() })], ...metadata })
+  class App {}
+  const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
+  try {
+    if (lazy) await app.get(LazyModuleLoader).load(() => lazy);
+    return await new Promise<string>((resolve) => (onRun = resolve));
+  } finally {
+    await app.close();
+  }
+}
+
+async function main() {
+  const cases: Record<string, [ModuleMetadata, (typeof Lazy)?]> = {
+    plain: [{ providers: [Plain, Tenant] }],
+    useClass: [{ providers: [{ provide: 'JOBS', useClass: Plain }] }],
+    overriding: [{ providers: [Overriding] }],
+    controller: [{ controllers: [OnController] }],
+    perRequest: [{ providers: [PerRequest] }],
+    scopedUseClass: [{ providers: [{ provide: 'JOBS', useClass: Plain, scope: Scope.REQUEST }] }],
+    dependent: [{ providers: [Tenant, Dependent] }],
+    transient: [{ providers: [Transient] }],
+    useFactory: [{ providers: [{ provide: Plain, useFactory: () => new Plain() }] }],
+    useValue: [{ providers: [{ provide: Plain, useValue: new Plain() }] }],
+    lazy: [{}, Lazy],
+    inSeconds: [{ providers: [InSeconds] }],
+    withCron: [{ providers: [WithCron] }],
+    intervalAbove: [{ providers: [IntervalAbove] }],
+    intervalBelow: [{ providers: [IntervalBelow] }],
+  };
+  const outcomes: Record<string, string> = {};
+  for (const [name, args] of Object.entries(cases))
+    outcomes[name] = await outcomeOf(...args).catch(({ code, message }) => code + ' ' + message);
+  console.log(JSON.stringify(outcomes));
+}
+main();
+`,
+    );
+    const rejected = (text: string) => expect.stringMatching(`^PAWL_INVALID_ARGUMENT .*${text}`);
+    expect(JSON.parse(runMain(cwd))).toEqual({
+      plain: 'own hook,job,0',
+      useClass: 'own hook,job,0',
+      overriding: 'job,0',
+      controller: 'own hook,job,0',
+      perRequest: rejected('PerRequest is request-scoped'),
+      scopedUseClass: rejected('Plain is request-scoped'),
+      dependent: rejected('Dependent is request-scoped, or depends on'),
+      transient: rejected('Transient is transient'),
+      useFactory: rejected('did not construct'),
+      useValue: rejected('did not construct'),
+      lazy: rejected('lazy-loaded'),
+      inSeconds: rejected('whole ms'),
+      withCron: rejected('Remove its @Cron'),
+      intervalAbove: rejected('both @OncePer and @Interval'),
+      intervalBelow: rejected('both @OncePer and @Interval'),
+    });
+  },
+);
 
 it('a Nest job fails if it returns an Observable, and holds its lock with lastValueFrom', {
   timeout: 600_000,

@@ -135,16 +135,15 @@ const payouts: Row = {
 
 const interest: Row = {
   name: 'interest',
-  page: 'docs/tasks/every-tick.md',
+  page: 'docs/tasks/jobs.md',
   kind: 'loop',
-  sql: `CREATE TABLE account (id int, balance int); INSERT INTO account VALUES (1, 0);
-    UPDATE next_tick SET tick = now()`,
+  sql: 'CREATE TABLE account (id int, balance int); INSERT INTO account VALUES (1, 0)',
   frame: `
     const { pawl, pool } = openClients();
     // sample: pay-interest`,
   replace: {
-    '24 hours': '3 seconds',
-    "'pay-interest', 60_000": "'pay-interest', 1000",
+    '86_400_000': '3000',
+    '30 * DAY': '3_600_000',
     // The sample only uses the database, so the test adds a call in the middle of its transaction.
     "await tx.query('UPDATE": 'await outside(tick.getTime()); $&',
   },
@@ -160,9 +159,9 @@ const interest: Row = {
     killed: { says: 'the other instance repeats the tick', check: repeatsTick },
     paused: { says: 'the other instance repeats the tick', check: repeatsTick },
     restart: { says: 'each tick is paid once' },
-    dataRestart: { says: 'a later check pays the interrupted tick' },
-    fails: { says: 'a later check pays the missed ticks', check: firstPrints(/service failed/) },
-    hangs: { says: 'maxHoldMs lets a later check repeat the tick', check: firstPrints(/maxHoldMs/) },
+    dataRestart: { says: 'the interrupted tick is repeated' },
+    fails: { says: 'the missed ticks are paid in order', check: firstPrints(/service failed/) },
+    hangs: { says: 'maxHoldMs ends the run, and the tick is repeated', check: firstPrints(/maxHoldMs/) },
     sigterm: { says: 'each tick is paid once' },
   },
 };

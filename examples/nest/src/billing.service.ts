@@ -1,23 +1,17 @@
 import { setTimeout } from 'node:timers/promises';
-import { Inject, Injectable, Logger, type OnApplicationBootstrap } from '@nestjs/common';
-import { type Lease, Pawl } from 'pawl';
+import { Inject, Injectable, Logger } from '@nestjs/common';
+import type { Lease } from 'pawl';
+import { Every } from 'pawl/nest';
 import { PrismaService } from './prisma.service.js';
 
 @Injectable()
-export class BillingService implements OnApplicationBootstrap {
+export class BillingService {
   private readonly logger = new Logger('Billing');
 
-  constructor(
-    @Inject(Pawl) private readonly pawl: Pawl,
-    @Inject(PrismaService) private readonly prisma: PrismaService,
-  ) {}
+  constructor(@Inject(PrismaService) private readonly prisma: PrismaService) {}
 
-  /** Every instance has the schedule, and one of them runs each tick. */
-  onApplicationBootstrap(): void {
-    this.pawl.every('billing', 2000, (lease) => this.bill(lease), { onCrash: 'repeat', fenced: true });
-  }
-
-  /** Turns all usage that is not billed yet into one invoice. */
+  /** Turns all usage that is not billed yet into one invoice. Every instance has the schedule, and one of them runs each tick. */
+  @Every('billing', 2000, { onCrash: 'repeat', fenced: true })
   async bill(lease: Lease): Promise<void> {
     // Read through the fence too: from now on, it refuses the writes of earlier holders.
     const usage = await lease.transaction(this.prisma, (tx) =>
