@@ -209,10 +209,32 @@ const OF_THE_LOCKS: readonly Mutation[] = [
   },
 ];
 
+const OF_THE_SCHEDULES: readonly Mutation[] = [
+  {
+    defect: 'a run starts although its grant came after the next tick was due',
+    file: 'recipes/jobs/tick-runner.ts',
+    from: 'const GRACE_MS = 5000;',
+    to: 'const GRACE_MS = 1e9;',
+  },
+  {
+    defect: 'catchUpMs skips to the latest tick',
+    file: 'recipes/jobs/next-step.ts',
+    from: 'timetable.latestFrom(owedMs, nowMs) : owedMs',
+    to: 'timetable.latestFrom(owedMs, nowMs) : timetable.latestFrom(owedMs, nowMs)',
+  },
+  {
+    defect: 'a changed schedule owes the ticks from before its deployment',
+    file: 'recipes/jobs/agreement.ts',
+    from: 'return isOwn ? -NEVER : undefined;',
+    to: 'return -NEVER;',
+  },
+];
+
 /** `only` says which simulation finds the defect. Default: that of the locks. */
-export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' })[] = [
+export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' | 'schedules' })[] = [
   ...OF_THE_LOCKS,
   ...OF_THE_RECIPES.map((mutation) => ({ ...mutation, only: 'recipes' as const })),
+  ...OF_THE_SCHEDULES.map((mutation) => ({ ...mutation, only: 'schedules' as const })),
 ];
 
 /** @returns what the simulation printed when it found the defect, or `undefined` if it did not. */
