@@ -72,19 +72,54 @@ function expectStep(
 
 describe('the first step of an instance', () => {
   const other = ran(1.25, 'succeeded', { next: 4.25 });
-  // biome-ignore format: one row for each case
   it.each([
     ['registers a new job from its start', EMPTY, 3.5, register(3.5, 4), {}],
     ['owes what an earlier registration of its schedule owes', registered(1.5, 2), 3.5, run(3, 2), {}],
-    ['registers again if it has started before that registration', registered(3.5, 4), 3.6, register(2.5, 3), { memory: { startMs: at(2.5) } }],
+    [
+      'registers again if it has started before that registration',
+      registered(3.5, 4),
+      3.6,
+      register(2.5, 3),
+      { memory: { startMs: at(2.5) } },
+    ],
     ['owes what its own last run owes', ran(2, 'succeeded'), 3.5, run(3), {}],
-    ['takes a run without a label for its own if the tick fits', ran(2, 'succeeded', { next: null }), 3.5, run(3), {}],
+    [
+      'takes a run without a label for its own if the tick fits',
+      ran(2, 'succeeded', { next: null }),
+      3.5,
+      run(3),
+      {},
+    ],
     ["registers if that tick doesn't fit", ran(2.25, 'succeeded', { next: null }), 3.5, register(3.5, 4), {}],
-    ["registers if the tick fits, but the next one doesn't", ran(1, 'succeeded', { next: 25 }), 3.5, register(3.5, 4), {}],
+    [
+      "registers if the tick fits, but the next one doesn't",
+      ran(1, 'succeeded', { next: 25 }),
+      3.5,
+      register(3.5, 4),
+      {},
+    ],
     ["waits for another schedule's run before it registers", ran(1.25, 'running'), 3.5, POLL, {}],
-    ['names the due tick that it leaves behind', other, 5.5, register(5.5, 6, { missedFromMs: at(4.25) }), {}],
-    ['takes over that time with catchUpMs', other, 5.5, { ...register(0, 5), afterMs: at(4.25) - 1 }, { catchUpMs: HOUR }],
-    ['continues from its own last run in a rollback', registered(1.5, 9, ran(1, 'succeeded')), 3.5, register(1, 2, { replacesOther: true }), {}],
+    [
+      'names the due tick that it leaves behind',
+      other,
+      5.5,
+      register(5.5, 6, { missedFromMs: at(4.25) }),
+      {},
+    ],
+    [
+      'takes over that time with catchUpMs',
+      other,
+      5.5,
+      { ...register(0, 5), afterMs: at(4.25) - 1 },
+      { catchUpMs: HOUR },
+    ],
+    [
+      'continues from its own last run in a rollback',
+      registered(1.5, 9, ran(1, 'succeeded')),
+      3.5,
+      register(1, 2, { replacesOther: true }),
+      {},
+    ],
   ])('J4: %s', expectStep);
 });
 
@@ -92,29 +127,106 @@ describe('a later step', () => {
   const [done, running] = [ran(2, 'succeeded'), ran(3, 'running')];
   const memory = having(done);
   const catchUp = { memory, catchUpMs: 3 * HOUR };
-  // biome-ignore format: one row for each case
   it.each([
     ['J6: sleeps until the owed tick', done, 2.5, sleep(3), { memory }],
     ['J4: runs the owed tick', done, 3, run(3), { memory }],
     ['J5: runs the latest tick, and names the first that it misses', done, 50.5, run(50, 3), { memory }],
     ['J4: repeats an unfinished tick', ran(3, 'failed'), 3.5, run(3), { memory }],
     ['J4: leaves it once the next one is due', ran(3, 'failed'), 4, run(4, 3), { memory }],
-    ['J5: names the backlog of an unfinished run if no tick is done', ran(3, 'lost', { done: null, missedFrom: 1 }), 3.5, run(3, 1), {}],
-    ["J5: doesn't name ticks from before a change of the schedule", ran(9, 'failed', { done: 1.25 }), 9.5, run(9), {}],
+    [
+      'J5: names the backlog of an unfinished run if no tick is done',
+      ran(3, 'lost', { done: null, missedFrom: 1 }),
+      3.5,
+      run(3, 1),
+      {},
+    ],
+    [
+      "J5: doesn't name ticks from before a change of the schedule",
+      ran(9, 'failed', { done: 1.25 }),
+      9.5,
+      run(9),
+      {},
+    ],
     ['J3: polls during a run', running, 4.5, POLL, { memory }],
-    ['J3: polls once more after it has seen that run lose its lease', ran(3, 'lost'), 3.5, POLL, { memory: having(running) }],
+    [
+      'J3: polls once more after it has seen that run lose its lease',
+      ran(3, 'lost'),
+      3.5,
+      POLL,
+      { memory: having(running) },
+    ],
     ['J4: then repeats it', ran(3, 'lost'), 3.5, run(3), { memory: having(ran(3, 'lost')) }],
     ['J7: runs the oldest tick with catchUpMs', done, 7, run(3), catchUp],
-    ['J7: stops once that has been outdated for longer', done, 7.01, { kind: 'stop', owedMs: at(3) }, { ...catchUp, logs: 'has stopped' }],
-    ['J7: continues from the tick that it remembers if the record is gone', EMPTY, 4.5, run(3), { ...catchUp, logs: 'lost its record' }],
-    ['J5: forgets a first run that has been undone', registered(0.5, 1), 2, run(2, 1), { memory: having(ran(1, 'running', { done: 1 })) }],
-    ["J3: doesn't repeat a tick that it has used up, even if the store has lost that", done, 3.5, sleep(4), { memory: having(done, { usedMs: at(3) }) }],
-    ['J4: lowers what it remembers if its clock is set back', EMPTY, 1.5, sleep(2), { memory: { startMs: at(9), floorMs: at(9), usedMs: at(10) } }],
-    ['J5: reports a tick from the future', ran(9, 'succeeded'), 2.5, sleep(3), { memory, logs: 'Check the clocks' }],
-    ['J8: gives way to another schedule that has just run', ran(2.9, 'succeeded'), 3, sleep(4), { memory, logs: 'another schedule' }],
+    [
+      'J7: stops once that has been outdated for longer',
+      done,
+      7.01,
+      { kind: 'stop', owedMs: at(3) },
+      { ...catchUp, logs: 'has stopped' },
+    ],
+    [
+      'J7: continues from the tick that it remembers if the record is gone',
+      EMPTY,
+      4.5,
+      run(3),
+      { ...catchUp, logs: 'lost its record' },
+    ],
+    [
+      'J5: forgets a first run that has been undone',
+      registered(0.5, 1),
+      2,
+      run(2, 1),
+      { memory: having(ran(1, 'running', { done: 1 })) },
+    ],
+    [
+      "J3: doesn't repeat a tick that it has used up, even if the store has lost that",
+      done,
+      3.5,
+      sleep(4),
+      { memory: having(done, { usedMs: at(3) }) },
+    ],
+    [
+      'J4: lowers what it remembers if its clock is set back',
+      EMPTY,
+      1.5,
+      sleep(2),
+      { memory: { startMs: at(9), floorMs: at(9), usedMs: at(10) } },
+    ],
+    [
+      'J5: reports a tick from the future',
+      ran(9, 'succeeded'),
+      2.5,
+      sleep(3),
+      { memory, logs: 'Check the clocks' },
+    ],
+    [
+      'J8: gives way to another schedule that has just run',
+      ran(2.9, 'succeeded'),
+      3,
+      sleep(4),
+      { memory, logs: 'another schedule' },
+    ],
     ["J4: doesn't in the second half of that schedule's gap", ran(2.1, 'succeeded'), 3, run(3), { memory }],
-    ['J8: unless it has met that schedule before', ran(2.1, 'succeeded'), 3, sleep(4), { memory: having(done, { hasMetOther: true }), logs: 'another schedule' }],
-    ["J4: doesn't if that schedule has missed its next tick", ran(2.9, 'succeeded', { next: 2.95 }), 3, run(3), { memory }],
-    ['J4: ends after the last tick', done, 2.5, { kind: 'sleep', untilMs: NEVER }, { memory, when: () => null }],
+    [
+      'J8: unless it has met that schedule before',
+      ran(2.1, 'succeeded'),
+      3,
+      sleep(4),
+      { memory: having(done, { hasMetOther: true }), logs: 'another schedule' },
+    ],
+    [
+      "J4: doesn't if that schedule has missed its next tick",
+      ran(2.9, 'succeeded', { next: 2.95 }),
+      3,
+      run(3),
+      { memory },
+    ],
+    [
+      'J4: ends after the last tick',
+      done,
+      2.5,
+      { kind: 'sleep', untilMs: NEVER },
+      { memory, when: () => null },
+    ],
   ])('%s', expectStep);
 });

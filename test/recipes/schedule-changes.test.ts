@@ -21,14 +21,57 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
   }
   const [three, four] = [dailyAt(3), dailyAt(4)];
 
-  // biome-ignore format: one row for each case
   it.each<[string, Life[], number[]]>([
-    ["doesn't run a job again at noon if it has moved to a later hour", [[three, 1, 12.1], [four, 12, 30]], [3, 28]],
-    ["doesn't run a job at its deployment if it has become more frequent", [[DAY, 1, 30.6], [HOUR, 30.5, 32.5]], [24, 31, 32]],
-    ['runs the first tick of a changed schedule late after a restart', [[three, 1, 12], [four, 12.1, 27.9], [four, 28.1, 30]], [3, 28]],
-    ["lets the old schedule run its last tick during a deployment", [[four, 1, 28.1], [three, 27.9, 52]], [4, 28, 51]],
-    ['keeps running next to a canary with a rare schedule', [[three, 1, 30], [900 * DAY, 12, 13]], [3, 27]],
-    ['waits for its next tick after a rollback, if the other schedule has run', [[three, 1, 12], [four, 12.1, 30], [three, 30.1, 52]], [3, 28, 51]],
+    [
+      "doesn't run a job again at noon if it has moved to a later hour",
+      [
+        [three, 1, 12.1],
+        [four, 12, 30],
+      ],
+      [3, 28],
+    ],
+    [
+      "doesn't run a job at its deployment if it has become more frequent",
+      [
+        [DAY, 1, 30.6],
+        [HOUR, 30.5, 32.5],
+      ],
+      [24, 31, 32],
+    ],
+    [
+      'runs the first tick of a changed schedule late after a restart',
+      [
+        [three, 1, 12],
+        [four, 12.1, 27.9],
+        [four, 28.1, 30],
+      ],
+      [3, 28],
+    ],
+    [
+      'lets the old schedule run its last tick during a deployment',
+      [
+        [four, 1, 28.1],
+        [three, 27.9, 52],
+      ],
+      [4, 28, 51],
+    ],
+    [
+      'keeps running next to a canary with a rare schedule',
+      [
+        [three, 1, 30],
+        [900 * DAY, 12, 13],
+      ],
+      [3, 27],
+    ],
+    [
+      'waits for its next tick after a rollback, if the other schedule has run',
+      [
+        [three, 1, 12],
+        [four, 12.1, 30],
+        [three, 30.1, 52],
+      ],
+      [3, 28, 51],
+    ],
   ])('J4: %s', async (_, lives, expected) => {
     const { runs, entries } = await play(lives);
     expect([runs, entries]).toEqual([expected, []]);
