@@ -1,4 +1,4 @@
-import { sleep } from '../../src/runtime/clock.ts';
+import { type Clock, sleep } from '../../src/runtime/clock.ts';
 import type { SimulatedProcess } from './process.ts';
 import type { Stage } from './recipes/stage.ts';
 
@@ -14,6 +14,7 @@ export class WatchedJob {
   readonly #stage: Stage;
   readonly #settings: { onCrash: 'repeat' | 'skip'; catchUpMs?: number };
   readonly #shiftMs: number;
+  readonly #trueClock: Clock;
   readonly #runs: { tickMs: number; process: SimulatedProcess; lease; isOver: boolean }[] = [];
   /** The first and the last tick that each log entry accounts for. */
   readonly #reported: [number, number][] = [];
@@ -27,6 +28,7 @@ export class WatchedJob {
     this.name = name;
     this.#settings = settings;
     this.#shiftMs = shiftMs;
+    this.#trueClock = stage.time.clock();
   }
 
   schedule(process: SimulatedProcess, isChanged: boolean): void {
@@ -34,7 +36,7 @@ export class WatchedJob {
     const shiftMs = isChanged ? this.#shiftMs : 0;
     if (shiftMs > 0) this.#changedMs ??= clock.wallMs();
     pawl.on('acquired', (lease) => {
-      if (lease.name === this.name) this.#recordedMs ??= clock.wallMs();
+      if (lease.name === this.name) this.#recordedMs ??= this.#trueClock.wallMs();
     });
     pawl.every(
       this.name,
@@ -102,9 +104,10 @@ export class WatchedJob {
   /** Checks the ticks from the job's first record to its last run, except while its instances had different schedules. */
   checkLosses(): void {
     const ticks = this.#runs.map(({ tickMs }) => tickMs);
-    const firstMs = Math.min(
-      ...ticks,
-      this.#hasTrueClocks ? tickAfter(this.#recordedMs, 0) : Number.POSITIVE_INFINITY,
+    // A clock that is behind can run a tick from before the job existed, and one that is ahead registers a later start.
+    const firstMs = (this.#hasTrueClocks ? Math.min : Math.max)(
+      Math.min(...ticks),
+      tickAfter(this.#recordedMs, 0),
     );
     const lastMs = Math.max(...this.completed);
     if (this.#changedMs === undefined) this.#checkTicks(firstMs, lastMs);
