@@ -82,7 +82,9 @@ export class WatchedJob {
     if (catchUpMs === undefined || runs.length === 0) return undefined;
     const lastMs = Math.max(...runs.map((run) => run.tickMs));
     const isNext = tickMs === lastMs + PERIOD_MS && this.completed.has(lastMs);
-    return tickMs === lastMs || isNext ? undefined : 'J7: a tick starts out of order';
+    // A clock that is behind can run a tick from before the job existed. The ticks in between were never owed.
+    const isFirstOwed = !this.#hasTrueClocks && lastMs < tickMs && tickMs <= tickAfter(this.#recordedMs, 0);
+    return tickMs === lastMs || isNext || isFirstOwed ? undefined : 'J7: a tick starts out of order';
   }
 
   /** Reads the entry as an operator would. */
