@@ -19,8 +19,8 @@ function limitMs({ guarantees }: Engine): number {
 
 /** Locks that are held although all clients have released them, with their state in words. */
 async function closedLocks(engine: Engine): Promise<string[]> {
-  const states = await listLocks(engine, { method: 'list', prefix: '', limit: 1000 }, Date.now());
-  return states
+  const { locks } = await listLocks(engine, { method: 'list', prefix: '', limit: 1000 }, Date.now());
+  return locks
     .filter(({ name, holders }) => !name.startsWith(OWN) && holders.length > 0)
     .map(({ name, holders, waiters }) => `${name}: ${JSON.stringify({ holders, waiters }, bigintToString)}`);
 }
