@@ -41,6 +41,23 @@ describe.skipIf(!haveMongodb())("once on MongoDB, whatever the application's set
     expect(new Set(modes)).toEqual(new Set(['primary']));
   });
 
+  it("O1: renews the other runs while a transaction has locked one run's record", async () => {
+    await using client = new MongoClient(set.address);
+    const store = mongodbOnceStore(client, { collection: 'locked' });
+    const runs = ['a', 'locked', 'z'].map((key) => ({ key, run: key }));
+    for (const { key, run } of runs) await store.begin(key, run, { ...hour, runMs: -1 });
+    await using session = client.startSession();
+    session.startTransaction();
+    const records = client.db().collection('locked');
+    await records.updateOne({ _id: 'locked' }, { $set: { isChecked: true } }, { session });
+    const overdue = async () => (await store.unfinished()).map(({ key }) => key);
+    const waiting = store.renew(runs, 60_000);
+    await expect.poll(overdue, { timeout: 20_000 }).toEqual(['locked']);
+    await session.abortTransaction();
+    await waiting;
+    expect(await overdue()).toEqual([]);
+  });
+
   it('O1, O3: never uses the record of another key in a collection that ignores case', async () => {
     await using client = new MongoClient(set.address);
     await client.db().createCollection('caseless', { collation: { locale: 'en', strength: 1 } });

@@ -18,11 +18,14 @@ import { checkFenceOptions } from '../../errors/unknown-option.ts';
 import { MarkerWatch } from '../marker.ts';
 import { hashField } from '../note.ts';
 import { listAndSettle, type OpenRun, type OpenRuns } from '../open-runs.ts';
+import { renewingAroundLocks } from '../renew-around-locks.ts';
 import { unconfirmedError } from '../sql/responses.ts';
 import { DEFAULT_TABLE } from '../sql/table.ts';
 import type { DatabaseOnceStore } from '../store.ts';
 import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
 import { queueForClient, withTraits } from '../traits.ts';
+import { BYTEWISE, NOW_MS, WRITE_OPTIONS } from './commands.ts';
+import { mongodbRenewals } from './renewals.ts';
 
 /** Stores idempotency keys and their results in MongoDB. */
 export interface MongodbOnceStore extends DatabaseOnceStore {}
@@ -44,11 +47,8 @@ export interface MongodbOnceOptions {
 
 /** Revision 2 has `doneMs` and `marker`, and revision 3 has `note` and `inputHash`. A note may have fields that its reader ignores. */
 const LAYOUT = `${FORMAT}.3`;
-const NOW_MS = { $toDouble: '$$NOW' };
 /** Whether a record's `untilMs` has passed. Also true for a new document, because a missing field sorts below any number. */
 const IS_OVER = { $lte: ['$untilMs', NOW_MS] };
-export const BYTEWISE = { collation: { locale: 'simple' } };
-const WRITE_OPTIONS = { ...BYTEWISE, writeConcern: { w: 'majority', j: true } };
 /** A document has at most 16 MiB, and the other fields of a record take some of that. */
 const NEARLY_FULL_BYTES = 16 * 1024 * 1024 - 1024;
 /** The code of the server for a document that is too large, and that of the driver if a command overflows its buffer. */
@@ -248,15 +248,7 @@ export function mongodbStoreOn(
             ?.matchedCount,
         );
       },
-      async renew(runs, runMs) {
-        if (runs.length === 0) return;
-        const open = { $or: runs.map(({ key, run }) => ({ _id: key, run })), done: false };
-        await (await records()).updateMany(
-          open,
-          [{ $set: { untilMs: { $add: [NOW_MS, runMs] } } }],
-          WRITE_OPTIONS,
-        );
-      },
+      renew: renewingAroundLocks(mongodbRenewals(records), () => true),
       ...listAndSettle(mongodbOpenRuns(collection, records)),
       async unfinished() {
         const reading = { ...READ_OPTIONS, ...BYTEWISE, sort: { _id: 1 } };

@@ -1,5 +1,5 @@
 import { hex } from '../../database/sql.ts';
-import type { RenewalStatements } from '../sql/renewals.ts';
+import type { RenewalStatements } from '../renew-around-locks.ts';
 import type { UnfinishedRun } from '../store.ts';
 import { idOf, matchesRun, NOW, type Select, untilOf, withKeyHint } from './statements.ts';
 

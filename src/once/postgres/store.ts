@@ -8,9 +8,9 @@ import { DURABLY, postgresHandle } from '../../database/postgres.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { MarkerWatch } from '../marker.ts';
 import { listAndSettle, type OpenRuns } from '../open-runs.ts';
+import { renewingAroundLocks } from '../renew-around-locks.ts';
 import { noteText, readNote } from '../sql/note.ts';
 import { singleIfPoolOfOne } from '../sql/pool-of-one.ts';
-import { renewingAroundLocks } from '../sql/renewals.ts';
 import { MAX_ATTEMPTS, RESULT_PREFIX, resultIn, unconfirmedError } from '../sql/responses.ts';
 import { type OnceRow, stateOf } from '../sql/row.ts';
 import {

@@ -1,4 +1,4 @@
-import type { UnfinishedRun } from '../store.ts';
+import type { UnfinishedRun } from './store.ts';
 
 /** A run with less than this share of its time left has missed several renewals. */
 const BEHIND_SHARE = 0.75;
