@@ -22,15 +22,16 @@ const SERVICE = `
   const { PAWL_DB: path, UNCHECKED } = process.env;
   let db;
   const data = () => (db ??= new DatabaseSync(process.env.DATA));
-  // A store only checks the mount of a file in WAL mode, which the new file isn't in yet.
-  const uncheckedStore = UNCHECKED && sqliteOnceStore(data());
   const pawl = await connect(UNCHECKED ? await openEngine({ path }) : path);
   const take = async () => (await pawl.tryAcquire('invoice', { ttlMs: 600_000 })) !== null;
   const job = async (tick) => (await pawl.oncePer('report', tick, () => {})).ran;
   const write = () => pawl.transaction('invoice', data(), () => true);
   async function charge() {
     let hasRun = false;
-    await once(uncheckedStore || sqliteOnceStore(data()), 'charge', () => (hasRun = true), { onCrash: 'refuse' });
+    // A store can't check the mount of a file whose path it doesn't learn.
+    const prepare = data().prepare.bind(db);
+    if (UNCHECKED) db.prepare = (text) => prepare(text.replace('SELECT file FROM', "SELECT '' FROM"));
+    await once(sqliteOnceStore(db), 'charge', () => (hasRun = true), { onCrash: 'refuse' });
     return hasRun;
   }
   for await (const line of createInterface(process.stdin)) console.log(await eval(line));

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,6 +18,9 @@ it.skipIf(!havePackage('prometheus', () => works('prometheus', ['--version'])))(
   async () => {
     const cwd = mkdtempSync(join(tmpdir(), 'pawl-alert-'));
     onTestFinished(() => rmSync(cwd, { recursive: true }));
+    // The page's configuration reads the rules from the installed package.
+    mkdirSync(join(cwd, 'node_modules'));
+    symlinkSync(root, join(cwd, 'node_modules/pawl'));
     const PAWL_DB = join(cwd, 'locks.db');
     function start(command: string, ...args: string[]) {
       const child = spawn(command, args, { cwd, env: { ...process.env, PAWL_DB }, stdio: 'ignore' });
