@@ -116,7 +116,7 @@ describe.skipIf(!haveProgram('curl'))("the crontab's sample script (docs/referen
 
   it('J1: sends one report even if a later step fails', async () => {
     const script = `${sampleFor(await startMonitor())}\nfalse\n`;
-    expect([await runNight(script), read('sent')]).toEqual([[1, 0, 0], REPORT]);
+    expect([await runNight(script), read('sent')]).toEqual([[1, 0, 1], REPORT]);
   });
 
   const FILTER = quote('reference/run', /Only logging belongs .* or `(.+?)`/);
