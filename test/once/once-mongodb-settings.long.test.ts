@@ -1,6 +1,8 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mongodbOnceStore, once } from '../../src/once/index.ts';
+import { Gateway } from '../engines/gateway.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
 
 const REFUSE = { onCrash: 'refuse' };
@@ -39,6 +41,34 @@ describe.skipIf(!haveMongodb())("once on MongoDB, whatever the application's set
     const commands = await commandsWith({ readPreference: 'secondaryPreferred' }, 'stale');
     const modes = commands.map(({ $readPreference }) => $readPreference?.mode ?? 'primary');
     expect(new Set(modes)).toEqual(new Set(['primary']));
+  });
+
+  it('O12: checks the marker once for concurrent starts, and again for a later one', async () => {
+    await using client = new MongoClient(set.address, { monitorCommands: true });
+    const store = mongodbOnceStore(client, { collection: 'shared' });
+    await store.begin('first', 'run', hour);
+    let checks = 0;
+    client.on('commandStarted', ({ commandName }) => (checks += Number(commandName === 'find')));
+    await Promise.all(['a', 'b', 'c'].map((key) => store.begin(key, 'run', hour)));
+    expect(checks).toBe(1);
+    await store.begin('later', 'run', hour);
+    expect(checks).toBe(2);
+  });
+
+  it("O11: doesn't wait for a check of the marker that hangs on a dead connection", async () => {
+    const gateway = await new Gateway(set.members[0].port).start();
+    onTestFinished(() => gateway.stop());
+    const client = new MongoClient(`mongodb://127.0.0.1:${gateway.port}/test?directConnection=true`);
+    onTestFinished(() => void client.close(true));
+    const store = mongodbOnceStore(client, { collection: 'hanging' });
+    await store.begin('first', 'run', hour);
+    const dropped = Promise.withResolvers();
+    gateway.dropsAt = (data) => data.includes('hanging') && !dropped.resolve();
+    store.begin('hangs', 'run', hour).catch(() => {});
+    await dropped.promise;
+    gateway.dropsAt = () => false;
+    await sleep(100);
+    expect(await store.begin('next', 'run', hour)).toMatchObject({ state: 'begun' });
   });
 
   it("O1: renews the other runs while a transaction has locked one run's record", async () => {

@@ -15,6 +15,7 @@ import type { MongodbClient } from '../../database/mongodb.ts';
 import { READ_OPTIONS } from '../../database/mongodb.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { checkFenceOptions } from '../../errors/unknown-option.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import { MarkerWatch } from '../marker.ts';
 import { hashField } from '../note.ts';
 import { listAndSettle, type OpenRun, type OpenRuns } from '../open-runs.ts';
@@ -47,6 +48,8 @@ export interface MongodbOnceOptions {
 
 /** Revision 2 has `doneMs` and `marker`, and revision 3 has `note` and `inputHash`. A note may have fields that its reader ignores. */
 const LAYOUT = `${FORMAT}.3`;
+/** For how long a check of the marker that is on its way can serve further starts. */
+const SHARED_CHECK_MS = 50;
 /** Whether a record's `untilMs` has passed. Also true for a new document, because a missing field sorts below any number. */
 const IS_OVER = { $lte: ['$untilMs', NOW_MS] };
 /** A document has at most 16 MiB, and the other fields of a record take some of that. */
@@ -187,13 +190,24 @@ export function mongodbStoreOn(
     markers.see(String(marker));
     isChecked = true;
   };
+  let checking: { readonly sentMs: number; readonly done: Promise<void> } | undefined;
+  /** Concurrent starts share a check. But only a young one, because one on a dead connection must not hold them all up. */
+  const checkTogether = (mongoDb: MongoDatabase): Promise<void> => {
+    const sentMs = systemClock.monotonicMs();
+    if (checking !== undefined && sentMs - checking.sentMs < SHARED_CHECK_MS) return checking.done;
+    const done = check(mongoDb).finally(() => {
+      if (checking?.done === done) checking = undefined;
+    });
+    checking = { sentMs, done };
+    return done;
+  };
   const open = async (checksAgain = false): Promise<MongoDatabase> => {
     const found = await handle.connect();
     client = found?.client;
     const mongoDb = database === undefined ? found?.db : client?.db(database);
     if (mongoDb === undefined)
       throw new FenceUsageError(collection, 'Mongoose is not connected. Await mongoose.connect() first.');
-    if (checksAgain || !isChecked) await check(mongoDb);
+    if (checksAgain || !isChecked) await checkTogether(mongoDb);
     return mongoDb;
   };
   const records = async () => (await open()).collection(collection);
