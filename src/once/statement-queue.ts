@@ -53,7 +53,7 @@ export class StatementQueue {
     return this.#timer === undefined;
   }
 
-  /** Calls `send` when it is its turn, in the caller's async context. @throws EngineUnavailableError if it was never called */
+  /** Calls `send` when it is its turn, in the caller's async context. @throws EngineUnavailableError for a start that was never sent */
   run<T>(lane: Lane, send: () => T | Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const call: Call = { lane, sinceTick: this.#tick, admit() {}, reject };
@@ -95,20 +95,20 @@ export class StatementQueue {
     this.#tick += 1;
     const isOver = (sinceTick: number) => (this.#tick - sinceTick) * TICK_MS >= TIMEOUT_MS;
     const silence = `has not responded for ${TIMEOUT_MS} ms`;
+    const timedOut = () => Object.assign(new Error(`The database ${silence}`), { code: 'ETIMEDOUT' });
+    const notSent = () =>
+      new EngineUnavailableError(
+        `The store of once ${silence}, so this call has sent nothing to it. Try again.`,
+        'definite',
+      );
     for (const lane of ['results', 'starts'] as const) {
       for (const { sinceTick, reject } of this.#sent[lane])
-        if (this.#limits.abandons && isOver(sinceTick))
-          reject(Object.assign(new Error(`The database ${silence}`), { code: 'ETIMEDOUT' }));
+        if (this.#limits.abandons && isOver(sinceTick)) reject(timedOut());
       if (!isOver(this.#lastResponseTick)) continue;
       const waiting = this.#waiting[lane];
       const expired = waiting.splice(0, waiting.findLastIndex(({ sinceTick }) => isOver(sinceTick)) + 1);
-      for (const { reject } of expired)
-        reject(
-          new EngineUnavailableError(
-            `The store of once ${silence}, so this call has sent nothing to it. Try again.`,
-            'definite',
-          ),
-        );
+      // A statement in the lane of results can follow a write of the same call.
+      for (const { reject } of expired) reject(lane === 'starts' ? notSent() : timedOut());
     }
   }
 }

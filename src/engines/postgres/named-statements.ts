@@ -2,11 +2,30 @@ import { createHash } from 'node:crypto';
 import type { PostgresClient } from './connection.ts';
 import { codeOf } from './failures.ts';
 
-/** SQLSTATE: the server has no prepared statement of this name. Nothing has run. */
+/** SQLSTATE: the server has no prepared statement of this name. Nothing has been committed. */
 const NO_SUCH_STATEMENT = '26000';
 
 /** A parameter as Postgres gets it: in its text format, or as bytes in its binary format. */
 export type Parameter = string | Buffer | null;
+
+/** A `SELECT` whose first column is `text`, and its parameters. */
+interface Statement {
+  readonly text: string;
+  readonly values: readonly Parameter[];
+}
+
+/** One execution of a statement. */
+interface Step extends Statement {
+  /** Empty for the unnamed statement. */
+  readonly name: string;
+  readonly isPrepared: boolean;
+}
+
+interface Answer {
+  readonly answer: string | null | undefined;
+}
+
+const BACKEND_PID: Statement = { text: 'SELECT pg_backend_pid()', values: [] };
 
 /** The class `Connection` of `pg`. */
 interface Wire {
@@ -37,16 +56,36 @@ export class NamedStatements {
     const prepared = this.#prepared.get(client);
     if (prepared === undefined) return this.#probe(client, text, values);
     if (prepared === null) return client.query(text, values);
+    return this.pipeline(client, [{ text, values }]);
+  }
+
+  /**
+   * Runs statements in one round trip and one transaction. The client must pass {@link hasWire}.
+   *
+   * @returns the first column of all their rows, as `answer`
+   */
+  async pipeline(client: PostgresClient, statements: readonly Statement[]): Promise<{ rows: unknown[] }> {
+    const prepared = this.#prepared.get(client);
+    const all = prepared === undefined ? [BACKEND_PID, ...statements] : statements;
+    const call = new NamedCall(
+      all.map(({ text, values }, at) => ({
+        text,
+        values,
+        name: prepared ? this.#nameOf(text) : '',
+        // Even without a name, the previous statement can run again.
+        isPrepared: prepared?.has(text) === true || all[at - 1]?.text === text,
+      })),
+    );
     try {
-      const call = new NamedCall(this.#nameOf(text), text, values, prepared.has(text));
       client.query(call);
       const rows = await call.rows;
-      prepared.add(text);
+      if (prepared === undefined) this.#classify(client, Number(rows.shift()?.answer));
+      else for (const { text } of statements) prepared?.add(text);
       return { rows };
     } catch (error) {
-      if (codeOf(error) !== NO_SUCH_STATEMENT) throw error;
+      if (!prepared || codeOf(error) !== NO_SUCH_STATEMENT) throw error;
       this.#prepared.set(client, null);
-      return client.query(text, values);
+      return this.pipeline(client, statements);
     }
   }
 
@@ -56,10 +95,13 @@ export class NamedStatements {
       values,
     );
     const [row] = response.rows as { backend: unknown }[];
-    if (row === undefined) return response;
-    this.isDirect = row.backend === client.processID;
-    this.#prepared.set(client, this.isDirect && hasWire(client) ? new Set() : null);
+    if (row !== undefined) this.#classify(client, row.backend);
     return response;
+  }
+
+  #classify(client: PostgresClient, backendPid: unknown): void {
+    this.isDirect = backendPid === client.processID;
+    this.#prepared.set(client, this.isDirect && hasWire(client) ? new Set() : null);
   }
 
   /** The name is a hash of the SQL, so that names can't clash even if programs do share a backend. */
@@ -77,43 +119,41 @@ export class NamedStatements {
  * Whether we can send protocol messages directly. `pg-native` doesn't expose them, and `pg` before 8.2 reuses one buffer, so
  * its messages can't be sent together.
  */
-function hasWire(client: PostgresClient): boolean {
+export function hasWire(client: object): boolean {
   const { connection } = client as { connection?: object };
   return connection !== undefined && !('writer' in connection);
 }
 
 /** A `pg` "submittable", like a cursor. It skips the Describe message, which saves a quarter of the driver's time. */
 class NamedCall {
-  readonly rows: Promise<unknown[]>;
+  readonly rows: Promise<Answer[]>;
   /** Public for tracers. Without a name, OpenTelemetry would replace this object with a plain copy to add an SQL comment. */
   readonly name: string;
   readonly text: string;
   /** The driver wraps this for its `query_timeout`. */
   callback!: (error: unknown, response?: { rows: unknown[] }) => void;
-  readonly #values: readonly Parameter[];
-  readonly #isPrepared: boolean;
-  readonly #rows: unknown[] = [];
+  readonly #steps: readonly Step[];
+  readonly #rows: Answer[] = [];
 
-  constructor(name: string, text: string, values: readonly Parameter[], isPrepared: boolean) {
-    this.name = name;
+  constructor(steps: readonly Step[]) {
+    const { name, text } = steps.at(-1) as Step;
+    this.name = name || 'pawl';
     this.text = text;
-    this.#values = values;
-    this.#isPrepared = isPrepared;
+    this.#steps = steps;
     this.rows = new Promise((resolve, reject) => {
       this.callback = (error) => (error ? reject(error) : resolve(this.#rows));
     });
   }
 
   submit(wire: Wire): void {
-    const { name } = this;
     wire.stream.cork?.();
-    if (!this.#isPrepared) {
+    for (const { name, text, values, isPrepared } of this.#steps) {
       // An earlier call may have failed after the statement was prepared.
-      wire.close({ type: 'S', name });
-      wire.parse({ name, text: this.text });
+      if (!isPrepared && name !== '') wire.close({ type: 'S', name });
+      if (!isPrepared) wire.parse({ name, text });
+      wire.bind({ statement: name, values });
+      wire.execute({});
     }
-    wire.bind({ statement: name, values: this.#values });
-    wire.execute({});
     wire.sync();
     wire.stream.uncork?.();
   }

@@ -7,7 +7,8 @@ import { UrlParameters } from '../../input/url-parameters.ts';
 import { MarkerWatch } from '../marker.ts';
 import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
 import { DEFAULT_TABLE } from '../sql/table.ts';
-import { TIMEOUT_MS } from '../statement-queue.ts';
+import { type StatementQueue, TIMEOUT_MS } from '../statement-queue.ts';
+import type { DatabaseOnceStore } from '../store.ts';
 import { checkNames, mongodbStoreOn } from './store.ts';
 
 const LIMITS = { connections: 40, starts: 32 };
@@ -38,13 +39,13 @@ export function mongodbAt(address: UrlAddress, collection = DEFAULT_TABLE): Data
   limitTimeouts(parameters, /^(?:socket|connect|serverSelection)?timeoutMS$/i);
   return {
     limits: LIMITS,
-    open: async (isForCleanup) =>
-      connectionsTo(isForCleanup ? address : { ...address, url: parameters.url }, collection),
+    open: async (queue, isForCleanup) =>
+      connectionsTo(isForCleanup ? address : { ...address, url: parameters.url }, collection, queue),
   };
 }
 
 /** The driver's sockets and timers can't be unreferenced. The store outlives its clients, so that it remembers its marker. */
-function connectionsTo(address: UrlAddress, collection: string): Connections {
+function connectionsTo(address: UrlAddress, collection: string, queue: StatementQueue): Connections {
   let opening: Promise<MongoClient> | undefined;
   const open = async () => {
     const client = await clientFor('address', address);
@@ -67,8 +68,23 @@ function connectionsTo(address: UrlAddress, collection: string): Connections {
     await (await old?.catch(() => {}))?.close();
   };
   return {
-    store: mongodbStoreOn({ connect }, new MarkerWatch(collection, true), collection),
+    store: queued(queue, mongodbStoreOn({ connect }, new MarkerWatch(collection, true), collection)),
     end,
     holdProcess: true,
+  };
+}
+
+/** The driver hides its connections, so each call of the store takes one place in the queue. */
+function queued(queue: StatementQueue, store: DatabaseOnceStore): DatabaseOnceStore {
+  return {
+    ...store,
+    begin: (...args) => queue.run('starts', () => store.begin(...args)),
+    finish: (...args) => queue.run('results', () => store.finish(...args)),
+    forget: (...args) => queue.run('results', () => store.forget(...args)),
+    giveUp: (...args) => queue.run('results', () => store.giveUp(...args)),
+    renew: (...args) => queue.run('results', () => store.renew?.(...args)),
+    list: (...args) => queue.run('starts', () => store.list(...args)),
+    settle: (...args) => queue.run('results', () => store.settle(...args)),
+    unfinished: () => queue.run('starts', () => store.unfinished()),
   };
 }

@@ -1,17 +1,20 @@
 import type { Socket } from 'node:net';
 import type { PoolConnection } from 'mysql2';
 import { databaseError } from '../../adapters/errors.ts';
-import type { Row, SqlStatements } from '../../adapters/sql.ts';
+import type { SqlHandle } from '../../adapters/sql.ts';
 import { mysqlHandle } from '../../database/mysql.ts';
 import { loadMysql2 } from '../../engines/driver.ts';
 import { settingsForMysql2 } from '../../engines/mysql/url.ts';
 import { StoreUnusableError } from '../../errors/index.ts';
 import type { UrlAddress } from '../../input/address.ts';
+import { mentionsTls } from '../../input/tls-parameters.ts';
 import { UrlParameters } from '../../input/url-parameters.ts';
 import { turn } from '../../runtime/clock.ts';
 import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
+import { preferringTls } from '../own/preferred-tls.ts';
 import { tableOf } from '../sql/table.ts';
-import { TIMEOUT_MS } from '../statement-queue.ts';
+import { type StatementQueue, TIMEOUT_MS } from '../statement-queue.ts';
+import { ownSender } from './sender.ts';
 import { mysqlStoreOn } from './store.ts';
 
 const LIMITS = { connections: 10, starts: 7 };
@@ -30,12 +33,17 @@ export function mysqlAt({ url }: UrlAddress, table: string | undefined): Databas
   const parameters = new UrlParameters('address', url);
   if (parameters.get('connectTimeout') === '') parameters.set('connectTimeout', String(TIMEOUT_MS));
   limitTimeouts(parameters, /^connectTimeout$/);
-  return { limits: LIMITS, open: (isForCleanup) => open(parameters.url, name, isForCleanup) };
+  return { limits: LIMITS, open: (queue, isForCleanup) => open(parameters, name, queue, isForCleanup) };
 }
 
-async function open(url: string, table: string, isForCleanup: boolean): Promise<Connections> {
+async function open(
+  parameters: UrlParameters,
+  table: string,
+  queue: StatementQueue,
+  isForCleanup: boolean,
+): Promise<Connections> {
   const pool = (await loadMysql2()).createPool({
-    ...settingsForMysql2('address', url),
+    ...settingsForMysql2('address', parameters.url),
     // These take precedence over the URL's parameters, which are meant for the application's pool. With a lower `maxIdle`, a
     // timer of the pool would keep the process running.
     connectionLimit: LIMITS.connections,
@@ -60,25 +68,33 @@ async function open(url: string, table: string, isForCleanup: boolean): Promise<
     socketOf(connection).unref();
   });
 
-  const promised = pool.promise();
-  const client = mysqlHandle(table, promised);
-  // After a failover, the pool would stay with the old primary for as long as it is in use. `pg` closes such connections itself.
-  const leaveIfReadOnly = (error: unknown): never => {
+  // After a failover, the pool would stay with the old primary for as long as it is in use.
+  const leaveIfReadOnly = (error: unknown) => {
     if (READ_ONLY.includes(databaseError(error).errno)) for (const connection of idle) connection.destroy();
-    throw error;
   };
-  const rows = (text: string) => client.rows(text).catch(leaveIfReadOnly);
-  const autocommitted: SqlStatements = {
-    rows,
-    change: (text) => client.change(text).catch(leaveIfReadOnly),
-    lastRows: async (texts) => (await rows(texts.join(';\n'))).at(-1) as unknown as Row[],
+  const connect = () =>
+    new Promise<PoolConnection>((resolve, reject) =>
+      pool.getConnection((error, connection) => (error ? reject(error) : resolve(connection))),
+    );
+  const { connectionConfig } = pool.config as { connectionConfig: object };
+  const sender = ownSender(
+    table,
+    mentionsTls(parameters) ? connect : preferringTls(connectionConfig, connect),
+    queue,
+    leaveIfReadOnly,
+  );
+  const promised = pool.promise();
+  const handle = mysqlHandle(table, promised);
+  const client: SqlHandle = {
+    ...handle,
+    transaction: (body, guard) => queue.run('results', () => handle.transaction(body, guard)),
   };
   const end = () => {
     // Otherwise, the process could exit before the caller of `close` has continued.
     for (const connection of idle) socketOf(connection).ref();
     return promised.end();
   };
-  return { store: mysqlStoreOn(table, client, autocommitted), end };
+  return { store: mysqlStoreOn(table, client, sender), end };
 }
 
 function socketOf(connection: PoolConnection): Socket {

@@ -18,16 +18,18 @@ import { MAX_ATTEMPTS, unconfirmedError } from '../sql/responses.ts';
 import { type OnceRow, stateOf } from '../sql/row.ts';
 import { MARKED_REVISION, missingPrivileges, REVISION, tableOf } from '../sql/table.ts';
 import { checkOutsideTransaction, startInTransaction, USE_SEPARATE_POOL } from '../sql/transactions.ts';
+import type { Lane } from '../statement-queue.ts';
 import type { DatabaseOnceStore, RunNote } from '../store.ts';
 import { checkAge, checkResult } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
 import { addMysqlHashColumn, NO_SUCH_COLUMN } from './hash-column.ts';
 import { mysqlOpenRuns } from './open-runs.ts';
+import { type Found, findRecords, type Upsert, upsertSql } from './records.ts';
 import { mysqlRenewals } from './renewals.ts';
+import type { MysqlSender } from './sender.ts';
 import {
   commentOf,
   ENDED,
-  IS_OVER,
   idOf,
   KEPT_HASH,
   matchesRun,
@@ -78,21 +80,17 @@ export function mysqlOnceStore(
 }
 
 /**
- * @param autocommitted runs statements on Pawl's own connections, where each commits by itself. They need no transaction, and a
- *   write can share a round trip with the read that follows it.
+ * @param own runs statements on Pawl's own connections. They need no transaction, and a write can share a round trip with the read
+ *   that follows it.
  */
-export function mysqlStoreOn(
-  table: string,
-  client: SqlHandle,
-  autocommitted?: SqlStatements,
-): MysqlOnceStore {
+export function mysqlStoreOn(table: string, client: SqlHandle, own?: MysqlSender): MysqlOnceStore {
   const traits = traitsOfClient(client);
-  const markers = new MarkerWatch(table, autocommitted !== undefined);
+  const markers = new MarkerWatch(table, own !== undefined);
   const explained = (error: unknown, wasOwn: boolean) =>
     !wasOwn && isDeadlock(error) ? rolledBack(table, error) : withoutFenceAdvice(error);
   /** Reads run in a transaction too. Without `autocommit`, they would leave a snapshot open on a connection of the pool. */
-  const committed = <T>(step: (db: SqlStatements) => Promise<T>) => {
-    if (autocommitted !== undefined) return retryOnDeadlock(() => step(autocommitted));
+  const committed = <T>(step: (db: SqlStatements) => Promise<T>, lane: Lane = 'results') => {
+    if (own !== undefined) return retryOnDeadlock(() => step(own.lanes[lane]));
     let wasOwn = false;
     return runAndCommitWithRetries(table, client, (inside, isOwn) => {
       // A savepoint in an ambient transaction counts as our own here, so a deadlock stays retryable. Applications rely on that
@@ -109,7 +107,7 @@ export function mysqlStoreOn(
     const comment = await committed((inside) => commentOf(inside, table));
     revision = comment === undefined ? REVISION : checkFormat(table, comment);
     if (comment === undefined)
-      await retryOnDeadlock(() => (autocommitted ?? client).change(mysqlOnceSql(table)));
+      await retryOnDeadlock(() => (own?.lanes.results ?? client).change(mysqlOnceSql(table)));
   };
   let prepare = preparingOnce(makeTable);
   /** Whether a hash has shown that the table has the column `input_hash`. */
@@ -118,11 +116,15 @@ export function mysqlStoreOn(
     hasHashes = false;
     return addMysqlHashColumn(client, table);
   });
-  const onTable = async <T>(step: (db: SqlStatements) => Promise<T>, mayRepair = true): Promise<T> => {
+  const onTable = async <T>(
+    step: (db: SqlStatements) => Promise<T>,
+    lane?: Lane,
+    mayRepair = true,
+  ): Promise<T> => {
     const prepared = prepare;
     try {
       await prepared();
-      return await committed(step);
+      return await committed(step, lane);
     } catch (error) {
       const { errno, message } = databaseError(error);
       if (NOT_ALLOWED.includes(errno)) throw missingPrivileges(table, message, error);
@@ -130,38 +132,29 @@ export function mysqlStoreOn(
       if (errno === NO_SUCH_COLUMN && message.includes('input_hash')) await addColumn();
       else if (errno !== NO_SUCH_TABLE) throw error;
       else if (prepare === prepared) prepare = preparingOnce(makeTable);
-      return onTable(step, false);
+      return onTable(step, lane, false);
     }
   };
   const change = (text: string) => onTable((inside) => inside.change(text));
 
-  const select: Select = (columns, where, from = table) =>
-    selectTexts(table, (text) => onTable((inside) => inside.rows(text)), columns, where, from);
+  const selectIn =
+    (lane: Lane): Select =>
+    (columns, where, from = table) =>
+      selectTexts(table, (text) => onTable((inside) => inside.rows(text), lane), columns, where, from);
+  const select = selectIn('results');
   /** Runs a write, and then reads the key's row and the marker. */
-  const writeAndLook = async (
-    write: string,
-    key: string,
-    isHashed: boolean,
-  ): Promise<{ row: OnceRow | undefined; marker: string | undefined }> => {
-    const columns = [
-      'id',
-      'run',
-      'done',
-      'value',
-      IS_OVER,
-      ...(isHashed ? ["COALESCE(input_hash, X'')"] : []),
-    ];
+  const writeAndLook = async (lane: Lane, write: string, key: string, isHashed: boolean): Promise<Found> => {
     const read = async (text: string) => {
-      if (autocommitted !== undefined) return onTable((db) => rowsAfter(db, [write], text));
+      if (own !== undefined) return onTable((db) => rowsAfter(db, [write], text), lane);
       await change(write);
       return onTable((inside) => inside.rows(text));
     };
-    const rows = await selectTexts(table, read, columns, `id IN (X'', ${idOf(key)})`);
-    const found = rows.find(([id]) => id !== '');
-    const [, run = '', done, value = '', over, hash] = found ?? [];
-    const row = found && { run, done: Number(done), value, over: Number(over), hash };
-    return { row, marker: rows.find(([id]) => id === '')?.[1] };
+    return (await findRecords(table, read, [key], isHashed))[0] as Found;
   };
+  const upsertAndLook = (lane: Lane, upsert: Upsert): Promise<Found> =>
+    own === undefined
+      ? writeAndLook(lane, upsertSql(table, [upsert]), upsert.key, upsert.isHashed)
+      : onTable(() => own.upsert(lane, upsert));
   /**
    * Writes until no row matches `where` any more.
    *
@@ -225,14 +218,23 @@ export function mysqlStoreOn(
     async begin(key, run, options) {
       if (await isInTransaction()) throw startInTransaction(table);
       const isHashed = options.note?.hash !== undefined;
-      const started = `run = X'${hex(run)}', done = 0, value = X'${hex(noteText(options.note))}', until_ms = ${NOW} + ${Number(options.runMs)}${isHashed ? ', input_hash = NULL' : ''}`;
+      const [name, note] = [run, noteText(options.note)].map((text) => `X'${hex(text)}'`);
+      const until = untilOf(options.runMs);
+      const insert = {
+        key,
+        row: `(${idOf(key)}, ${name}, 0, ${note}, ${until})`,
+        // Naming the column makes the statement fail before it has written anything, if the table lacks it.
+        statement: isHashed ? 'input_hash = input_hash' : 'done = done',
+        isHashed,
+      };
+      const takeOver = ({ done }: OnceRow) =>
+        `UPDATE ${table} SET run = ${name}, done = 0, value = ${note}, until_ms = ${until}${isHashed ? ', input_hash = NULL' : ''}
+          WHERE id = ${idOf(key)} AND done = ${done} AND until_ms <= ${NOW}`;
       let earlier: OnceRow | undefined;
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const write =
-          earlier === undefined
-            ? `INSERT INTO ${table} SET id = ${idOf(key)}, ${started} ON DUPLICATE KEY UPDATE done = done`
-            : `UPDATE ${table} SET ${started} WHERE id = ${idOf(key)} AND done = ${earlier.done} AND until_ms <= ${NOW}`;
-        const { row, marker } = await writeAndLook(write, key, isHashed);
+        const { row, marker }: Found = await (earlier === undefined
+          ? upsertAndLook('starts', insert)
+          : writeAndLook('starts', takeOver(earlier), key, isHashed));
         hasHashes ||= isHashed;
         const hasBegun = row?.run === run && row.done === 0;
         const loss = marker === undefined ? markers.lossError(marker) : markers.see(marker);
@@ -253,15 +255,14 @@ export function mysqlStoreOn(
     },
     async finish(key, value, keepMs) {
       checkResult(key, value, keepMs);
-      const until = untilOf(keepMs);
+      const finished = `(${idOf(key)}, ${ENDED}, 1, X'${hex(value)}', ${untilOf(keepMs)})`;
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
         // Without the column, the statement leaves a run with a hash alone, and the next attempt finishes it.
         const isKept = hasHashes ? 'done' : `done OR value LIKE ${HASHED_NOTE}`;
-        const write = `INSERT INTO ${table} (id, run, done, value, until_ms) VALUES (${idOf(key)}, ${ENDED}, 1, X'${hex(value)}', ${until})
-          ON DUPLICATE KEY UPDATE ${hasHashes ? `input_hash = IF(done, input_hash, ${KEPT_HASH}),` : ''}
-            run = IF(${isKept}, run, ${ENDED}), until_ms = IF(${isKept}, until_ms, ${until}), value = IF(${isKept}, value, VALUES(value)),
-            done = ${hasHashes ? 1 : `IF(value LIKE ${HASHED_NOTE}, done, 1)`}`;
-        const { row } = await writeAndLook(write, key, false);
+        const statement = `${hasHashes ? `input_hash = IF(done, input_hash, ${KEPT_HASH}),` : ''}
+          run = IF(${isKept}, run, ${ENDED}), until_ms = IF(${isKept}, until_ms, VALUES(until_ms)), value = IF(${isKept}, value, VALUES(value)),
+          done = ${hasHashes ? 1 : `IF(value LIKE ${HASHED_NOTE}, done, 1)`}`;
+        const { row } = await upsertAndLook('results', { key, row: finished, statement, isHashed: false });
         if (row?.done === 1) return row.value ?? '';
         hasHashes ||= readNote(row?.value ?? null).hash !== undefined;
       }
@@ -270,9 +271,9 @@ export function mysqlStoreOn(
     forget,
     giveUp,
     renew: renewingAroundLocks(mysqlRenewals(table, select, change), traits.isOutsideTransactions),
-    ...listAndSettle(mysqlOpenRuns(table, select, writeUntilNoMatch)),
+    ...listAndSettle(mysqlOpenRuns(table, selectIn('starts'), writeUntilNoMatch)),
     async unfinished() {
-      const rows = await select(['id', 'run'], `done = 0 AND until_ms <= ${NOW}`);
+      const rows = await selectIn('starts')(['id', 'run'], `done = 0 AND until_ms <= ${NOW}`);
       return rows.map(([key = '', run = '']) => ({ key, run }));
     },
     async deleteExpired() {

@@ -1,15 +1,20 @@
-import type { Pool } from 'pg';
 import { databaseError } from '../../adapters/errors.ts';
+import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { postgresHandle } from '../../database/postgres.ts';
 import { loadPg } from '../../engines/driver.ts';
+import { addUnref, type PostgresClient } from '../../engines/postgres/connection.ts';
+import { hasWire } from '../../engines/postgres/named-statements.ts';
 import { checkedPgParameters, urlForPg } from '../../engines/postgres/url.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import type { UrlAddress } from '../../input/address.ts';
+import { mentionsTls } from '../../input/tls-parameters.ts';
 import { UrlParameters } from '../../input/url-parameters.ts';
 import { MarkerWatch } from '../marker.ts';
 import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
+import { preferringTls } from '../own/preferred-tls.ts';
 import { DEFAULT_TABLE, tableOf } from '../sql/table.ts';
-import { TIMEOUT_MS } from '../statement-queue.ts';
+import { type StatementQueue, TIMEOUT_MS } from '../statement-queue.ts';
+import { ownSender } from './sender.ts';
 import { NO_SUCH_TABLE, postgresStoreOn } from './store.ts';
 import { IS_BACKING_TABLE, markUsedSql, meansView, WAS_USED } from './table.ts';
 
@@ -29,10 +34,11 @@ export function postgresAt(address: UrlAddress, table: string | undefined): Data
   if (ignored !== undefined && !name.includes('.'))
     throw unclearTable(`pg ignores ${ignored}=${parameters.get(ignored)} in the connection string`);
 
-  const open = async (isForCleanup: boolean): Promise<Connections> => {
+  const open = async (queue: StatementQueue, isForCleanup: boolean): Promise<Connections> => {
     const forPg = new UrlParameters('address', await urlForPg('address', address));
     if (!isForCleanup) limitTimeouts(forPg, /^query_timeout$/);
-    const pool = new (await loadPg()).Pool({
+    const { Client, Pool } = await loadPg();
+    const pool = new Pool({
       connectionString: forPg.url,
       max: LIMITS.connections,
       connectionTimeoutMillis: TIMEOUT_MS,
@@ -42,12 +48,28 @@ export function postgresAt(address: UrlAddress, table: string | undefined): Data
     });
     // The pool replaces an idle connection that breaks. Without a listener, its error would end the process.
     pool.on('error', () => {});
+    pool.on('connect', (client) => addUnref(client as object));
+    // This client never connects. It shows what the pool's clients will be like.
+    const sample = new Client({ connectionString: forPg.url });
+    const hasChosenTls = mentionsTls(forPg) || Boolean(sample.ssl || process.env.PGSSLMODE);
+    const connect = () => pool.connect() as Promise<PostgresClient>;
+    const sender = ownSender(
+      hasChosenTls ? connect : preferringTls(pool.options, connect),
+      queue,
+      hasWire(sample),
+    );
+    const client: SqlHandle = {
+      ...postgresHandle(name, pool),
+      rows: (text) => sender.send('results', text),
+      change: (text) => sender.send('results', text).then(() => Number.NaN),
+    };
     try {
-      if (table === undefined && !isForCleanup) await checkOtherSchemas(pool);
-      const store = postgresStoreOn(name, postgresHandle(name, pool), new MarkerWatch(name, true));
+      if (table === undefined && !isForCleanup) await checkOtherSchemas(client);
+      const store = postgresStoreOn(name, client, sender, new MarkerWatch(name, true));
       return { store, end: () => pool.end() };
     } catch (error) {
-      await pool.end().catch(() => {});
+      // The pool would wait for a statement that has timed out.
+      pool.end().catch(() => {});
       throw error;
     }
   };
@@ -58,8 +80,8 @@ export function postgresAt(address: UrlAddress, table: string | undefined): Data
  * The application's client may have a `search_path` that the URL lacks. Then our table is missing, or has never had a record. If it
  * has had one, the other table belongs to another service, which must not stop our payments at the next restart.
  */
-async function checkOtherSchemas(pool: Pool): Promise<void> {
-  const { rows } = await pool.query(`SELECT concat(relnamespace::regnamespace, '.', relname) AS name,
+async function checkOtherSchemas(client: SqlStatements): Promise<void> {
+  const rows = await client.rows(`SELECT concat(relnamespace::regnamespace, '.', relname) AS name,
       coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass('${DEFAULT_TABLE}')), current_schema()) AS own
     FROM pg_class
     WHERE relname = '${DEFAULT_TABLE}' AND relkind IN ('r', 'p', 'v') AND oid IS DISTINCT FROM to_regclass('${DEFAULT_TABLE}')
@@ -67,16 +89,14 @@ async function checkOtherSchemas(pool: Pool): Promise<void> {
   if (rows.length === 0) return;
   const others = rows.map(({ name }) => name).join(', ');
   const error = unclearTable(
-    `this connection would use ${rows[0].own ?? 'public'}.${DEFAULT_TABLE}, which has none, and the database also has ${others}`,
+    `this connection would use ${rows[0]?.own ?? 'public'}.${DEFAULT_TABLE}, which has none, and the database also has ${others}`,
   );
-  const { rowCount } = await pool
-    .query(`SELECT FROM ${DEFAULT_TABLE} WHERE ${WAS_USED} LIMIT 1`)
-    .catch((cause) => {
-      throw databaseError(cause).code === NO_SUCH_TABLE ? error : cause;
-    });
-  if (rowCount === 0) throw error;
+  const used = await client.rows(`SELECT FROM ${DEFAULT_TABLE} WHERE ${WAS_USED} LIMIT 1`).catch((cause) => {
+    throw databaseError(cause).code === NO_SUCH_TABLE ? error : cause;
+  });
+  if (used.length === 0) throw error;
   // A read-only server or user can still list the runs.
-  await pool.query(markUsedSql(DEFAULT_TABLE)).catch(() => {});
+  await client.change(markUsedSql(DEFAULT_TABLE)).catch(() => {});
 }
 
 function unclearTable(why: string): FenceUsageError {

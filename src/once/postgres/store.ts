@@ -1,6 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { OrmClient } from '../../adapters/list.ts';
-import { cancelledWaits, SHOWS_WARNINGS, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
+import { SHOWS_WARNINGS } from '../../adapters/pg-standby.ts';
 import type { PostgresJs } from '../../adapters/postgres-js.ts';
 import { joinsTransaction, type SqlHandle } from '../../adapters/sql.ts';
 import { preparingOnce, sharingAttempts } from '../../collections/caches.ts';
@@ -21,12 +21,14 @@ import {
 } from '../sql/statements.ts';
 import { missingPrivileges, tableOf } from '../sql/table.ts';
 import { checkOutsideTransaction, startInTransaction } from '../sql/transactions.ts';
+import type { Lane } from '../statement-queue.ts';
 import type { DatabaseOnceStore, UnfinishedRun } from '../store.ts';
 import { checkAge, checkResult, keyTooLong } from '../store-arguments.ts';
 import { traitsOfClient, withTraits } from '../traits.ts';
 import { isUnstorable, unstorableKey, writeInAnyEncoding } from './encoding.ts';
 import { closeToDataApi, mayBeInTransaction } from './exposure.ts';
 import { addPostgresHashColumn } from './hash-column.ts';
+import { type PostgresSender, senderOnClient } from './sender.ts';
 import { type Layout, markUsedSql, postgresStatements, prepareTable } from './table.ts';
 
 /** A pool or client from `pg`. */
@@ -49,6 +51,13 @@ const IS_READ_COMMITTED = "current_setting('transaction_isolation') = 'read comm
 /** How many runs the key has had if this one has begun, and otherwise the current record, if the read has found one. */
 type Begun = [runs: number | null, earlier: OnceRow | null];
 const BEGUN = 'json_build_array(max(runs), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0))';
+
+interface QueryOptions {
+  readonly lane?: Lane;
+  readonly send?: PostgresSender['send'];
+  /** For a start, the read of the record that comes before it. */
+  readonly look?: string;
+}
 
 /** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
@@ -103,10 +112,16 @@ export function postgresOnceStore(
   const table = tableOf(options);
   const client = singleIfPoolOfOne(table, postgresHandle(table, db));
   checkOutsideTransaction(table, client);
-  return postgresStoreOn(table, client, new MarkerWatch(table, false));
+  return postgresStoreOn(table, client, senderOnClient(client), new MarkerWatch(table, false));
 }
 
-export function postgresStoreOn(table: string, client: SqlHandle, markers: MarkerWatch): PostgresOnceStore {
+/** @param client creates and inspects the table, while `sender` reads and writes the records */
+export function postgresStoreOn(
+  table: string,
+  client: SqlHandle,
+  sender: PostgresSender,
+  markers: MarkerWatch,
+): PostgresOnceStore {
   const sql = postgresStatements(table);
   let seen: Layout | undefined;
   let isClosedToApi = false;
@@ -132,16 +147,12 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
     return addPostgresHashColumn(client, table);
   });
 
-  /**
-   * Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id.
-   *
-   * @param look for a start, the read of the record that comes before it
-   */
+  /** Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id. */
   const query = async <T>(
     text: string,
     values: unknown[],
     summary: string,
-    look?: string,
+    { lane = 'results', send = sender.send, look }: QueryOptions = {},
   ): Promise<[T, string | null]> => {
     const whole = `WITH ${look === undefined ? '' : `earlier AS (${look} AND ${IS_READ_COMMITTED}),`} found AS (${text})
       SELECT concat('${RESULT_PREFIX}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
@@ -150,11 +161,7 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
       try {
         await prepared();
         if (look !== undefined) await closeToApi();
-        const cancelsBefore = cancelledWaits(client);
-        const response = await client.rows(whole, values);
-        // We can't tell which of the pool's connections ran the statement, so a cancelled wait on any of them counts.
-        if (cancelledWaits(client) !== cancelsBefore) throw new Error(WAIT_CANCELLED);
-        return JSON.parse(resultIn(table, response));
+        return JSON.parse(resultIn(table, await send(lane, whole, values)));
       } catch (error) {
         const { code, message } = databaseError(error);
         if (code === NOT_ALLOWED) throw missingPrivileges(table, message, error);
@@ -165,11 +172,11 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
       }
     }
   };
-  const rows = <Row>(text: string, ...values: unknown[]) =>
-    query<Row[]>(text, values, "coalesce(json_agg(found), '[]')");
+  const rows = async <Row>(lane: Lane, text: string, ...values: unknown[]) =>
+    (await query<Row[]>(text, values, "coalesce(json_agg(found), '[]')", { lane }))[0];
   const change = async (text: string, ...values: unknown[]) =>
     (await query<number>(`${text} RETURNING 1`, values, 'count(*)'))[0];
-  const readRecord = async (look: string, key: string) => (await rows<OnceRow>(look, key))[0][0];
+  const readRecord = async (look: string, key: string) => (await rows<OnceRow>('results', look, key))[0];
   const isInTransaction = async () => {
     if (joinsTransaction(client)) return true;
     const text = `SELECT concat('${RESULT_PREFIX}', txid_current_if_assigned()) AS state`;
@@ -178,8 +185,9 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
   const storeResult = async (key: string, json: string, keepMs: number | undefined): Promise<string> => {
     for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
       const { finish } = hasHashes ? sql.hashed : sql.plain;
-      const [[finished]] = await rows<{ value: string }>(finish, key, json, keepMs ?? null);
-      if (finished !== undefined) return finished.value;
+      const values = [key, json, keepMs ?? null];
+      const [finished] = await query<string | null>(finish, values, 'value', { send: sender.write });
+      if (finished !== null) return finished;
       const row = await readRecord(sql.plain.look, key);
       if (row?.done === 1) return row.value ?? '';
       hasHashes ||= readNote(row?.value ?? null).hash !== undefined;
@@ -227,8 +235,9 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
       const isHashed = options.note?.hash !== undefined;
       const { begin, look } = isHashed ? sql.hashed : sql.plain;
       const values = [key, key, run, noteText(options.note), options.runMs, options.takeOver ? 1 : 0];
+      const start = { lane: 'starts', send: sender.write, look } as const;
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const [[runs, earlier], marker] = await query<Begun>(begin, values, BEGUN, look).catch((error) => {
+        const [[runs, earlier], marker] = await query<Begun>(begin, values, BEGUN, start).catch((error) => {
           if (isUnstorable(key, error)) throw unstorableKey(key, error);
           throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
         });
@@ -274,13 +283,13 @@ export function postgresStoreOn(table: string, client: SqlHandle, markers: Marke
     renew: renewingAroundLocks(
       {
         renewUnlocked: (runs, runMs) => change(...sql.renew(runs, runMs, 'FOR UPDATE SKIP LOCKED')),
-        findBehind: async (runs, leftMs) => (await rows<UnfinishedRun>(...sql.behind(runs, leftMs)))[0],
+        findBehind: (runs, leftMs) => rows<UnfinishedRun>('results', ...sql.behind(runs, leftMs)),
         renewOne: (run, runMs) => change(...sql.renew([run], runMs, 'FOR UPDATE')),
       },
       traits.isOutsideTransactions,
     ),
-    ...listAndSettle(postgresOpenRuns(sql, { rows: async (...args) => (await rows(...args))[0], change })),
-    unfinished: async () => (await rows<UnfinishedRun>(sql.unfinished))[0],
+    ...listAndSettle(postgresOpenRuns(sql, { rows: (...args) => rows('starts', ...args), change })),
+    unfinished: () => rows<UnfinishedRun>('starts', sql.unfinished),
     async deleteExpired() {
       await inBatches((batch) => batch.change(sql.deleteExpired));
     },

@@ -1,0 +1,82 @@
+import type { PoolConnection } from 'mysql2';
+import { databaseError } from '../../adapters/errors.ts';
+import type { Row, SqlStatements } from '../../adapters/sql.ts';
+import { DEADLOCK, LOCKED } from '../../database/mysql.ts';
+import { sharingCommits } from '../own/shared-commits.ts';
+import type { Lane, StatementQueue } from '../statement-queue.ts';
+import { type Found, findRecords, type Upsert, upsertSql } from './records.ts';
+import { idOf } from './statements.ts';
+
+/** Sends statements on Pawl's own connections, where each commits by itself. */
+export interface MysqlSender {
+  readonly lanes: Readonly<Record<Lane, SqlStatements>>;
+  /** Sends an upsert and reads its record, in one round trip. */
+  upsert(lane: Lane, upsert: Upsert): Promise<Found>;
+}
+
+/** A longer row gets its own statement, so that a shared one fits into a small `max_allowed_packet`. */
+const MAX_SHARED_BYTES = 4000;
+const SHORT_TIMEOUT = 'SET innodb_lock_wait_timeout = 1';
+const USUAL_TIMEOUT = 'SET innodb_lock_wait_timeout = DEFAULT';
+/** MySQL's error number for `NOWAIT`. MariaDB reports a timeout instead. */
+const WOULD_WAIT = 3572;
+/** The classes of SQLSTATE for bad data, constraints and the signal of a trigger. */
+const OF_ONE_ROW = /^(?:22|23|45)/;
+/** MySQL's error number for a failed check, which has no SQLSTATE of its own. */
+const CHECK_FAILED = 3819;
+
+/** @param onError is told of each failed statement, after its connection has gone back to the pool */
+export function ownSender(
+  table: string,
+  connect: () => Promise<PoolConnection>,
+  queue: StatementQueue,
+  onError: (error: unknown) => void,
+): MysqlSender {
+  /** Uses the driver's callbacks, because its promises capture a stack trace for each statement. */
+  const query = async (texts: readonly string[]) => {
+    const connection = await connect();
+    return new Promise<unknown>((resolve, reject) => {
+      connection.query(texts.join(';\n'), (error, results) => {
+        // After an error, the server skips the statement that restores the timeout.
+        if (error && texts.includes(SHORT_TIMEOUT))
+          connection.query(USUAL_TIMEOUT, (failure) => failure && connection.destroy());
+        connection.release();
+        if (!error) return resolve(texts.length > 1 ? (results as unknown[]).at(-1) : results);
+        onError(error);
+        reject(error);
+      });
+    });
+  };
+  const inLane = (lane: Lane): SqlStatements => {
+    const lastRows = (texts: readonly string[]) => queue.run(lane, () => query(texts)) as Promise<Row[]>;
+    return {
+      rows: (text) => lastRows([text]),
+      change: async (text) => Number(Object(await lastRows([text])).affectedRows),
+      lastRows,
+    };
+  };
+  const send = (upserts: readonly [Upsert, ...Upsert[]]) => {
+    const keys = upserts.map(({ key }) => key);
+    const write = upsertSql(table, upserts);
+    // The shortest timeout can last up to three seconds, so a batch first checks that none of its rows is locked.
+    const check = () => `SELECT 1 FROM ${table} WHERE id IN (${keys.map(idOf)}) FOR UPDATE NOWAIT`;
+    const texts = upserts.length === 1 ? [write] : [check(), SHORT_TIMEOUT, write, USUAL_TIMEOUT];
+    const read = (text: string) => query([...texts, text]) as Promise<Row[]>;
+    return findRecords(table, read, keys, upserts[0].isHashed);
+  };
+  const share = sharingCommits(queue, { send, mayBeOneWrite });
+  return {
+    lanes: { starts: inLane('starts'), results: inLane('results') },
+    upsert: async (lane, upsert) =>
+      upsert.row.length > MAX_SHARED_BYTES
+        ? ((await queue.run(lane, () => send([upsert])))[0] as Found)
+        : share(lane, upsert),
+  };
+}
+
+function mayBeOneWrite(error: unknown): boolean {
+  return (
+    [LOCKED, DEADLOCK, WOULD_WAIT, CHECK_FAILED].includes(databaseError(error).errno) ||
+    OF_ONE_ROW.test(Object(error).sqlState)
+  );
+}

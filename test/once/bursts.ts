@@ -1,0 +1,56 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { once, onceStore } from '../../src/once/index.ts';
+
+export const REFUSE = { onCrash: 'refuse', onUnrecorded() {} } as const;
+
+export const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, i) => `${prefix}-${i}`);
+
+let tables = 0;
+
+/** A store with a table of its own, which exists and has its marker. Each payment results in its key, or in the code of its error. */
+export async function payments(url: string, table = `payments_${++tables}`) {
+  const store = onceStore(url, { table });
+  onTestFinished(() => store.close());
+  const charged: string[] = [];
+  const pay = (key: string, options: object = {}, provider?: Promise<unknown>) => {
+    const charge = async () => {
+      charged.push(key);
+      await provider;
+      return key;
+    };
+    return once(store, key, charge, { ...REFUSE, ...options }).catch(({ code }) => code);
+  };
+  const payAll = (keys: string[], options?: object, provider?: Promise<unknown>) =>
+    Promise.all(keys.map((key) => pay(key, options, provider)));
+  await once(store, 'first', () => 1, REFUSE);
+  return { store, table, charged, pay, payAll };
+}
+
+/** What must hold for concurrent calls of `onceStore` on any SQL server, also behind a pooler. */
+export function burstContract(url: () => string): void {
+  it('O3, O13: gives each call of a burst its own result, and the same in a replay', async () => {
+    const { charged, payAll } = await payments(url());
+    const keys = keysOf('order', 300);
+    expect([await payAll(keys), await payAll(keys.toReversed())]).toEqual([keys, keys.toReversed()]);
+    expect(charged).toHaveLength(keys.length);
+  });
+
+  it('O1, O8: runs a key once if two stores each get it twice, in opposite orders', async () => {
+    const one = await payments(url());
+    const other = await payments(url(), one.table);
+    const keys = keysOf('order', 40).flatMap((key) => [key, key]);
+    const options = { waitMs: 60_000, input: 1 };
+    const results = await Promise.all([one.payAll(keys, options), other.payAll(keys.toReversed(), options)]);
+    expect(results).toEqual([keys, keys.toReversed()]);
+    expect([...one.charged, ...other.charged].toSorted()).toEqual(keysOf('order', 40).toSorted());
+    const replays = await Promise.all(keys.map((key, i) => one.pay(key, { input: i % 2 })));
+    expect(replays).toEqual(keys.map((key, i) => (i % 2 ? key : 'PAWL_ONCE_MISMATCH')));
+  });
+
+  it('O3, O13: keeps each result for its own keepMs', async () => {
+    const { charged, pay, payAll } = await payments(url());
+    await Promise.all([pay('brief', { keepMs: 1 }), pay('long', { keepMs: 3_600_000 }), pay('forever')]);
+    await expect.poll(() => payAll(['brief', 'long', 'forever']).then(() => charged.length)).toBe(4);
+    expect(charged.at(-1)).toBe('brief');
+  });
+}
