@@ -4,12 +4,9 @@ import { hostname } from 'node:os';
 import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
 import pg from 'pg';
-import { MYSQL_SERVERS } from '../../test/engines/mysql/mysql-fixture.ts';
-import { haveMongodb, MongodbServer } from '../../test/support/servers/mongodb-server.ts';
-import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
-import { TODAY } from '../packages.ts';
-import { resources, started, suite } from '../resources.ts';
-import { isChosen } from '../settings.ts';
+import { ONCE_DATABASES } from '../once-databases.ts';
+import { perRelease, TODAY } from '../packages.ts';
+import { resources, suite } from '../resources.ts';
 import { compareTasks } from '../turns.ts';
 
 const RUN_MS = 60_000;
@@ -72,12 +69,15 @@ function bareMongodb(url: string): Bare {
 }
 
 async function measure(database: string, url: string, bare: Bare): Promise<void> {
-  const { once, onceStore } = await TODAY.load('pawl/fences/once');
-  const store = resources.adopt(onceStore(url), (each) => each.close());
+  const payers = await perRelease(async (release) => {
+    const { once, onceStore } = await release.load('pawl/fences/once');
+    const store = resources.adopt(onceStore(url), (each) => each.close());
+    return (key: string, options?: object) =>
+      once(store, key, () => 'paid', { onCrash: 'refuse', ...options });
+  });
   const calls = {
-    [TODAY.name]: (key: string) => once(store, key, () => 'paid', { onCrash: 'refuse' }),
-    'with input': (key: string) =>
-      once(store, key, () => 'paid', { onCrash: 'refuse', input: { amount: 5 } }),
+    ...payers,
+    'with input': (key: string) => payers[TODAY.name](key, { input: { amount: 5 } }),
     'bare statements': async (key: string) =>
       (await bare.claim(key)) ? bare.finish(key, '"paid"') : JSON.parse(await bare.read(key)),
   };
@@ -94,17 +94,11 @@ async function measure(database: string, url: string, bare: Bare): Promise<void>
   );
 }
 
-await suite(havePostgres() || MYSQL_SERVERS.length > 0 || haveMongodb(), async () => {
-  if (isChosen('Postgres') && havePostgres()) {
-    const url = `postgres://postgres@127.0.0.1:${(await started(new PostgresServer(['fsync = on']))).port}/postgres`;
-    await measure('Postgres', url, barePostgres(url));
-  }
-  for (const { kind, Server } of MYSQL_SERVERS.filter((each) => isChosen(each.kind))) {
-    const { address } = await started(new Server());
-    await measure(kind, address, bareMysql(address));
-  }
-  if (isChosen('MongoDB') && haveMongodb()) {
-    const { address } = await started(new MongodbServer());
-    await measure('MongoDB', address, bareMongodb(address));
+const BARE = { Postgres: barePostgres, MySQL: bareMysql, MariaDB: bareMysql, MongoDB: bareMongodb };
+
+await suite(ONCE_DATABASES.length > 0, async () => {
+  for (const { kind, start } of ONCE_DATABASES) {
+    const url = await start();
+    await measure(kind, url, BARE[kind](url));
   }
 });
