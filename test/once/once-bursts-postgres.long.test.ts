@@ -111,19 +111,20 @@ describe.skipIf(!havePostgres())('once on Postgres, in a burst', { timeout: 120_
     expect(await statistic('seq_tup_read')).toBeLessThan(10_000);
   });
 
-  it('O1: lets the starts of different keys pass each other under SERIALIZABLE', async () => {
-    const counting = await gateway();
-    const serializable = `${urlAt(counting)}?options=-c%20default_transaction_isolation%3Dserializable`;
-    const first = await payments(serializable);
-    const stores = [
-      first,
-      await payments(serializable, first.table),
-      await payments(serializable, first.table),
-    ];
-    const keys = stores.map((_, i) => keysOf(`store-${i}`, 300));
-    expect(await Promise.all(stores.map(({ payAll }, i) => payAll(keys[i])))).toEqual(keys);
-    // The stores have 15 connections, and each conflict costs another one.
-    expect(counting.connections).toBeLessThan(60);
+  it('O1: only reads the marker under SERIALIZABLE, so that the starts of neighbouring keys do not conflict', async () => {
+    const { table, payAll } = await payments(
+      `${url()}?options=-c%20default_transaction_isolation%3Dserializable`,
+    );
+    await admin.query(
+      `INSERT INTO ${table} SELECT 'old-' || n, '@1', 1, 1, '1' FROM generate_series(1, 10000) n`,
+    );
+    // Postgres remembers what a transaction has read for as long as an older one is open.
+    const older = await admin.connect();
+    onTestFinished(() => older.release(true));
+    await older.query('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1');
+    expect(await payAll(['order-1', 'order-2'])).toEqual(['order-1', 'order-2']);
+    const readPages = `SELECT count(DISTINCT page) FROM pg_locks WHERE mode = 'SIReadLock' AND relation = '${table}_pkey'::regclass`;
+    expect(await ask(readPages)).toBe('1');
   });
 
   it('O1, O3: starts and replays nothing that the standby may lack, even if that wait is cancelled', async () => {
