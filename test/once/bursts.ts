@@ -35,6 +35,14 @@ export function burstContract(url: () => string): void {
     expect(charged).toHaveLength(keys.length);
   });
 
+  it('O11: never has more than 100 operations of a burst without their results', async () => {
+    const { charged, pay } = await payments(url());
+    let [recorded, mostUnknown] = [0, 0];
+    const count = () => (mostUnknown = Math.max(mostUnknown, charged.length - recorded++));
+    await Promise.all(keysOf('order', 2000).map((key) => pay(key).then(count)));
+    expect(mostUnknown).toBeLessThanOrEqual(100);
+  });
+
   it('O1, O8: runs a key once if two stores each get it twice, in opposite orders', async () => {
     const one = await payments(url());
     const other = await payments(url(), one.table);

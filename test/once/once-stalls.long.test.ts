@@ -6,6 +6,7 @@ import { createConnection } from 'mysql2/promise';
 import { once, onceStore } from 'pawl/fences/once';
 import { Pool } from 'pg';
 import { describe, expect, it, vi } from 'vitest';
+import { SQL_LIMITS } from '../../src/once/own/connections.ts';
 import { HOST } from '../libraries/databases/database.ts';
 import { relayTo } from '../libraries/databases/relay.ts';
 import { requireAbsentStandby } from '../support/servers/absent-standby.ts';
@@ -23,7 +24,6 @@ const DATABASES = [
     have: havePostgres,
     newServer: () => new PostgresServer(['fsync = off']),
     urlAt: (port) => `postgres://postgres@${HOST}:${port}/postgres`,
-    poolSize: 5,
     async stall(url: string) {
       const admin = new Pool({ connectionString: url });
       await requireAbsentStandby(admin, true);
@@ -35,7 +35,6 @@ const DATABASES = [
     have: haveMysql,
     newServer: () => new MysqlServer(['--skip-log-bin', '--innodb-flush-method=nosync']),
     urlAt: (port) => `mysql://root@${HOST}:${port}/test`,
-    poolSize: 10,
     async stall(url: string) {
       const admin = await createConnection(url);
       await admin.query('FLUSH TABLES WITH READ LOCK');
@@ -46,7 +45,7 @@ const DATABASES = [
 
 const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, i) => `${prefix}-${i}`);
 
-for (const { kind, have, newServer, urlAt, poolSize, stall } of DATABASES) {
+for (const { kind, have, newServer, urlAt, stall } of DATABASES) {
   describe.skipIf(!have()).concurrent(`once on the manual's pool for ${kind}`, { timeout: 600_000 }, () => {
     async function setUp(cleanup: AsyncDisposableStack, latencyMs: number) {
       const server = cleanup.adopt(newServer(), (each) => each.stop());
@@ -100,7 +99,7 @@ for (const { kind, have, newServer, urlAt, poolSize, stall } of DATABASES) {
       const keys = [...ending, ...starting];
       expect([...(await endingResults), ...(await startingResults)]).toEqual(keys);
       expect(chargedBeforeResume).toEqual(ending);
-      expect(onConnection.mock.calls.length).toBeLessThanOrEqual(poolSize);
+      expect(onConnection.mock.calls.length).toBeLessThanOrEqual(SQL_LIMITS.connections);
       expect(await payAll(keys)).toEqual(keys);
       expect(charged.toSorted()).toEqual(keys.toSorted());
     });

@@ -10,14 +10,13 @@ import type { UrlAddress } from '../../input/address.ts';
 import { mentionsTls } from '../../input/tls-parameters.ts';
 import { UrlParameters } from '../../input/url-parameters.ts';
 import { turn } from '../../runtime/clock.ts';
-import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
+import { type Connections, type Database, limitTimeouts, SQL_LIMITS } from '../own/connections.ts';
 import { preferringTls } from '../own/preferred-tls.ts';
 import { tableOf } from '../sql/table.ts';
 import { type StatementQueue, TIMEOUT_MS } from '../statement-queue.ts';
 import { ownSender } from './sender.ts';
 import { mysqlStoreOn } from './store.ts';
 
-const LIMITS = { connections: 10, starts: 7 };
 /** MySQL's error numbers for a read-only server. */
 const READ_ONLY = [1290, 1792, 1836];
 
@@ -33,7 +32,7 @@ export function mysqlAt({ url }: UrlAddress, table: string | undefined): Databas
   const parameters = new UrlParameters('address', url);
   if (parameters.get('connectTimeout') === '') parameters.set('connectTimeout', String(TIMEOUT_MS));
   limitTimeouts(parameters, /^connectTimeout$/);
-  return { limits: LIMITS, open: (queue, isForCleanup) => open(parameters, name, queue, isForCleanup) };
+  return { limits: SQL_LIMITS, open: (queue, isForCleanup) => open(parameters, name, queue, isForCleanup) };
 }
 
 async function open(
@@ -46,8 +45,8 @@ async function open(
     ...settingsForMysql2('address', parameters.url),
     // These take precedence over the URL's parameters, which are meant for the application's pool. With a lower `maxIdle`, a
     // timer of the pool would keep the process running.
-    connectionLimit: LIMITS.connections,
-    maxIdle: LIMITS.connections,
+    connectionLimit: SQL_LIMITS.connections,
+    maxIdle: SQL_LIMITS.connections,
     waitForConnections: true,
     multipleStatements: true,
   });

@@ -10,7 +10,7 @@ import type { UrlAddress } from '../../input/address.ts';
 import { mentionsTls } from '../../input/tls-parameters.ts';
 import { UrlParameters } from '../../input/url-parameters.ts';
 import { MarkerWatch } from '../marker.ts';
-import { type Connections, type Database, limitTimeouts } from '../own/connections.ts';
+import { type Connections, type Database, limitTimeouts, SQL_LIMITS } from '../own/connections.ts';
 import { preferringTls } from '../own/preferred-tls.ts';
 import { DEFAULT_TABLE, tableOf } from '../sql/table.ts';
 import { type StatementQueue, TIMEOUT_MS } from '../statement-queue.ts';
@@ -18,7 +18,6 @@ import { ownSender } from './sender.ts';
 import { NO_SUCH_TABLE, postgresStoreOn } from './store.ts';
 import { IS_BACKING_TABLE, markUsedSql, meansView, WAS_USED } from './table.ts';
 
-const LIMITS = { connections: 5, starts: 3 };
 /** The parameters with which an ORM chooses a schema. `pg` ignores them. */
 const SCHEMA_PARAMETER = /^(?:schemas?|current_?schema|search_?path)$/i;
 /** With these values, an ORM has the table where `pg` looks for it. */
@@ -40,7 +39,7 @@ export function postgresAt(address: UrlAddress, table: string | undefined): Data
     const { Client, Pool } = await loadPg();
     const pool = new Pool({
       connectionString: forPg.url,
-      max: LIMITS.connections,
+      max: SQL_LIMITS.connections,
       connectionTimeoutMillis: TIMEOUT_MS,
       ...(!isForCleanup && { query_timeout: TIMEOUT_MS }),
       keepAlive: true,
@@ -73,7 +72,7 @@ export function postgresAt(address: UrlAddress, table: string | undefined): Data
       throw error;
     }
   };
-  return { limits: LIMITS, open };
+  return { limits: SQL_LIMITS, open };
 }
 
 /**
