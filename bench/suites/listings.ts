@@ -27,7 +27,7 @@ async function measure(kind: string, url: string): Promise<void> {
   const store = resources.adopt(onceStore(url), (each) => each.close());
   const pawl = await connected(TODAY, url);
   const add = async (id: number) => {
-    await pawl.oncePer(`job-${id}`, 1, () => {});
+    await pawl.oncePer(`job-${id}`, { everyMs: 60_000 }, () => {});
     await once(store, `failed-${id}`, () => Promise.reject(new Error('The provider is down.')), {
       onCrash: 'refuse',
     }).catch(() => {});
