@@ -16,8 +16,12 @@ export async function rejectIfUnsafe(engine: SetupChecks): Promise<void> {
   await engine.rejectIfUnsafe?.();
 }
 
+/** Whether only one machine can reach the store. */
+export function isLocalStore({ guarantees: { engine } }: Engine): boolean {
+  return engine === 'sqlite' || engine === 'memory';
+}
+
 /** What a server tells its clients about its store: the ID of a local one, and otherwise just the kind of database. */
 export function storeIdOf(engine: SetupChecks): string | undefined {
-  const kind = engine.guarantees.engine;
-  return kind === 'sqlite' || kind === 'memory' ? engine.storeId?.() : /^\w+$/.exec(kind)?.[0];
+  return isLocalStore(engine) ? engine.storeId?.() : /^\w+$/.exec(engine.guarantees.engine)?.[0];
 }

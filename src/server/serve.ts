@@ -88,6 +88,7 @@ export async function serve(options: ServeOptions): Promise<PawlServer> {
   server.on('upgrade', (request, socket, head) => webSockets.upgrade(request, socket, head));
   server.on('drop', () => log.note('warn', 'connectionRefused', { connections: checked.limits.connections }));
 
+  await context.storeId.start();
   const address = await listen(server, port, host).catch(async (error: unknown) => {
     webSockets.close();
     await context.close();

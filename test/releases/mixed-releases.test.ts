@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
+import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { haveProgram } from '../support/servers/server-tools.ts';
 import { PREVIOUS, ROOT } from './release.ts';
 import { type Code, TODAY } from './stores.ts';
@@ -11,8 +13,8 @@ const HOURLY = { everyMs: 3_600_000 };
 const run = promisify(execFile);
 const folderOf = (code: Code) => (code === TODAY ? ROOT : PREVIOUS.folder);
 
-async function serverOf(code: Code): Promise<string> {
-  const engine = (await code.load('pawl/engines/memory')).memoryEngine();
+async function serverOf(code: Code, given?: unknown): Promise<string> {
+  const engine = given ?? (await code.load('pawl/engines/memory')).memoryEngine();
   const server = await (await code.load('pawl/server')).serve({
     engine,
     port: 0,
@@ -23,7 +25,7 @@ async function serverOf(code: Code): Promise<string> {
   return server.url;
 }
 
-async function clientOf(code: Code, where: string) {
+async function clientOf(code: Code, where: string | string[]) {
   const pawl = await (await code.load('pawl')).connect(where);
   onTestFinished(() => pawl.close());
   return pawl;
@@ -77,6 +79,30 @@ describe.each([
       expect((await pawl.resume(await lease.export())).resource).toBe('permit 0 of pool');
     });
   });
+
+  it.skipIf(!haveRedis() || !haveProgram('python3'))(
+    'U3: Node and Python accept a list with servers of both releases',
+    async () => {
+      const redis = new RedisServer();
+      onTestFinished(() => redis.stop());
+      await redis.start();
+      const urls: string[] = [];
+      for (const code of [own, other, other]) {
+        const client = new Redis({ host: '127.0.0.1', port: redis.port });
+        onTestFinished(() => client.disconnect());
+        const engine = await (await code.load('pawl/engines/redis')).redisEngine({ client });
+        onTestFinished(() => engine.close());
+        urls.push(await serverOf(code, engine));
+      }
+      for (const list of [urls, urls.toReversed()]) {
+        expect(await (await clientOf(own, list)).withLock('x', () => 'ran')).toBe('ran');
+        const env = { ...process.env, PAWL_SERVER: list.join(), PYTHONDONTWRITEBYTECODE: '1' };
+        const program = 'import pawl\nwith pawl.Client().acquire("x"): print("ran")';
+        const cwd = join(folderOf(own), 'clients/python');
+        expect((await run('python3', ['-c', program], { cwd, env })).stdout).toBe('ran\n');
+      }
+    },
+  );
 
   it("U3: pawl run holds a lock through the other release's server", async () => {
     const url = await serverOf(other);

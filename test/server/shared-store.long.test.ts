@@ -54,3 +54,24 @@ for (const [name, have, Server, addressOf] of STORES)
     },
     120_000,
   );
+
+for (const [name, have, Server, addressOf] of STORES)
+  it.runIf(have())(
+    `S2: a list of servers is rejected if they use two ${name} servers`,
+    async () => {
+      const [one, other] = [new Server(), new Server()];
+      for (const server of [one, other]) {
+        onTestFinished(() => server.stop());
+        await server.start();
+      }
+      const start = async (server) => {
+        const { engine, close } = await openStore(addressOf(server));
+        onTestFinished(close);
+        return (await running({ engine })).server.url;
+      };
+      const [first, twin, stranger] = await Promise.all([one, one, other].map(start));
+      await (await client([first, twin])).withLock('x', () => {});
+      await expect(client([first, stranger])).rejects.toThrow('have different stores');
+    },
+    120_000,
+  );

@@ -47,6 +47,18 @@ export interface Dialer {
   dial(url: string, signal?: AbortSignal): Promise<Transport>;
 }
 
+/** Checks that the servers in a list share a store. */
+export interface StoreCheck {
+  /**
+   * Call this before using a new connection.
+   *
+   * @param onDifference called if another server responds later, and has a different store
+   * @throws StoreUnusableError
+   */
+  check(url: string, hello: Hello, onDifference: () => void): Promise<void>;
+  close(): void;
+}
+
 export interface RemoteServiceOptions {
   /** The URLs of the servers, at least one. The client tries one after another. */
   readonly urls: readonly string[];
@@ -54,8 +66,8 @@ export interface RemoteServiceOptions {
   readonly clock: Clock;
   /** The guarantees of the server's store. Set this only if you know them before the first connection. */
   readonly guarantees?: EngineGuarantees;
-  /** Rejects a server whose store isn't that of the others, with a StoreUnusableError. */
-  readonly checkStore?: ((url: string, store: string) => Promise<void>) | undefined;
+  /** The service closes it when it is closed itself. */
+  readonly stores?: StoreCheck | undefined;
 }
 
 interface Listener {
@@ -147,6 +159,7 @@ export class RemoteService implements LockService {
   async close(): Promise<void> {
     this.#closed = true;
     this.#stopConnecting?.();
+    this.#options.stores?.close();
     for (const retries of this.#subscribing.values()) retries.cancel();
     this.#requests.flush();
     this.#current?.close(1000, '');
@@ -272,9 +285,11 @@ export class RemoteService implements LockService {
         if (isOpen) this.#use(transport, hello);
         resolve();
       };
-      const { checkStore } = this.#options;
-      if (checkStore === undefined || hello.store === undefined) return use();
-      checkStore(url, hello.store).then(use, (error) => {
+      const { stores } = this.#options;
+      if (stores === undefined) return use();
+      // The next connection repeats the check with fresh responses, and fails all calls if the stores still differ.
+      const reconnect = () => this.#current?.cut();
+      stores.check(url, hello, reconnect).then(use, (error) => {
         reject(error);
         transport.close(1000, '');
       });

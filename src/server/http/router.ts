@@ -35,8 +35,9 @@ export class Router {
     const peer = { protocol: 'http', remoteAddress: request.socket.remoteAddress } as const;
     const caller: Caller = {};
     try {
-      const store = this.#context.storeId();
+      const { store, storeId } = this.#context.identity();
       if (store !== undefined) response.setHeader('pawl-store', store);
+      if (storeId !== undefined) response.setHeader('pawl-store-id', storeId);
       await this.#serve(exchange, exchange.path(), caller);
     } catch (error) {
       const { metrics, log, rejections } = this.#context;
