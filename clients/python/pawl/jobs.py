@@ -14,6 +14,8 @@ from .ticks import tick_ms
 LONGEST_INTERVAL = 1000 * 24 * 3600
 #: The server keeps this many characters of an error.
 MOST_ERROR_LENGTH = 500
+#: How many causes of an error to follow, and how many members of an ExceptionGroup to name.
+MAX_PARTS = 3
 
 _warned: set[str] = set()
 
@@ -43,12 +45,23 @@ def result_of(error: BaseException | None, record_error: bool) -> dict[str, str]
         return {"outcome": "succeeded"}
     if not record_error:
         return {"outcome": "failed"}
+    text = _describe(error, 0)
+    # The server makes the final cut, after hiding passwords. It only recognizes one by what follows it.
+    return {"outcome": "failed", "error": text[: 4 * MOST_ERROR_LENGTH]}
+
+
+def _describe(error: BaseException, depth: int) -> str:
+    """Includes the cause and the members of an ExceptionGroup, whose own message only counts them."""
     text = type(error).__name__
     # The lock must be released also if the error's own `__str__` fails.
     with suppress(Exception):
-        text += f": {error}"
-    # The server makes the final cut, after hiding passwords. It only recognizes one by what follows it.
-    return {"outcome": "failed", "error": text[: 4 * MOST_ERROR_LENGTH]}
+        text += f": {error}" if str(error) else ""
+    with suppress(Exception):
+        inner = [*getattr(error, "exceptions", ())[:MAX_PARTS], error.__cause__] if depth < MAX_PARTS else []
+        # Many wrappers already quote their cause.
+        reasons = [_describe(each, depth + 1) for each in inner if each is not None and not (str(each) and str(each) in text)]
+        text += f": {'; '.join(reasons)}" if reasons else ""
+    return text
 
 
 def _interval_ms(parameter: str, interval: object) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import json
 import os
 import sys
@@ -68,6 +69,21 @@ class JobsTest(unittest.TestCase):
             self.assertEqual(("failed", text), (last["outcome"], last.get("error")))
         self.client.acquire(self.job, tick=4).release()
         self.assertEqual("unknown", self.state()["lastRun"]["outcome"])
+
+    def test_a_failed_run_names_the_causes_of_its_error(self) -> None:
+        wrapped, quoting = RuntimeError("upload failed"), RuntimeError("upload failed: no route")
+        wrapped.__cause__ = quoting.__cause__ = OSError("no route")
+        cases: list[tuple[Exception, str]] = [
+            (wrapped, "RuntimeError: upload failed: OSError: no route"),
+            (quoting, "RuntimeError: upload failed: no route"),
+        ]
+        if sys.version_info >= (3, 11):
+            group = builtins.ExceptionGroup("tasks", [KeyError("a"), TimeoutError()])
+            cases.append((group, "ExceptionGroup: tasks (2 sub-exceptions): KeyError: 'a'; TimeoutError"))
+        for tick, (error, text) in enumerate(cases, 1):
+            with self.assertRaises(type(error)), self.client.acquire(self.job, tick=tick):
+                raise error
+            self.assertEqual(text, self.state()["lastRun"]["error"])
 
     def test_sys_exit_in_a_with_block_is_a_failed_run_even_with_status_0(self) -> None:
         """A job has to exit after its block (clients/python/README.md)."""
