@@ -1,5 +1,5 @@
 import { assembly, drawLate, missedShare, passesFence, slipsThrough } from '../src/assembly.ts';
-import { chosen, drawCurves, nearest, spread } from './curves.js';
+import { chosen, drawCurves, logSlider, nearest, spread } from './curves.js';
 import { find, say } from './elements.js';
 import { scene } from './scene.js';
 
@@ -13,7 +13,7 @@ const CHOICES = [
 /** Fills the section of the page where program A checks its own lock, and saves a value some time later. */
 export function showCheckGap() {
   const place = find(document, '#gaps', HTMLElement);
-  const slider = find(place, 'input', HTMLInputElement);
+  const slider = logSlider(place);
   const late = drawLate();
   const gapsMs = spread(1, 1000);
   const fenced = late.filter(passesFence).length;

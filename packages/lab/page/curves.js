@@ -22,6 +22,29 @@ export function chosen(slider) {
   return Number((10 ** slider.valueAsNumber).toPrecision(2));
 }
 
+/** How far an arrow key moves a slider on a logarithmic axis, in powers of ten. It always changes the second digit. */
+const KEY_STEP = 0.05;
+/** @type {Readonly<Record<string, number>>} */
+const DIRECTIONS = { ArrowRight: 1, ArrowUp: 1, ArrowLeft: -1, ArrowDown: -1 };
+
+/**
+ * Finds the slider on a scene's logarithmic axis. Its own step is tiny so that dragging is smooth, and {@link chosen} would
+ * round it away, so the arrow keys get a larger one.
+ *
+ * @param {HTMLElement} place
+ */
+export function logSlider(place) {
+  const slider = find(place, 'input', HTMLInputElement);
+  slider.addEventListener('keydown', (event) => {
+    const direction = DIRECTIONS[event.key];
+    if (direction === undefined || event.altKey || event.metaKey) return;
+    event.preventDefault();
+    slider.valueAsNumber += direction * KEY_STEP;
+    slider.dispatchEvent(new Event('input', { bubbles: true }));
+  });
+  return slider;
+}
+
 /**
  * Values with equal distances on a logarithmic axis.
  *

@@ -1,5 +1,5 @@
 import { drawHolders, priceLease, sizingTheLease } from '../src/blocks/05-sizing-the-lease.ts';
-import { chosen, drawCurves, nearest, spread } from './curves.js';
+import { chosen, drawCurves, logSlider, nearest, spread } from './curves.js';
 import { find, make, say, seconds } from './elements.js';
 import { scene } from './scene.js';
 
@@ -13,7 +13,7 @@ const CHOICES = [
 /** Fills the section of the page that compares short and long locks. */
 export function showLockLength() {
   const place = find(document, '#length', HTMLElement);
-  const slider = find(place, 'input', HTMLInputElement);
+  const slider = logSlider(place);
   const holders = drawHolders();
   const prices = spread(0.1, 60).map((ttlS) => priceLease(holders, ttlS));
 

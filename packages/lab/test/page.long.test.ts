@@ -40,6 +40,23 @@ describe.skipIf(CHROMIUM === undefined)('the page, as one file in a browser', ()
   };
   const number = (text: string) => Number(text.match(/\d+/)?.[0]);
 
+  it.for(['#ttl', '#lasts', '#after'])(
+    'changes the value of the slider %s with each arrow key',
+    async (id) => {
+      const page = await open();
+      const slider = `document.querySelector('${id}')`;
+      const shown = () => page.evaluate<string>(`${slider}.ariaValueText ?? ${slider}.value`);
+      await page.evaluate(`${slider}.focus()`);
+      const values = [await shown()];
+      for (const key of ['ArrowLeft', 'ArrowLeft', 'ArrowRight']) {
+        await page.press(key);
+        values.push(await shown());
+      }
+      expect(new Set(values).size).toBe(3);
+      expect(values[3]).toBe(values[1]);
+    },
+  );
+
   it("S7: dragging A's pause past the TTL loses B's update, unless the fence is on", async () => {
     const page = await open();
     /** The position on the screen of a time on the slider for A's pause. */
