@@ -14,6 +14,7 @@
  * @property {boolean} [finishRequested] true if somebody has asked the holder to finish
  * @property {number} ttlMs
  * @property {number | null} leftMs
+ * @property {boolean} fixed true if nothing renews it, because it was acquired without a session
  *
  * @typedef {object} Trouble
  * @property {'behind' | 'late' | 'lost' | 'queue'} kind `behind`: a fence rejected the holder, because the store is behind it.
@@ -25,7 +26,7 @@
  * @property {number} ttlMs only for `late`
  * @property {number} slot only for `lost`
  * @property {string} highest only for `behind`: the token of the fence
- * @property {number} atMs only for `lost` and `behind`
+ * @property {number} atMs only for `lost` and `behind`. For an expiry, it is when Pawl noticed it.
  * @property {string | null} by only for `lost`
  * @property {string | null} reason only for `lost`
  * @property {number | null} refusedAtMs only for `lost`: when a late write was rejected
@@ -55,7 +56,7 @@
  * @property {boolean} overdue
  * @property {number} [nextTickMs]
  *
- * @typedef {{ nowMs: number, found: number, jobs: readonly Job[] }} JobsPage
+ * @typedef {{ nowMs: number, readsAll: boolean, found: number, jobs: readonly Job[] }} JobsPage
  *
  * @typedef {object} Group
  * @property {string} name
@@ -86,6 +87,7 @@
  * @property {Owner | null} owner
  * @property {string | null} by
  * @property {string | null} reason
+ * @property {boolean} [followsLoss] true for a grant that directly followed a loss
  *
  * @typedef {object} LockPage
  * @property {number} nowMs

@@ -1,11 +1,13 @@
 /** A dialog in which a user takes a lock away from its holder. It shows a warning, and asks for the user's name and a reason. */
 
 import { byId, setText } from './dom.js';
-import { lockText, shortened } from './text.js';
+import { abridged, countText, lockText } from './text.js';
 import { actionFailureText, Trouble } from './trouble.js';
 
-/** The dialog truncates names after this many characters. */
+/** The dialog shortens a lock's name to this many characters. */
 const MAX_NAME_LENGTH = 80;
+/** The server's limit for a reason, in UTF-8. */
+const MAX_REASON_BYTES = 512;
 
 export class BreakDialog {
   #dialog = byId('break', HTMLDialogElement);
@@ -21,7 +23,8 @@ export class BreakDialog {
    * @param {(name: string, outcome: string) => void} onDone
    */
   constructor(breakLock, onDone) {
-    byId('break-not', HTMLButtonElement).addEventListener('click', () => this.#dialog.close());
+    byId('break-not', HTMLButtonElement).addEventListener('click', () => this.close());
+    this.#reason.addEventListener('input', () => this.#checkReason());
     byId('break-form', HTMLFormElement).addEventListener('submit', async (event) => {
       event.preventDefault();
       if (this.#grant === undefined || this.#submit.ariaDisabled === 'true') return;
@@ -41,11 +44,23 @@ export class BreakDialog {
         // An earlier attempt may have worked although its response was lost.
         if (error instanceof Trouble && error.code === 'PAWL_NOT_HELD')
           finish(`The holder with token ${grant.token} no longer has the lock.`);
-        else if (this.#grant === asked) setText(this.#problem, actionFailureText(error));
+        else if (this.#grant === asked) setText(this.#problem, actionFailureText('Breaking the lock', error));
       } finally {
         if (this.#grant === asked) this.#setBusy(false);
       }
     });
+  }
+
+  close() {
+    this.#dialog.close();
+  }
+
+  /** `maxlength` can't do this, because it counts characters. */
+  #checkReason() {
+    const excess = new TextEncoder().encode(this.#reason.value.trim()).length - MAX_REASON_BYTES;
+    const problem = excess > 0 ? `The reason is too long. Shorten it by ${countText(excess, 'byte')}.` : '';
+    this.#reason.setCustomValidity(problem);
+    setText(this.#problem, problem);
   }
 
   /**
@@ -66,8 +81,8 @@ export class BreakDialog {
   open(name, { dataset }) {
     const { token = '', slot, holder = '', process = 'it', you = '' } = dataset;
     this.#grant = { name, token, slot: Number(slot) };
-    setText(byId('break-lock', HTMLElement), shortened(lockText(name), MAX_NAME_LENGTH));
-    setText(byId('break-holder', HTMLElement), shortened(holder, MAX_NAME_LENGTH));
+    setText(byId('break-lock', HTMLElement), abridged(lockText(name), MAX_NAME_LENGTH));
+    setText(byId('break-holder', HTMLElement), holder);
     setText(byId('break-token', HTMLElement), `token ${token}`);
     setText(byId('break-process', HTMLElement), process);
     // If the user has signed in, the server knows the name. Otherwise the user types a name.
@@ -75,7 +90,7 @@ export class BreakDialog {
     this.#by.readOnly = you !== '';
     this.#reason.value = '';
     this.#setBusy(false);
-    setText(this.#problem, '');
+    this.#checkReason();
     this.#dialog.showModal();
     (this.#by.value === '' ? this.#by : this.#reason).focus();
   }

@@ -192,7 +192,7 @@ export class Figures {
     this.#lost.show(
       (each) => countText(each, 'lost', 'lost'),
       overview === undefined ? NOTHING : countText(losses.length),
-      `expired or force-released, ${overview?.readsAll === false ? 'your locks' : 'whole store'}, 15 min`,
+      `found expired or force-released, ${overview?.readsAll === false ? 'your locks' : 'whole store'}, 15 min`,
       ...bars(losses, endedAtMs),
     );
     const failed = errors.reduce((sum, { count }) => sum + count, 0);

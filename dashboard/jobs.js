@@ -10,14 +10,40 @@ import { ageText, countText, measuredText, ownerText, printable, shortened } fro
 
 /** A warning truncates an error after this many characters. The table shows all of it. */
 const MAX_ERROR_LENGTH = 160;
+const PARTIAL_NOTE = 'Your access token only covers some names, so other jobs may be failing.';
 const OUTCOMES = { succeeded: 'Succeeded', failed: 'Failed', lost: 'Lost its lock', unknown: 'Finished' };
 
 /** @param {JobsPage} page */
-export function showJobs({ found, jobs }) {
+export function showJobs({ found, jobs, readsAll }) {
   show(byId('job-rows', HTMLElement), ...jobs.map(rowOf));
   byId('job-table', HTMLElement).hidden = jobs.length === 0;
-  byId('no-jobs', HTMLElement).hidden = found > 0;
-  setText(byId('job-count', HTMLElement), found === 0 ? '' : countText(found, 'job'));
+  const empty = byId('no-jobs', HTMLElement);
+  empty.hidden = found > 0;
+  show(
+    empty,
+    ...(readsAll ? firstJobHint() : [element('h3', {}, 'No job that you may read has run'), PARTIAL_NOTE]),
+  );
+  const count = `${countText(found, 'job')}${readsAll ? '' : `. ${PARTIAL_NOTE}`}`;
+  setText(byId('job-count', HTMLElement), found === 0 ? '' : count);
+}
+
+function firstJobHint() {
+  /** @param {string} text */
+  const code = (text) => element('code', {}, text);
+  return [
+    element('h3', {}, 'No job has run'),
+    element(
+      'p',
+      {},
+      'A job appears here when ',
+      code('pawl.every'),
+      ' schedules it, or after its first run with ',
+      code('pawl.oncePer'),
+      ' or ',
+      code('pawl run --tick-every'),
+      '.',
+    ),
+  ];
 }
 
 /** @param {Job} job */
@@ -114,7 +140,7 @@ function rowOf(job) {
     { 'data-key': name, class: overdue || hasFailed(job) ? '' : 'calm' },
     title,
     cell('state', 'State', state),
-    cellOr('holder', 'Run by', run === null ? undefined : element('bdi', { title: holder }, holder)),
+    cellOr('holder', 'Run by', run === null ? undefined : element('bdi', {}, holder)),
     cellOr('number', 'Started', run === null ? undefined : ago(run.startMs)),
     cellOr('number', 'Duration', duration),
     cell('number', 'Last success', lastSuccessMs === null ? 'never' : ago(lastSuccessMs)),

@@ -4,9 +4,9 @@ import { kindOf } from './api.js';
 import { element } from './dom.js';
 import { jobPart } from './jobs.js';
 import { isRenewed, leaseOf } from './lock-table.js';
-import { age } from './running.js';
+import { age, left } from './running.js';
 import { describeForcedRelease, explain, explainKnownLoss, WARNING_EXPIRY_NOTE, who } from './sentences.js';
-import { countText, leftText, nameText, ownerText, processText, timeText } from './text.js';
+import { countText, leftText, nameText, ownerText, processText, shortOwnerText, timeText } from './text.js';
 
 /** @import { Job, Lease, LockEvent, LockPage } from './api.js' */
 
@@ -55,13 +55,18 @@ export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you,
       'section',
       { id: 'timeline', class: 'card timeline' },
       element('h2', {}, 'History', element('span', { class: 'quiet' }, 'newest first')),
-      element('ol', {}, ...events.map((event, i) => eventPart(event, events[i + 1], nowMs))),
+      element(
+        'ol',
+        {},
+        ...events.flatMap((event, i) => [eventPart(event, nowMs), ...gapPart(event, events[i + 1])]),
+      ),
       element('p', { class: 'quiet' }, events.length === 0 ? 'No events. ' : '', HISTORY_NOTE),
     ),
   ];
 }
 
-const HISTORY_NOTE = 'Grants and releases through other servers may be missing.';
+const HISTORY_NOTE =
+  'Holders that used another server, or the database directly, only appear while they hold the lock or after they have lost it.';
 
 /** @param {LockPage['waiters'][number]} waiter */
 function waiterPart({ mode, owner, sinceMs }) {
@@ -92,7 +97,12 @@ function holderPart(holder, you, nowMs) {
     tokenPart(token),
   );
   if (you === undefined) return part;
-  const grant = { 'data-token': token, 'data-slot': String(slot), 'data-holder': text, 'data-you': you };
+  const grant = {
+    'data-token': token,
+    'data-slot': String(slot),
+    'data-holder': shortOwnerText(owner),
+    'data-you': you,
+  };
   const label = lockDelay ? 'End the lock-delay …' : `Break the lock of ${nameText(owner)} …`;
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
   const process = processText(owner);
@@ -112,7 +122,17 @@ function holderPart(holder, you, nowMs) {
  * @param {number} nowMs
  */
 function leasePart(lease, nowMs) {
-  const { leftMs, ttlMs } = lease;
+  const { leftMs, ttlMs, fixed, lockDelay } = lease;
+  if (fixed && !lockDelay) {
+    const end = leftMs === null ? [`lasts for ${leftText(ttlMs)}`] : ['ends in ', left(nowMs + leftMs)];
+    return element(
+      'p',
+      { class: 'quiet' },
+      'This lease ',
+      ...end,
+      '. It was acquired without a session, so nothing renews it.',
+    );
+  }
   if (!isRenewed(lease)) return leaseOf(lease, nowMs);
   const renewed = leftMs === null ? [] : ['Renewed ', age(nowMs + leftMs - ttlMs), ' ago. '];
   const rule = `Without a renewal for ${leftText(ttlMs)}, it loses the lock.`;
@@ -125,36 +145,46 @@ function tokenPart(token) {
 }
 
 /**
+ * Marks where holders may be missing, so that the next grant in the list isn't taken for the successor of a lost lease.
+ *
  * @param {LockEvent} event
  * @param {LockEvent | undefined} before the event before this one
+ */
+function gapPart({ kind, followsLoss }, before) {
+  const isAfterLoss = before?.kind === 'expired' || before?.kind === 'broken';
+  if (kind !== 'granted' || !isAfterLoss || followsLoss) return [];
+  return [element('li', { class: 'gap quiet' }, 'Others may have held the lock in between.')];
+}
+
+/**
+ * @param {LockEvent} event
  * @param {number} nowMs
  */
-function eventPart(event, before, nowMs) {
+function eventPart(event, nowMs) {
   const { kind, atMs, token } = event;
   const at = element('time', { datetime: new Date(atMs).toISOString() }, timeText(atMs, nowMs));
-  const what = element('p', {}, ...eventText(event, before?.kind));
+  const what = element('p', {}, ...eventText(event));
   const key = `${kind} ${token} ${atMs} ${ownerText(event.owner)}`;
   return element('li', { class: kind, 'data-key': key }, at, what, tokenPart(token));
 }
 
 /**
  * @param {LockEvent} event
- * @param {LockEvent['kind']} [before]
  * @returns {(Node | string)[]}
  */
-function eventText(event, before) {
+function eventText(event) {
   const { kind, owner } = event;
   switch (kind) {
     case 'granted':
       // The end of a lease and the next grant have the same time. The list begins with the newest event, so "Then" shows the
       // order.
-      return [before === 'expired' || before === 'broken' ? 'Then granted to ' : 'Granted to ', who(owner)];
+      return [event.followsLoss ? 'Then granted to ' : 'Granted to ', who(owner)];
     case 'released':
       return [who(owner), ' released it'];
     case 'renewedLate':
       return ['The holder renewed its lease late'];
     case 'expired':
-      return [who(owner), ' lost it: its lease expired'];
+      return ['Pawl noticed that the lease of ', who(owner), ' had expired'];
     case 'broken':
       return describeForcedRelease(event);
   }

@@ -80,28 +80,24 @@ export function cellOr(kind, label, content) {
 function holderText({ owner, lockDelay }, held) {
   const text = ownerText(owner);
   const more = held > 1 ? ` and ${countText(held - 1)} more` : '';
-  return element(
-    'span',
-    { title: text },
-    element('bdi', {}, lockDelay ? `nobody: ${text} lost it` : text),
-    more,
-  );
+  return element('span', {}, element('bdi', {}, lockDelay ? `nobody: ${text} lost it` : text), more);
 }
 
 /**
- * Describes a lease. Shows the time that is left only if the holder has not renewed the lease in time.
+ * Describes a lease. Shows the time that is left only if nothing renews it, or if the holder has not renewed it in time.
  *
  * @param {Lease} lease
  * @param {number} nowMs
  */
 export function leaseOf(lease, nowMs) {
-  const { leftMs, ttlMs, lockDelay } = lease;
+  const { leftMs, ttlMs, lockDelay, fixed } = lease;
   if (leftMs === null)
     return element('span', { title: 'This store cannot tell when a lease ends.' }, NOTHING);
   if (isRenewed(lease)) return element('span', { class: 'lease' }, 'renewed');
   const untilMs = nowMs + leftMs;
   if (lockDelay) return element('span', { class: 'lease delay' }, 'opens in ', left(untilMs));
   const text = element('span', {}, 'ends in ', left(untilMs));
+  if (fixed) return element('span', { class: 'lease' }, text);
   return element('span', { class: 'lease late' }, bar(untilMs, ttlMs), text);
 }
 
@@ -110,6 +106,6 @@ export function leaseOf(lease, nowMs) {
  *
  * @param {Lease} lease
  */
-export function isRenewed({ leftMs, ttlMs, lockDelay }) {
-  return !lockDelay && (leftMs === null || leftMs >= ttlMs / 2);
+export function isRenewed({ leftMs, ttlMs, lockDelay, fixed }) {
+  return !lockDelay && !fixed && (leftMs === null || leftMs >= ttlMs / 2);
 }

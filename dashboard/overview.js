@@ -4,7 +4,7 @@ import { linkTo } from './address.js';
 import { byId, element, setText, show } from './dom.js';
 import { showGroups } from './groups.js';
 import { showRows } from './lock-table.js';
-import { countText, printable } from './text.js';
+import { countText, printable, scopeText } from './text.js';
 import { showWarnings } from './warnings.js';
 
 /** @import { View } from './address.js' */
@@ -29,12 +29,15 @@ export function showOverview(overview, view) {
   showRows(byId('rows', HTMLElement), locks, nowMs);
   byId('table', HTMLElement).hidden = locks.length === 0;
   const isAll = view.find === '';
-  setText(byId('count', HTMLElement), isAll ? '' : countText(found, 'match', 'matches'));
+  setText(
+    byId('count', HTMLElement),
+    isAll ? '' : countText(found, 'match', 'matches') + scopeText(overview),
+  );
   byId('find', HTMLElement).hidden = isAll && found === 0;
   const empty = byId('empty', HTMLElement);
   empty.hidden = locks.length > 0;
   if (locks.length === 0)
-    show(empty, ...(isAll && view.from === 0 && readsAll ? firstLockHint() : nothingFound(view.find)));
+    show(empty, ...(isAll && readsAll ? firstLockHint() : nothingFound(view.find, scopeText(overview))));
   showPagination(byId('pages', HTMLElement), found, complete, view);
 }
 
@@ -86,11 +89,14 @@ function firstLockHint() {
   ];
 }
 
-/** @param {string} search */
-function nothingFound(search) {
+/**
+ * @param {string} search
+ * @param {string} scope
+ */
+function nothingFound(search, scope) {
   const text =
     search === ''
-      ? 'There are no locks to show.'
-      : `No lock, holder or waiter matches “${printable(search)}”.`;
+      ? `No lock is in use${scope}.`
+      : `No lock, holder or waiter matches “${printable(search)}”${scope}.`;
   return [element('p', {}, text), element('a', { href: linkTo({}) }, 'Show all locks')];
 }

@@ -46,6 +46,8 @@ let latestRefresh = 0;
 /** @type {number | undefined} */
 let timer;
 let knowsGuarantees = false;
+/** The tabs that have data, which stays visible as stale data during an outage. */
+const loaded = new Set();
 
 /** Updates the page now, and then regularly. */
 async function refresh() {
@@ -54,12 +56,21 @@ async function refresh() {
   const thisRefresh = latestRefresh;
   /** @type {Trouble | undefined} */
   let failure;
+  /** @type {string | undefined} */
+  let problem;
   try {
+    problem = await server.problem();
+    // The other requests may now take until their timeout.
+    if (problem !== undefined) showReadiness(false, `Not ready: ${problem}`);
     await fetchAndRender(() => thisRefresh === latestRefresh);
   } catch (error) {
     failure = error instanceof Trouble ? error : new Trouble(-1, String(error));
   }
   if (thisRefresh !== latestRefresh) return;
+  if (problem === undefined) {
+    const isReachable = failure?.status !== 0;
+    showReadiness(isReachable, isReachable ? 'Connected' : 'Unreachable');
+  }
   showError(failure);
   updateTimes();
   if (!document.hidden) timer = setTimeout(refresh, view.lock === undefined ? OVERVIEW_MS : LOCK_MS);
@@ -70,13 +81,6 @@ async function refresh() {
  * @throws {Trouble} the first error
  */
 async function fetchAndRender(isLatest) {
-  try {
-    const problem = await server.problem();
-    showReadiness(problem === undefined, problem === undefined ? 'Connected' : `Not ready: ${problem}`);
-  } catch (error) {
-    showReadiness(false, 'Unreachable');
-    throw error;
-  }
   // Send this request before the others, so that the server rejects and logs only one if it requires an access token.
   if (!knowsGuarantees) showGuarantees(await server.json('v1/guarantees'));
   const { lock, find: search, from } = view;
@@ -88,14 +92,9 @@ async function fetchAndRender(isLatest) {
   }
   if (view.jobs) {
     const page = await server.json(`v1/overview/jobs?from=${from}&limit=${ROWS}`);
-    if (!isLatest()) return;
-    if (from > 0 && from >= page.found) {
-      // The link is from a time when there were more jobs.
-      location.replace(linkTo({ jobs: true, from: Math.max(0, Math.ceil(page.found / ROWS) - 1) * ROWS }));
-      return;
-    }
+    if (!isLatest() || leaveMissingPage(page.found)) return;
     setClock(page.nowMs);
-    jobs.hidden = false;
+    reveal(jobs);
     showJobs(page);
     showPagination(byId('job-pages', HTMLElement), page.found, true, view);
     return;
@@ -107,17 +106,36 @@ async function fetchAndRender(isLatest) {
   ]);
   if (summary.status === 'rejected' && summary.reason.status === 403) throw summary.reason;
   if (isLatest() && summary.status === 'fulfilled') {
+    if (leaveMissingPage(summary.value.found)) return;
     setClock(summary.value.nowMs);
-    overview.hidden = false;
+    reveal(overview);
     showOverview(summary.value, view);
     lastOverview = summary.value;
   }
   // The server can report its activity even if it cannot reach its store.
   if (isLatest() && activity.status === 'fulfilled') {
-    overview.hidden = false;
+    reveal(overview);
     figures.show(activity.value, lastOverview);
   }
   for (const each of [summary, activity]) if (each.status === 'rejected') throw each.reason;
+}
+
+/** @param {HTMLElement} tab */
+function reveal(tab) {
+  tab.hidden = false;
+  loaded.add(tab);
+}
+
+/**
+ * Goes to the last page if the link is from a time when there were more rows.
+ *
+ * @param {number} found
+ * @returns {boolean} whether it did
+ */
+function leaveMissingPage(found) {
+  if (view.from === 0 || view.from < found) return false;
+  location.replace(linkTo({ ...view, from: Math.max(0, Math.ceil(found / ROWS) - 1) * ROWS }));
+  return true;
 }
 
 /**
@@ -129,12 +147,12 @@ function showLock(page, job) {
   show(byId('lock-parts', HTMLElement), ...lockParts(page, job));
 }
 
-/** Shows the empty page for the current URL. The server's next response fills in the data. */
+/** Shows the page for the current URL, with the data that it had last. The server's next response updates it. */
 function showView() {
   const { lock } = view;
   lockSection.hidden = lock === undefined;
-  if (lock !== undefined || view.jobs) overview.hidden = true;
-  if (lock !== undefined || !view.jobs) jobs.hidden = true;
+  overview.hidden = lock !== undefined || view.jobs || !loaded.has(overview);
+  jobs.hidden = lock !== undefined || !view.jobs || !loaded.has(jobs);
   byId('to-locks', HTMLElement).ariaCurrent = view.jobs ? null : 'page';
   byId('to-jobs', HTMLElement).ariaCurrent = view.jobs ? 'page' : null;
   if (lock === undefined) {
@@ -209,15 +227,7 @@ function showError(error) {
   document.body.classList.toggle('old', isShown && (error.status <= 0 || error.status >= 500));
   forget.hidden = !server.hasToken || wantsToken;
   byId('footer', HTMLElement).hidden = !knowsGuarantees;
-  if (wantsToken || error?.status === 403) {
-    // Remove everything that an earlier access token could see.
-    lastOverview = undefined;
-    if (view.lock === undefined) document.title = 'Pawl';
-    overview.hidden = true;
-    jobs.hidden = true;
-    for (const id of ['lock-parts', 'reasons', 'rows', 'job-rows'])
-      document.getElementById(id)?.replaceChildren();
-  }
+  if (wantsToken || error?.status === 403) clearData();
   if (wantsToken) {
     setText(byId('server', HTMLElement), '');
     setText(byId('why', HTMLElement), troubleText(error, server.hasToken));
@@ -226,8 +236,32 @@ function showError(error) {
   authentication.hidden = !wantsToken;
 }
 
+/** Removes everything that an earlier access token could see. */
+function clearData() {
+  lastOverview = undefined;
+  loaded.clear();
+  dialog.close();
+  if (view.lock === undefined) document.title = 'Pawl';
+  overview.hidden = true;
+  jobs.hidden = true;
+  byId('attention', HTMLElement).classList.remove('calm');
+  setText(byId('attention-title', HTMLElement), 'Loading …');
+  for (const id of [
+    'lock-parts',
+    'outcome',
+
+    'summary',
+    'reasons',
+    'groups',
+    'rows',
+    'job-rows',
+  ])
+    document.getElementById(id)?.replaceChildren();
+}
+
 /** @param {string} text */
 function useToken(text) {
+  clearData();
   server.use(text);
   token.value = '';
   knowsGuarantees = false;
@@ -308,7 +342,7 @@ async function askToFinish(name, button) {
     const asked = await server.requestFinish(name, { token, slot: Number(slot) });
     report(name, asked > 0 ? `You have asked ${holder} to finish.` : `${holder} no longer has the lock.`);
   } catch (error) {
-    report(name, `Asking ${holder} to finish has failed. ${actionFailureText(error)}`);
+    report(name, actionFailureText(`Asking ${holder} to finish`, error));
   }
 }
 
@@ -320,7 +354,7 @@ async function askToFinish(name, button) {
  * @param {string} text
  */
 function report(name, text) {
-  if (view.lock !== name) return;
+  if (view.lock !== name || !authentication.hidden) return;
   const outcome = byId('outcome', HTMLElement);
   setText(outcome, text);
   outcome.focus({ preventScroll: true });

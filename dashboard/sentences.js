@@ -2,7 +2,18 @@
 
 import { element } from './dom.js';
 import { age, left } from './running.js';
-import { authorText, countText, nameText, ownerText, printable, processText, shortened } from './text.js';
+import {
+  abridged,
+  authorText,
+  countText,
+  lockText,
+  nameText,
+  ownerText,
+  printable,
+  processText,
+  shortened,
+  shortOwnerText,
+} from './text.js';
 
 /** @import { Lock, Owner, Trouble, Warning } from './api.js' */
 
@@ -20,8 +31,16 @@ export const WARNING_EXPIRY_NOTE = 'Warnings about lost locks disappear after 15
  * @param {Owner | null} owner
  */
 export function who(owner) {
-  const text = ownerText(owner);
-  return element('b', { title: text }, element('bdi', {}, shortened(text, MAX_TEXT_LENGTH)));
+  return element('b', { title: ownerText(owner) }, element('bdi', {}, shortOwnerText(owner)));
+}
+
+/**
+ * Dates an expiry. Pawl only records when it noticed one, which is much later if no process was running at the time.
+ *
+ * @param {number} atMs
+ */
+function noticed(atMs) {
+  return [' (noticed ', age(atMs), ' ago)'];
 }
 
 /**
@@ -113,12 +132,12 @@ function explainLoss(loss, { name, permits, holders }, locks) {
     by === null
       ? [
           who(owner),
-          ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')} `,
-          age(atMs),
-          refusedAtMs === null ? ' ago, and may not know it.' : ' ago.',
+          ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')}`,
+          ...noticed(atMs),
+          refusedAtMs === null ? ', and may not know it.' : '.',
         ]
       : describeForcedRelease(loss, ' ', age(atMs), ' ago');
-  const which = locks === 1 ? 'it' : element('bdi', {}, shortened(printable(name), MAX_TEXT_LENGTH));
+  const which = locks === 1 ? 'it' : element('bdi', {}, abridged(lockText(name), MAX_TEXT_LENGTH));
   if (next !== undefined) cause.push(' ', who(next.owner), ' has ', which, ' now.');
   const help = element('a', { href: 'dashboard/late-writes.html' }, 'Is my data protected?');
   if (refusedAtMs !== null)
@@ -151,14 +170,14 @@ function explainLoss(loss, { name, permits, holders }, locks) {
  * @param {number} [locks]
  */
 export function explainKnownLoss({ owner, atMs }, locks = 1) {
-  const lost = ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')} `;
+  const lost = ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')}`;
   return [
     element(
       'p',
       { class: 'safe' },
       'This host and pid are active again, so the holder has either noticed the loss or been restarted.',
     ),
-    element('p', {}, who(processOf(owner)), lost, age(atMs), ' ago. Check its log for the cause.'),
+    element('p', {}, who(processOf(owner)), lost, ...noticed(atMs), '. Check its log for the cause.'),
   ];
 }
 
@@ -169,7 +188,7 @@ export function explainKnownLoss({ owner, atMs }, locks = 1) {
  */
 export function explainLosses({ trouble, locks, processes, unheard }) {
   const lost = `${countText(processes, 'process', 'processes')} lost ${countText(locks, 'lock')}`;
-  const observed = element('p', {}, `${lost}, one of them `, age(trouble.atMs), ' ago.');
+  const observed = element('p', {}, `${lost}. Pawl noticed one of these losses `, age(trouble.atMs), ' ago.');
   if (unheard.length === 0)
     return [
       element(
@@ -179,7 +198,7 @@ export function explainLosses({ trouble, locks, processes, unheard }) {
       ),
       observed,
     ];
-  const names = unheard.slice(0, MAX_NAMED).map((name) => shortened(printable(name), MAX_TEXT_LENGTH));
+  const names = unheard.slice(0, MAX_NAMED).map((name) => abridged(printable(name), MAX_TEXT_LENGTH));
   const more = unheard.length > names.length ? ` and ${countText(unheard.length - names.length)} more` : '';
   return [
     danger('Work may still be running, without its lock.'),
@@ -204,6 +223,6 @@ export function summarizeIncident({ kind, owner, atMs, by }) {
   if (kind === 'late') return ['not renewed in time'];
   if (kind === 'queue') return ['long wait'];
   const name = element('bdi', {}, nameText(owner));
-  if (by === null) return [name, ' lost it ', age(atMs), ' ago'];
+  if (by === null) return [name, ' lost it', ...noticed(atMs)];
   return ['taken from ', name, ' by force ', age(atMs), ' ago'];
 }

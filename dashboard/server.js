@@ -37,8 +37,8 @@ export class Server {
     const rejection = this.#unauthenticated ?? this.#forbidden.get(path);
     if (rejection !== undefined) throw rejection;
     const token = this.#token;
-    const { status, body } = await send(path, { headers: this.#headers() });
-    if (status === 200) return JSON.parse(body);
+    const { status, body, headers } = await send(path, { headers: this.#headers() });
+    if (isSuccess(status, headers)) return JSON.parse(body);
     const error = troubleIn(status, body);
     if (token === this.#token) {
       if (status === 401) this.#unauthenticated = error;
@@ -75,12 +75,12 @@ export class Server {
    * @param {object} fields
    */
   async #post(path, fields) {
-    const { status, body } = await send(path, {
+    const { status, body, headers } = await send(path, {
       method: 'POST',
       headers: { ...this.#headers(), 'content-type': 'application/json' },
       body: JSON.stringify(fields),
     });
-    if (status !== 200) throw troubleIn(status, body);
+    if (!isSuccess(status, headers)) throw troubleIn(status, body);
     return JSON.parse(body);
   }
 
@@ -92,13 +92,25 @@ export class Server {
   /**
    * Asks whether the server is ready. This needs no token.
    *
-   * @returns {Promise<string | undefined>} the problem; `undefined` if the server is ready
-   * @throws {Trouble} if the server does not respond
+   * @returns {Promise<string | undefined>} the problem; `undefined` if the server reports none
+   * @throws {Trouble} if nothing responds
    */
   async problem() {
-    const { status, body } = await send('readyz', {});
-    return status === 200 ? undefined : body.trim();
+    const { status, body, headers } = await send('readyz', {});
+    // A proxy can respond with 503 too, and the page must not show its text as the server's.
+    const isFromServer =
+      headers.get('content-type')?.startsWith('text/plain') &&
+      headers.get('cache-control')?.includes('no-store');
+    return status === 503 && isFromServer ? body.trim() : undefined;
   }
+}
+
+/**
+ * @param {number} status
+ * @param {Headers} headers
+ */
+function isSuccess(status, headers) {
+  return status === 200 && headers.get('content-type')?.startsWith('application/json');
 }
 
 /**
@@ -109,7 +121,7 @@ async function send(path, request) {
   try {
     const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
     const response = await fetch(path, { ...request, signal, cache: 'no-store', redirect: 'error' });
-    return { status: response.status, body: await response.text() };
+    return { status: response.status, headers: response.headers, body: await response.text() };
   } catch (error) {
     throw new Trouble(0, String(error));
   }

@@ -3,25 +3,36 @@
 /** The page shows this text where a value is missing. */
 export const NOTHING = '–';
 
+/** A host in a sentence is shortened to this many characters, which leaves room for the pid. */
+const MAX_HOST_LENGTH = 80;
+
+/** Control characters, and characters that are drawn as nothing. */
+const INVISIBLE = /[\p{Cc}\p{Default_Ignorable_Code_Point}\u2028\u2029\u2800]/gu;
+/** Matches the joiners and the variation selector where they shape an emoji or a word, as in Persian. */
+const SHAPING = /(?<=[^\p{ASCII}\p{Default_Ignorable_Code_Point}\s]\ufe0f?)(?:\u200c|\u200d|\ufe0f)/uy;
+
 /**
- * Makes text from outside safe to show. Control characters could hide or move the text around them. So they are replaced by their
- * codes.
+ * Makes text from outside safe to show. Control characters could hide or move the text around them, and invisible ones make
+ * different names look the same. So they are replaced by their codes.
  *
  * @param {string} text
  * @returns {string}
  */
 export function printable(text) {
-  return text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, codeOf);
+  return text.replace(INVISIBLE, (character, index) => {
+    SHAPING.lastIndex = index;
+    return SHAPING.test(text) ? character : codeOf(character);
+  });
 }
 
 /**
- * Like {@link printable}, but also shows the spaces at either end of a lock's name, which a browser would hide.
+ * Like {@link printable}, but also shows the spaces that a browser would hide: repeated ones, and those at either end.
  *
  * @param {string} name
  * @returns {string}
  */
 export function lockText(name) {
-  return printable(name).replace(/^\s|\s$/g, codeOf);
+  return printable(name).replace(/^\s|\s(?=\s|$)/g, codeOf);
 }
 
 /** @param {string} character */
@@ -39,6 +50,32 @@ function codeOf(character) {
 export function shortened(text, maxLength) {
   const characters = [...text];
   return characters.length <= maxLength ? text : `${characters.slice(0, maxLength - 1).join('')}…`;
+}
+
+/**
+ * Leaves out the middle of a name that is too long, because names often differ only at their end.
+ *
+ * @param {string} name
+ * @param {number} maxLength in characters
+ * @returns {string}
+ */
+export function abridged(name, maxLength) {
+  const characters = [...name];
+  if (characters.length <= maxLength) return name;
+  const half = Math.floor((maxLength - 1) / 2);
+  return `${characters.slice(0, half).join('')}…${characters.slice(half + 1 - maxLength).join('')}`;
+}
+
+/**
+ * Like {@link ownerText}, but short enough for a sentence. It always keeps the pid.
+ *
+ * @param {Readonly<Record<string, string>> | null} owner
+ * @returns {string}
+ */
+export function shortOwnerText(owner) {
+  if (owner?.host === undefined) return abridged(ownerText(owner), 2 * MAX_HOST_LENGTH);
+  const host = abridged(printable(owner.host), MAX_HOST_LENGTH);
+  return shortened(ownerText({ ...owner, host }), 2 * MAX_HOST_LENGTH);
 }
 
 /**
@@ -64,7 +101,7 @@ export function ownerText(owner) {
  * @returns {string}
  */
 export function nameText(owner) {
-  return shortened(owner?.host === undefined ? ownerText(owner) : printable(owner.host), 30);
+  return abridged(owner?.host === undefined ? ownerText(owner) : printable(owner.host), 30);
 }
 
 /**
@@ -76,7 +113,7 @@ export function nameText(owner) {
 export function processText(owner) {
   const { host, pid } = owner ?? {};
   if (host === undefined || pid === undefined) return undefined;
-  return shortened(printable(`process ${pid} on ${host}`), 80);
+  return abridged(printable(`process ${pid} on ${host}`), 80);
 }
 
 /**
@@ -91,6 +128,17 @@ export function authorText(by) {
   // A server without authentication does not know its users. It records `anybody`.
   const name = verified === 'anybody' ? 'Somebody' : verified;
   return printable(claimed === undefined ? name : `${name} who gave the name ${claimed} (not verified)`);
+}
+
+/**
+ * Limits a statement such as "Nothing needs attention" to the locks that the overview covers.
+ *
+ * @param {{ readsAll: boolean, complete: boolean }} overview
+ * @returns {string} `''` if it covers the whole store
+ */
+export function scopeText({ readsAll, complete }) {
+  if (!complete) return ' among the locks that were read';
+  return readsAll ? '' : ' among the locks that you may read';
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Errors of requests to the server, and what the user can do about them. */
 
-/** The server rejected a request, or did not respond. `status` is 0 if it did not respond. */
+/** The server rejected a request, or did not respond. `status` is 0 if it did not respond, even if its proxy did. */
 export class Trouble extends Error {
   /**
    * @param {number} status
@@ -28,7 +28,9 @@ export function troubleIn(status, body) {
   } catch {
     // The response is not JSON, so it came from a proxy and not from the server.
   }
-  return new Trouble(status, `HTTP status ${status}.`);
+  // A proxy says in one of these ways that it has no server to ask: with a maintenance page, "not found", or an error.
+  const isDown = status === 200 || status === 404 || status >= 500;
+  return new Trouble(isDown ? 0 : status, `HTTP status ${status}.`);
 }
 
 /**
@@ -56,12 +58,13 @@ export function troubleText({ status, message }, hasToken) {
 /**
  * Explains why a button's request has failed. Such a request names one token, so repeating it can't reach a later holder.
  *
+ * @param {string} action such as "Breaking the lock"
  * @param {unknown} error
  * @returns {string}
  */
-export function actionFailureText(error) {
+export function actionFailureText(action, error) {
   const isRejected = error instanceof Trouble && error.status >= 400 && error.status < 500;
   return isRejected
-    ? error.message
-    : 'The server didn’t confirm this, so it may or may not have happened. It is safe to try again.';
+    ? `${action} has failed. ${error.message}`
+    : `${action} may or may not have worked, because the server didn’t confirm it. It is safe to try again.`;
 }

@@ -6,7 +6,7 @@ import { explainGroup } from './groups.js';
 import { explainJob, hasFailed } from './jobs.js';
 import { lockLink } from './lock-table.js';
 import { danger, explain, explainKnownLoss, explainLosses, WARNING_EXPIRY_NOTE } from './sentences.js';
-import { countText, printable } from './text.js';
+import { countText, printable, scopeText } from './text.js';
 
 /** @import { Group, Overview, Warning } from './api.js' */
 
@@ -38,8 +38,7 @@ export function showWarnings(overview) {
   if (overview.storeProblem !== undefined) open.unshift(storeWarning(overview.storeProblem));
   const count = open.length + overview.moreWarnings;
   byId('attention', HTMLElement).classList.toggle('calm', count === 0);
-  const scope = overview.readsAll ? '' : ' among the locks that you may read';
-  const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scope}`;
+  const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scopeText(overview)}`;
   setText(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
   document.title = count === 0 ? 'Pawl' : `(${count}) Pawl`;
 

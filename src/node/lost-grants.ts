@@ -1,5 +1,5 @@
 import { LOST_PREFIX, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
-import { decodeLost, type LostGrant, parse } from '../core/records.ts';
+import { decodeLost, type LockRecord, type LostGrant, parse } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import { listAll } from './reading.ts';
@@ -32,6 +32,29 @@ export function lossesOf(lost: readonly Entry[], rejections: readonly Entry[]): 
     const grant = decodeLost(key, value);
     return { name, ...grant, refusedAtMs: times.get(refusedKey(name, grant.token, grant.slot)) ?? null };
   });
+}
+
+/**
+ * Adds the holders whose sessions have ended, but that are still in their lock's record. If nobody waits for the lock, it can
+ * take several seconds until a node removes them and records their loss.
+ */
+export function withUnrecorded(
+  recorded: readonly Loss[],
+  records: readonly (readonly [name: string, record: LockRecord])[],
+  ended: ReadonlySet<string>,
+  wallMs: number,
+): Loss[] {
+  const keyOf = ({ name, token, slot }: Loss) => `${token} ${slot} ${name}`;
+  const known = new Set(recorded.map(keyOf));
+  const noticed = { atMs: Math.floor(wallMs), by: null, reason: null, refusedAtMs: null };
+  const found = records.flatMap(([name, { holders }]) =>
+    holders.flatMap(({ session, lost, token, slot, owner, sinceMs }) =>
+      lost || token === undefined || !ended.has(session)
+        ? []
+        : { name, token, slot, owner, sinceMs, ...noticed },
+    ),
+  );
+  return [...found.filter((loss) => !known.has(keyOf(loss))), ...recorded];
 }
 
 /** Reads the time from the record of a rejected write. */

@@ -35,6 +35,12 @@ export function labelOf(session: string): SessionLabel {
   return { owner, purpose: purpose as SessionPurpose | undefined };
 }
 
+/** Whether a server opened the session for an HTTP acquire without one. Nobody renews it after the grant. */
+export function isFixed(session: string): boolean {
+  const { purpose } = labelOf(session);
+  return purpose === PURPOSES.oneCall || purpose === PURPOSES.repeatableCall;
+}
+
 /** Reads the TTL in ms from a session id. Returns 0 if the id has none. */
 export function ttlOf(session: string): number {
   const ttlMs = Number.parseInt(session.slice(session.lastIndexOf('-') + 1), 36);

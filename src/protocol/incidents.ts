@@ -6,7 +6,10 @@ export const lostGrant = {
   slot: k.number,
   owner: k.labels,
   sinceMs: k.number,
-  atMs: k.number,
+  atMs: k.described(
+    'When the lock was force-released, or when Pawl noticed the expiry, which can be long after it happened.',
+    k.number,
+  ),
   by: k.described('Who force-released the lock, or null if the session ended.', k.nullable(k.text)),
   reason: k.nullable(k.text),
   refusedAtMs: k.described(

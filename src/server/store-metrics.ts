@@ -69,7 +69,7 @@ export function addStoreGauges(
   );
   gauge(
     'pawl_store_lost_leases',
-    'Leases in the store that expired or were force-released in the last 15 minutes.',
+    'Leases in the store that were found expired or were force-released in the last 15 minutes.',
     (totals) => recent(totals).length,
   );
   gauge(

@@ -109,7 +109,9 @@ describe('read-only commands', () => {
     expect(await shown('inspect', 'x')).not.toContain('renewed');
     await expect.poll(() => shown('inspect', 'x')).toContain('not renewed in time');
     expect(await shown('top', '--once')).toMatch(/^pawl top: 1 lock in use[\s\S]*not renewed in time/);
-    await expect.poll(() => shown('inspect', 'x')).toMatch(/free\n {2}lost: token \d+ of .* expired at/);
+    await expect
+      .poll(() => shown('inspect', 'x'))
+      .toMatch(/free\n {2}lost: token \d+ of .* expired, which was noticed at/);
   });
 
   it('say that the default store does not exist, and make no folder for it', async () => {

@@ -81,7 +81,7 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard doesn't mislead an operat
     await page.click('#break-submit');
     await waitForText(page, '#break-submit', 'Breaking');
     await page.evaluate('lose()');
-    expect(await waitForText(page, '#break-problem', 'may or may not have happened')).not.toContain(
+    expect(await waitForText(page, '#break-problem', 'may or may not have worked')).not.toContain(
       'TypeError',
     );
     await page.click('#break-submit');

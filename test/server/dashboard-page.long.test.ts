@@ -44,19 +44,19 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
       'after 15 minutes',
     );
     expect(lost).toMatch(
-      /the first holder lost the lock \d+ s ago, and may not know it\. .*the second holder has it now\./,
+      /the first holder lost the lock \(noticed \d+ s ago\), and may not know it\. .*the second holder has it now\./,
     );
     expect(lost).toContain(
       `Check process ${child.pid} on ${hostname()}. If it is still doing this work, stop it.`,
     );
     const { token: nextToken } = await next;
-    expect(await waitForText(page, '#rows', 'the second holder')).toMatch(/lost it \d+ s ago/);
+    expect(await waitForText(page, '#rows', 'the second holder')).toMatch(/lost it \(noticed \d+ s ago\)/);
 
     await page.click('#reasons a');
     await waitForText(page, '#holders', 'the second holder', `token ${nextToken}`);
     const timeline = await waitForText(page, '#timeline', `token ${token}`);
     expect(timeline.replace(/\s+/g, ' ')).toMatch(
-      /newest first .*Then granted to .*the second holder.*the first holder lost it: its lease expired.*Granted to .*the first holder/,
+      /newest first .*Then granted to .*the second holder.*the first holder had expired.*Granted to .*the first holder/,
     );
   }, 60_000);
 

@@ -5,11 +5,13 @@ import {
   authorText,
   countText,
   leftText,
+  lockText,
   measuredText,
   nameText,
   ownerText,
   printable,
   processText,
+  scopeText,
   shortened,
 } from '../../dashboard/text.js';
 import { Trouble, troubleIn, troubleText } from '../../dashboard/trouble.js';
@@ -45,6 +47,18 @@ describe("the dashboard's text formatting", () => {
       'abc…',
       '😀…',
     ]);
+  });
+
+  it('shows invisible characters, except those that shape an emoji or a word', () => {
+    for (const code of ['200b', '200d', '2060', 'ad', '3164', '2800', 'feff', 'fe0f', 'e0041'])
+      expect(lockText(`a${String.fromCodePoint(Number.parseInt(code, 16))}`)).toBe(`a\\u{${code}}`);
+    expect(lockText('a  b')).toBe('a\\u{20} b');
+    for (const name of ['👩‍💻', '❤️‍🔥', 'می\u200cروم', 'a b']) expect(lockText(name)).toBe(name);
+  });
+
+  it('claims nothing about the locks that it has not read', () => {
+    expect(scopeText({ readsAll: true, complete: true })).toBe('');
+    expect(scopeText({ readsAll: true, complete: false })).toBe(' among the locks that were read');
   });
 
   it('gives a holder a short name, and names its process if known', () => {
@@ -88,6 +102,6 @@ describe("the dashboard's text formatting", () => {
     expect(troubleText(new Trouble(401, 'no token came'), false)).toMatch(/Enter an access token/);
     expect(troubleText(new Trouble(401, 'It has expired.'), true)).toContain('It has expired.');
     expect(troubleText(new Trouble(0, ''), true)).toMatch(/cannot be reached/);
-    expect(troubleText(troubleIn(503, '<html>bad gateway'), true)).toContain('HTTP status 503.');
+    expect(troubleText(troubleIn(503, '<html>bad gateway'), true)).toMatch(/cannot be reached/);
   });
 });

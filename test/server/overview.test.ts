@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { incidentsOf } from '../../src/node/incidents.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
@@ -127,6 +127,64 @@ describe('the overview', () => {
     for (const query of ['from=-1', 'limit=0', 'limit=101', 'limit=x'])
       expect((await ask(server.url, 'GET', `/v1/overview?${query}`)).status).toBe(400);
   });
+});
+
+describe('a lease that has expired, but that no node has removed yet', () => {
+  async function expired(canTellTimes = true) {
+    const clock = new SimulatedClock();
+    const engine = Object.assign(memoryEngine({ clock }), { watchEndings: () => () => {} });
+    if (!canTellTimes) Object.defineProperty(engine, 'timesLeft', { value: undefined });
+    const { url } = (await running({ clock, engine })).server;
+    const { token } = (await ask(url, 'POST', '/v1/locks/x/acquire', { ttlMs: 1000 })).body;
+    await clock.advance(2000);
+    return { url, token, clock };
+  }
+
+  it.for([true, false])(
+    'is a loss, and its lock is not in use (with timesLeft: %s)',
+    async (canTellTimes) => {
+      const { url, token } = await expired(canTellTimes);
+      const troubles = [{ kind: 'lost', token, by: null }];
+      expect(await overview(url)).toMatchObject({
+        inUse: 0,
+        locks: [{ troubles }],
+        warnings: [{ locks: 1 }],
+      });
+      expect(await timeline(url, 'x')).toMatchObject({ troubles, events: [{ kind: 'expired' }, {}] });
+    },
+  );
+
+  it('keeps its warning, and counts once, when the next acquire records the loss', async () => {
+    const { url, clock } = await expired();
+    const [{ id }] = (await overview(url)).warnings;
+    await clock.advance(2000);
+    await ask(url, 'POST', '/v1/locks/x/acquire', { ttlMs: 60_000 });
+    expect(await overview(url)).toMatchObject({
+      inUse: 1,
+      warnings: [{ id }],
+      lostAtMs: [expect.any(Number)],
+    });
+  });
+
+  it.for(['overview', 'timeline'])(
+    'is not confused with a holder that leaves while the %s is read',
+    async (page) => {
+      const { server, engine } = await running();
+      const pawl = await client(server.url);
+      const lease = await pawl.acquire('x');
+      const timesLeft = engine.timesLeft.bind(engine);
+      vi.spyOn(engine, 'timesLeft').mockImplementationOnce(async (sessions) => {
+        await lease.release();
+        await pawl.close();
+        return timesLeft(sessions);
+      });
+      const found =
+        page === 'overview'
+          ? (await overview(server.url)).warnings
+          : (await timeline(server.url, 'x')).troubles;
+      expect([lease.held, found]).toEqual([false, []]);
+    },
+  );
 });
 
 describe("a lock's timeline", () => {

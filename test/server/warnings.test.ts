@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SignsOfLife } from '../../src/server/overview/signs-of-life.ts';
-import { warningsOf as joined } from '../../src/server/overview/warnings.ts';
+import { jobWarningId, warningsOf as joined } from '../../src/server/overview/warnings.ts';
 
 const A = { host: 'a', pid: '1' };
 const warningsOf = (judged, isKnown = () => false) => joined(judged, isKnown);
@@ -48,6 +48,16 @@ it('a warning keeps its id until the holder loses another lock', () => {
   const id = (...judged) => warningsOf(judged)[0].id;
   expect(id(lost('x', A, { refusedAtMs: 20 }))).toBe(id(lost('x', A)));
   expect(id(lost('x', A), lost('y', A, { atMs: 40 }))).not.toBe(id(lost('x', A)));
+});
+
+it('a warning keeps its id when a node records the loss', () => {
+  expect(warningsOf([lost('x', A, { atMs: 9000 })])[0].id).toBe(warningsOf([lost('x', A)])[0].id);
+});
+
+it.for([null, 1000])("a job's warning keeps its id for the retries of a tick, with everyMs %s", (everyMs) => {
+  const id = (tickMs, startMs) => jobWarningId({ name: 'x', everyMs, lastRun: { tickMs, startMs } });
+  expect(id(everyMs ? 5100 : 5000, 5100)).toBe(id(5000, 5000));
+  expect(id(6000, 6000)).not.toBe(id(5000, 5000));
 });
 
 it('groups an outage into one warning, which lists only the processes not seen since', () => {

@@ -16,7 +16,7 @@ const ENDS: readonly LockEvent['kind'][] = ['released', 'broken', 'expired'];
  * @param bootMs the time of the server's wall clock minus the time of its monotonic clock, in ms.
  */
 export function eventsOf(
-  { lock, lost }: Pick<LockDetails, 'lock' | 'lost'>,
+  { lock, lost, lossVersions }: Pick<LockDetails, 'lock' | 'lost' | 'lossVersions'>,
   serverEvents: readonly ServerEvent[],
   bootMs: number,
 ): LockEvent[] {
@@ -44,9 +44,12 @@ export function eventsOf(
     const event = `${kind} ${token} ${JSON.stringify(owner)}`;
     return !known.has(event) && known.add(event);
   });
-  return newestFirst(
+  const ordered = newestFirst(
     lock.permits === null ? unique.map((event) => notAfterNextGrant(event, unique)) : unique,
   );
+  const followsLoss = ({ kind, token }: LockEvent) =>
+    kind === 'granted' && lossVersions.includes(token ?? 0n);
+  return ordered.map((event) => (followsLoss(event) ? { ...event, followsLoss: true } : event));
 }
 
 /**
