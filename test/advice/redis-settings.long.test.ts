@@ -55,16 +55,15 @@ describe.skipIf(!haveRedis())('Redis', () => {
     await expect.poll(attempt).toBe('granted');
   });
 
-  it("S2: BLPOP and select() only affect locks on the application's own client (docs/databases/redis.md)", async () => {
+  it("S2: BLPOP only affects locks on the application's own client (docs/databases/redis.md)", async () => {
     const server = await started(new RedisServer());
     const client = newClient(server);
     await using separate = await connect(`redis://${host}:${server.port}`);
     await using sharing = await connect(client);
     const kept = await separate.acquire('invoice', { ttlMs: 5000 });
-    await client.select(1);
-    const duplicate = await sharing.acquire('invoice', { ttlMs: 5000, waitMs: 0 });
+    const blocked = await sharing.acquire('report', { ttlMs: 5000 });
     await client.blpop('queue', 5.5);
-    expect([kept.held, duplicate.held]).toEqual([true, false]);
+    expect([kept.held, blocked.held]).toEqual([true, false]);
   });
 
   it("S7: a full Redis only keeps a fence's token with noeviction (docs/databases/redis.md)", async () => {

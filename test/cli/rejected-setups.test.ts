@@ -56,6 +56,10 @@ describe.skipIf(!haveRedis())('J1: pawl move keeps the ticks of a Redis that is 
     await admin.config('SET', 'maxmemory', '100mb');
     await admin.config('SET', 'maxmemory-policy', 'allkeys-lfu').finally(() => admin.disconnect());
     await expectWayOut(url, 'allkeys-lfu');
+    const { stderr } = await runJob(url);
+    expect(stderr).not.toContain('redisEngine');
+    const [, query] = /HOST:PORT(\?\w+=\w+)/.exec(stderr);
+    expect(await bench.run('run', 'other', '--db', url + query, '--', 'true')).toMatchObject({ code: 0 });
   });
 });
 

@@ -93,7 +93,7 @@ describe.skipIf(!haveRedis())("Pawl's own connections to Redis", () => {
     },
   );
 
-  it('S2: a replacement whose commands leave keys in database 0 grants no lock from there (docs/reference/stores.md)', async (context) => {
+  it('S2: a replacement whose SELECT is rejected neither writes to database 0 nor grants a lock from there (docs/reference/stores.md)', async (context) => {
     const { relay, newRedis, pawlThrough, lookUntil } = await start(context, 3);
     const [pawl, databaseZero] = [await pawlThrough('redis-4'), newRedis({ db: 0 })];
     await lookUntil(pawl);
@@ -102,10 +102,14 @@ describe.skipIf(!haveRedis())("Pawl's own connections to Redis", () => {
     relay.failure = rejected('SELECT');
     await relay.cut();
     const callback = vi.fn();
+    const scriptsRun = async () =>
+      /cmdstat_evalsha:calls=\d+/.exec(await databaseZero.info('commandstats'))[0];
     await vi.waitUntil(async () => {
+      const before = await scriptsRun();
       await pawl.tryWithLock('invoice', callback).catch(() => {});
-      return (await databaseZero.dbsize()) > 0;
+      return relay.hits > 0 && (await scriptsRun()) !== before;
     }, WITHIN);
+    context.expect(await databaseZero.dbsize()).toBe(0);
     context.expect(callback).not.toHaveBeenCalled();
   });
 

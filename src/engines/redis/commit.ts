@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { CommitResult, ConditionalWrite } from '../engine.ts';
+import { mayGrant, SUSPENDED, SUSPENSION } from './life.ts';
 import { CHECK_CLOCK, RESULT_FIELD, timed } from './scripts.ts';
 
 /** The maximum number of keys in one command. Lua can pass only 8,000 arguments. */
@@ -12,7 +13,8 @@ const ANY = '*';
  *
  * 1. If the lane has already run a commit with this number, return its stored result. The driver may resend a commit after
  *    reconnecting, and running it again would report a conflict with itself.
- * 2. Stop if the clock may have jumped forward (see CHECK_CLOCK).
+ * 2. Stop if the clock may have jumped forward (see CHECK_CLOCK). Also stop if the store is suspended (see life.ts) and a
+ *    write may grant a lock.
  * 3. For each write, check its sessions and versions. If they pass, take a new version (if it has puts), apply its changes, and
  *    publish its messages.
  * 4. If anything was written, store the result for step 1.
@@ -21,7 +23,7 @@ const ANY = '*';
  * each kind.
  *
  * ARGV: 1 the latest possible time; 2 the lane's field of `state`; 3 the number of the commit, which is higher than the lane's
- * last one, or 0 if the batch only checks conditions. Then for each write:
+ * last one, or 0 if the batch only checks conditions; 4 "1" if it may grant a lock. Then for each write:
  *
  * - five counts: sessions, puts, deletes, keys, messages;
  * - the sessions that must be alive;
@@ -36,13 +38,20 @@ const ANY = '*';
 export const COMMIT = `${timed('ARGV[2]')}
 local ARGV = ARGV
 local number = tonumber(ARGV[3])
-if number > 0 and state[4] then
-  local last = tonumber(string.match(state[4], '^%d+'))
-  if last == number then return { now, correction, string.match(state[4], '^%d+ %d+ (.*)$') } end
+if number > 0 and state[5] then
+  local last = tonumber(string.match(state[5], '^%d+'))
+  if last == number then return { now, correction, string.match(state[5], '^%d+ %d+ (.*)$') } end
   if last > number then return redis.error_reply('REPEATED a commit before the last one') end
 end
 ${CHECK_CLOCK}
-local answers, wrote, at = {}, false, 4
+if ARGV[4] == '1' then
+  take_over()
+  if state[4] ~= state[3] then ${SUSPENSION}
+    local left = suspended_ms()
+    if left > 0 then return redis.error_reply('${SUSPENDED} ' .. left) end
+  end
+end
+local answers, wrote, at = {}, false, 5
 while ARGV[at] do
   local sessions = at + 5
   local puts = sessions + ARGV[at]
@@ -126,6 +135,7 @@ export class Batch {
   /** @param channels the prefix of all inbox channels. */
   constructor(writes: readonly ConditionalWrite[], channels: string) {
     const { args } = this;
+    args.push(Number(writes.some(mayGrant)));
     for (const { conditions, alive, puts, deletes, messages } of writes) {
       const keys = puts.map(({ key }) => key).concat(deletes);
       const expectedPrefixes = keys.map(() => ANY);

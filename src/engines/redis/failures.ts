@@ -1,7 +1,8 @@
-import { REPLICA_REPLY, USE_THE_PRIMARY } from '../../adapters/redis.ts';
+import { isRejection, REPLICA_REPLY, USE_THE_PRIMARY } from '../../adapters/redis.ts';
 import { EngineUnavailableError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { unavailable } from '../failures.ts';
+import { SUSPENDED } from './life.ts';
 
 /** If Redis responds with one of these errors, the script has certainly changed nothing. Redis 6 puts its own text before some. */
 const NOT_RUN =
@@ -36,10 +37,29 @@ export function isTemporary(error: unknown): boolean {
   return /^(BUSY|LOADING|MASTERDOWN|NOAUTH|WRONGPASS|ERR max) /.test(messageOf(error));
 }
 
+/** Returns a command's response as a string, or "" if the user may not run it or the server doesn't have it. */
+export function unlessDenied(response: Promise<unknown>): Promise<string> {
+  return response.then(String, (error) => {
+    if (isRejection(error) && !isTemporary(error)) return '';
+    throw error;
+  });
+}
+
 /** Converts an error of the driver to an error of Pawl. */
 export function toPawlError(error: unknown): EngineUnavailableError {
   if (error instanceof EngineUnavailableError) return error;
   const message = messageOf(error);
+  const [code, leftMs] = message.split(' ');
+  if (code === SUSPENDED) return suspended(Number(leftMs));
   const advice = ADVICE.find(([cause]) => cause.test(message))?.[1];
   return unavailable('Redis', message, NOT_RUN.test(message) ? 'definite' : 'indefinite', error, advice);
+}
+
+function suspended(leftMs: number): EngineUnavailableError {
+  return new EngineUnavailableError(
+    'Redis was emptied, or has restarted without an append-only file, so it may have forgotten locks that are still held. ' +
+      `Pawl grants no lock until those have expired. Try again in ${Math.ceil(leftMs / 1000)} s. ` +
+      'If a test has emptied Redis, create a new Pawl client for each test.',
+    'definite',
+  );
 }

@@ -5,7 +5,7 @@ import { MIN_JUMP } from '../versions.ts';
 
 /*
  * These two scripts commit a {@link Pair} like `COMMIT`, but with fewer arguments and no loops. In an unusual case (the session
- * isn't alive, the clock was set back, or another server wrote last), they change nothing and return "", and the engine falls
+ * isn't alive, the clock was set back, another server wrote last, or the store may be suspended), they change nothing and return "", and the engine falls
  * back to `COMMIT`. Otherwise their result has the same format as `COMMIT`'s.
  *
  * ARGV: 1 the lane's field of `state`; 2 the number of the commit; 3 the session; 4 and 5 the keys; 6 and 7 their values, or
@@ -18,7 +18,7 @@ export const FAST_PATH_KEYS = ['version', 'values', 'index', 'expiry', 'state'] 
 const PRELUDE = `
 local call, ARGV = redis.call, ARGV
 local VERSION, VALUES, INDEX, EXPIRY, STATE = unpack(KEYS)
-local time, state = call('TIME'), call('HMGET', STATE, 'correction', 'renewed', 'server', ARGV[1])
+local time, state = call('TIME'), call('HMGET', STATE, 'correction', 'renewed', 'server', ARGV[1], 'granting')
 if state[4] then
   local number, last = tonumber(ARGV[2]), tonumber(string.match(state[4], '^%d+'))
   if last == number then return string.match(state[4], '^%d+ %d+ (.*)$') end
@@ -32,6 +32,7 @@ local function conflict(first, second) return 'conflict' .. (first and ',0' or '
 `;
 
 const CREATE = `${PRELUDE}
+if state[5] ~= state[3] then return '' end
 if found[1] or found[2] then return conflict(found[1], found[2]) end
 local said, lowest = redis.pcall('INFO', 'replication'), ${tokenAtExpression('wall', 'math.min', 'math.max')}
 if type(said) ~= 'string' then said = '' end

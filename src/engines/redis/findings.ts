@@ -19,10 +19,10 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
     lastVersion(connection).then((last) => clockFindings('Redis', clock, () => timeOf(connection), last)),
   ]);
   const findings = [persistence(appendonly, appendfsync), ...clocks];
-  const { policy, evictsLocks } = evictionOf(memory);
+  const { policy, evictsAnyKey } = evictionOf(memory);
   findings.push({
     setting: `maxmemory-policy ${policy}`,
-    warning: evictsLocks
+    warning: evictsAnyKey
       ? 'when memory is full, Redis deletes locks and tokens, so Pawl rejects it. Use noeviction'
       : null,
   });
@@ -61,7 +61,8 @@ function persistence(appendonly: string | undefined, appendfsync: string | undef
     };
   }
   if (appendonly !== 'yes') {
-    const warning = 'a restart loses all locks granted since the last snapshot. Tokens still increase';
+    const warning =
+      'a restart loses all locks granted since the last snapshot, and Pawl then grants none for one TTL. Tokens still increase';
     return { setting: `appendonly ${appendonly}`, warning };
   }
   const warnings: Readonly<Record<string, string | undefined>> = {

@@ -2,6 +2,7 @@ import { isRejection, type OwnConnection, type RedisHandle } from '../../adapter
 import type { Clock } from '../../runtime/clock.ts';
 import { withResponseTimeout } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
+import { databaseIn } from './database.ts';
 import { isFromReplica, isTemporary } from './failures.ts';
 import { SpareConnection } from './spare-connection.ts';
 
@@ -12,6 +13,8 @@ import { SpareConnection } from './spare-connection.ts';
  * transaction.
  */
 export class Primary {
+  /** The database that the user's client meant to use when Redis first responded, if Redis reports databases. */
+  firstDatabase: number | undefined;
   readonly #client: RedisHandle;
   readonly #clock: Clock;
   readonly #onMoved: () => void;
@@ -89,8 +92,8 @@ export class Primary {
     if (this.#client.isCluster || this.#client.openConnection === undefined) return;
     this.#client.send(['CLIENT', 'INFO']).then(
       (message) => {
-        const [, database] = / db=(\d+)/.exec(String(message)) ?? [];
-        if (database !== undefined) this.#database = Number(database);
+        this.#database = databaseIn(message);
+        this.firstDatabase = this.#client.intendedDatabase?.() || this.#database;
       },
       (error) => {
         // If Redis has rejected the client's `SELECT` too, asking again would make us remember database 0. A client that knows

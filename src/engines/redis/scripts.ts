@@ -1,6 +1,7 @@
 import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 import { CLEANUP_TIMEOUT_MS, EXPIRY_BATCH_SIZE, EXPIRY_POLL_MS } from '../expiry-feed.ts';
 import { MIN_JUMP } from '../versions.ts';
+import { LIFE } from './life.ts';
 
 /*
  * The engine changes data in Redis only with these Lua scripts. Redis runs each script as one atomic step. Versions stay strings,
@@ -15,7 +16,7 @@ import { MIN_JUMP } from '../versions.ts';
  *   6 ended     sorted set: ended session → when Redis may report it to an engine again, or 0 if no engine has it yet
  *   7 format    the format of the stored data
  *   8 state     hash: `correction` and `renewed` of the store's clock (see store-clock.ts); `server`, the replication id of the
- *               server that last used a new version; `revision`; and the fields of {@link RESULT_FIELD}
+ *               server that last used a new version; `revision`; the fields of life.ts; and those of {@link RESULT_FIELD}
  */
 export const KEYS = ['version', 'values', 'index', 'ttls', 'expiry', 'ended', 'format', 'state'] as const;
 
@@ -68,13 +69,13 @@ end
  *
  * Some servers hide their replication id. There the version always stays some seconds ahead of the clock.
  *
- * @param field Lua for one more field of `state` to read, as `state[4]`.
+ * @param field Lua for one more field of `state` to read, as `state[5]`.
  */
 export function timed(field?: string): string {
   return `${PRELUDE}
 local time = call('TIME')
 local wall = time[1] * 1000 + math.floor(time[2] / 1000)
-local state = call('HMGET', STATE, 'correction', 'renewed', 'server'${field === undefined ? '' : `, ${field}`})
+local state = call('HMGET', STATE, 'correction', 'renewed', 'server', 'granting'${field === undefined ? '' : `, ${field}`})
 local correction, renewed = tonumber(state[1] or 0), tonumber(state[2] or ${FIRST_MS})
 local now = wall + correction
 if now < renewed then
@@ -103,6 +104,7 @@ local function take_over()
   if stored + lost > ahead then call('INCRBY', VERSION, string.format('%.0f', ${MIN_JUMP} + lost))
   else call('SET', VERSION, string.format('%.0f', math.max(lowest, stored + lost))) end
   call('HSET', STATE, 'server', server, 'renewed', now)
+  state[3] = server
   return lowest
 end
 `;
@@ -176,36 +178,56 @@ return answer
  * Opens or renews a session.
  *
  * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the session's id; 3 its TTL in ms; 4 the channel on which engines
- * announce sessions with a short TTL.
+ * announce sessions with a short TTL; 5 when the store was born, as far as the engine knows (see LIFE).
  *
- * Returns { 1, or 0 if a session with this id has ended; the next due time (see NEXT_DUE) }.
+ * Returns { 1, or 0 if a session with this id has ended; the next due time (see NEXT_DUE); the store's life }.
  */
-export const OPEN = `${TIMED}${CHECK_CLOCK}${RENEW}
-if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, { 0, next_due() } } end
+export const OPEN = `${TIMED}${CHECK_CLOCK}${RENEW}${LIFE}
+if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, { 0, next_due(), life(ARGV[5]) } } end
 call('HSET', TTLS, ARGV[2], ARGV[3])
 renew(ARGV[2], ARGV[3])
 if tonumber(ARGV[3]) < ${EXPIRY_POLL_MS} then redis.pcall('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
-return { now, correction, { 1, next_due() } }
+return { now, correction, { 1, next_due(), life(ARGV[5]) } }
 `;
 
 /**
  * Renews sessions, and reads a range of keys.
  *
- * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 to 4 a range as for READ, whose limit may be 0; then the ids of the
- * sessions.
+ * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 to 4 a range as for READ, whose limit may be 0; 5 as for OPEN; then the
+ * ids of the sessions.
  *
- * Returns { the ids of those that were alive, the next due time (see NEXT_DUE), the list of the range }.
+ * Returns { the ids of those that were alive, the next due time (see NEXT_DUE), the list of the range, the store's life }.
  */
-export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}${RENEW}${RANGE_OF}
+export const KEEP_ALIVE = `${TIMED}${CHECK_CLOCK}${RENEW}${RANGE_OF}${LIFE}
 ${EVEN_IF_FULL}
 local living = {}
-for i = 5, #ARGV do
+for i = 6, #ARGV do
   if alive(ARGV[i]) then
     renew(ARGV[i], call('HGET', TTLS, ARGV[i]))
     living[#living + 1] = ARGV[i]
   end
 end
-return { now, correction, { living, next_due(), ARGV[4] == '0' and {} or range_of(unpack(ARGV, 2, 4)) } }
+return { now, correction, { living, next_due(), ARGV[4] == '0' and {} or range_of(unpack(ARGV, 2, 4)), life(ARGV[5]) } }
+`;
+
+/**
+ * Makes the store grant nothing until the leases from before its current life have run out. See life.ts.
+ *
+ * An emptied store is born at its next call, which can be hours after a restart. If the server has neither been flushed nor been a
+ * replica, the loss is at least as old as the engine's connection to it. Its uptime wouldn't do, because the address may have just
+ * moved to a spare server.
+ *
+ * ARGV: 1 the longest TTL of those leases, in ms; 2 the age of that connection in ms, or 0 if the server is still the same.
+ */
+export const SUSPEND = `${TIMED}${LIFE}
+${EVEN_IF_FULL}
+suspended_ms()
+local found = call('HMGET', STATE, 'born', 'longest', 'suspended')
+local lost = tonumber(found[1])
+if flushes() == 0 and string.find(replication(), 'master_replid2:0+%s') then lost = math.min(lost, now - ARGV[2]) end
+local longest, ends = math.max(found[2] or 0, ARGV[1]), math.max(found[3] or 0, lost + ARGV[1])
+call('HSET', STATE, 'longest', longest, 'suspended', ends, 'granting', '')
+return 1
 `;
 
 /**

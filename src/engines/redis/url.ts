@@ -1,5 +1,11 @@
 import { isIP } from 'node:net';
-import { isMilliseconds, meansOff, type UrlParameters, warnOfParameter } from '../../input/url-parameters.ts';
+import {
+  isMilliseconds,
+  meansOff,
+  meansOn,
+  UrlParameters,
+  warnOfParameter,
+} from '../../input/url-parameters.ts';
 
 /* ioredis copies the parameters of a URL into its options as strings, whatever type an option should have. */
 
@@ -41,6 +47,15 @@ export function extractOptions(parameters: UrlParameters): NumericOptions {
   // ioredis would call this string on the first error reply, and throw an uncaught exception.
   if (parameters.get('reconnectOnError') !== '') parameters.delete('reconnectOnError');
   return { ...extractConnectTimeout(parameters), ...extractFamily(parameters) };
+}
+
+/** Reads Pawl's own parameter, which ioredis ignores. @throws InvalidArgumentError */
+export function allowsEviction(url: string): boolean {
+  const parameters = new UrlParameters('address', url);
+  const value = parameters.get('allowEviction');
+  if (value === '' || meansOff(value)) return false;
+  if (meansOn(value)) return true;
+  throw parameters.error('whose allowEviction is true or false');
 }
 
 /** A socket throws an uncaught exception if its timeout is a string. */

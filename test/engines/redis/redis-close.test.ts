@@ -61,8 +61,8 @@ it.skipIf(!haveRedis()).each([
     if (isFlushed) await client.script('FLUSH');
     client.stream.pause();
     const call = engine.list('lock/', 1).catch((error) => error.code);
-    // An engine's first call also sends CLIENT INFO.
-    await expect.poll(() => client.commandQueue.length).toBe(keyPrefix ? 2 : 1);
+    // An engine's first call also sends three commands that find the client's database.
+    await expect.poll(() => client.commandQueue.length).toBe(keyPrefix ? 4 : 1);
     await clock.advance(5000);
     expect(await call).toBe('PAWL_ENGINE_UNAVAILABLE');
     await engine.close();

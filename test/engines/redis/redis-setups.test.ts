@@ -1,8 +1,10 @@
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { evictionOf } from '../../../src/engines/redis/eviction.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { connect, createPawl } from '../../../src/index.ts';
 import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
+import { documentedUser } from './documented-acl.ts';
 
 const EVICTS = {
   code: 'PAWL_STORE_UNUSABLE',
@@ -23,6 +25,22 @@ async function start(flags: readonly string[] = []) {
   };
 }
 
+it.each([
+  ['optimistic-volatile', true],
+  ['eviction', true],
+  ['volatile-then-any', true],
+  ['volatile-ttl', false],
+  ['noeviction', false],
+])(
+  'S2: whether the policy %s may evict locks is %s, even if the server reports no limit',
+  (policy, evictsAnyKey) => {
+    for (const limit of ['maxmemory:1000\r\n', ''])
+      expect(evictionOf(`# Memory\r\n${limit}maxmemory_policy:${policy}\r\n`)).toMatchObject({
+        evictsAnyKey,
+      });
+  },
+);
+
 describe.skipIf(!haveRedis())('Redis', () => {
   it('S2: is rejected if it can evict locks, even if it hides CONFIG, unless the engine allows that', async () => {
     const open = await start([...limited('allkeys-lru'), '--rename-command', 'CONFIG', '']);
@@ -33,6 +51,25 @@ describe.skipIf(!haveRedis())('Redis', () => {
     await expect(lazy.acquire('a')).rejects.toMatchObject(EVICTS);
     await using cache = await connect(redisEngine({ client, allowEviction: true }));
     await cache.acquire('a');
+  });
+
+  it('S2: is only accepted with eviction if its connection string has allowEviction=true', async () => {
+    const url = `redis://127.0.0.1:${(await start(limited('allkeys-lru')))().options.port}`;
+    const acquire = async (query: string) => {
+      await using pawl = await connect(url + query);
+      await pawl.acquire('a');
+    };
+    for (const query of ['', '?allowEviction=false'])
+      await expect(acquire(query)).rejects.toMatchObject(EVICTS);
+    await expect(acquire('?allowEviction=maybe')).rejects.toThrow('true or false');
+    await acquire('?family=4&allowEviction=true');
+  });
+
+  it('logs no denied command for a user with the documented privileges', async () => {
+    const open = await start(documentedUser(0));
+    await using pawl = await connect(open({ username: 'app', password: 'dummy', disableClientInfo: true }));
+    await pawl.withLock('a', () => {});
+    expect(JSON.stringify(await open().acl('LOG'))).not.toMatch(/select/i);
   });
 
   it.each([

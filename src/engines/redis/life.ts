@@ -1,0 +1,93 @@
+import { REQUESTS } from '../../core/names.ts';
+import type { ConditionalWrite } from '../engine.ts';
+import type { Life } from './loss-witness.ts';
+
+/*
+ * After Redis has lost data, processes may still be working under locks that it no longer has. The store is then suspended: it
+ * grants nothing until those leases have run out. It notices a restart from a snapshot by itself, and learns from a `LossWitness`
+ * that it was emptied. These fields of `state` keep track:
+ *
+ *   born       when the store was created, or when the server that loaded it from a snapshot started, in ms of the store's time
+ *   run        the run id of the server that last looked for a loss
+ *   longest    the longest TTL that the store has seen, up to MAX_SUSPENSION_MS
+ *   suspended  until when the store grants nothing, in ms of the store's time
+ *   granting   a copy of `server` if that server has looked for a loss and may grant locks. Commits only compare these two
+ */
+
+/** The longest suspension, in ms. A scheduled job retries for a minute, which must also cover the restart. */
+export const MAX_SUSPENSION_MS = 45_000;
+
+/** The code of the error reply of a suspended store. The time that is left follows it, in ms. */
+export const SUSPENDED = 'SUSPENDED';
+
+/** Every grant stores its request. A suspended store accepts all other writes, so that a holder can still record its job's result. */
+export function mayGrant({ puts }: ConditionalWrite): boolean {
+  return puts.some(({ key }) => key.startsWith(REQUESTS));
+}
+
+/**
+ * Needs `timed`. `suspended_ms` looks for a restart, and returns for how long the store grants nothing.
+ *
+ * Nothing tells the snapshot of a clean shutdown from an older one. A server hasn't restarted from either if it has loaded no keys,
+ * as when a cluster has moved the slot to it, or if it got its data as a replica. Redis 6 reports neither.
+ */
+export const SUSPENSION = `
+local function info(section)
+  local said = redis.pcall('INFO', section)
+  return type(said) == 'string' and said or ''
+end
+local function may_have_loaded_snapshot()
+  local disk = info('persistence')
+  return not (string.find(disk, 'aof_enabled:1') or string.find(disk, 'rdb_last_load_keys_loaded:0')
+    or string.find(info('stats'), 'total_net_repl_input_bytes:[1-9]'))
+end
+local function suspended_ms()
+  take_over()
+  if state[4] == state[3] then return 0 end
+  local found, said = call('HMGET', STATE, 'born', 'run', 'longest', 'suspended'), info('server')
+  local born, longest, ends = tonumber(found[1] or now), tonumber(found[3] or 0), tonumber(found[4] or 0)
+  local run, uptime = string.match(said, 'run_id:(%w+)') or '', string.match(said, 'uptime_in_seconds:(%d+)')
+  if found[1] and run ~= found[2] and uptime and may_have_loaded_snapshot() then
+    -- The uptime can be up to a second too high.
+    born = now - 1000 * math.max(0, uptime - 1)
+    ends = math.max(ends, born + longest)
+  end
+  -- The store's time may have been set back.
+  ends = math.min(ends, now + longest)
+  state[4] = ends > now and '' or state[3]
+  call('HSET', STATE, 'born', born, 'run', run, 'suspended', ends, 'granting', state[4])
+  return math.max(0, ends - now)
+end
+`;
+
+/**
+ * `life` returns a {@link LifeResponse}, given the `born` that the engine knows. It takes the TTL from the sessions that expire last,
+ * so that those of 0.10.0 count too. In a cluster, the very last is a placeholder.
+ */
+export const LIFE = `${SUSPENSION}
+local function flushes()
+  local count = 0
+  for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + calls end
+  return count
+end
+local function life(known)
+  suspended_ms()
+  local found = call('HMGET', STATE, 'born', 'longest')
+  local longest = tonumber(found[2] or 0)
+  for _, id in ipairs(call('ZRANGE', EXPIRY, -2, -1)) do
+    local ttl = id == '\\255' and 0 or math.min(tonumber(call('HGET', TTLS, id) or 0), ${MAX_SUSPENSION_MS})
+    if ttl > longest then
+      longest = ttl
+      call('HSET', STATE, 'longest', longest)
+    end
+  end
+  return { found[1] or '', state[3], longest, found[1] == known and 0 or flushes() }
+end
+`;
+
+/** The fields of a {@link Life}. A client may give numbers as text. */
+export type LifeResponse = readonly [string, string, number | string, number | string];
+
+export function toLife([born, server, longestTtlMs, flushes]: LifeResponse): Life {
+  return { born, server, longestTtlMs: Number(longestTtlMs), flushes: Number(flushes) };
+}
