@@ -25,6 +25,8 @@ export type AttemptResult =
  * Why tokens increase: for any two grants, there is a server that has stored the tokens of both. On this server, each client
  * had the lock from its first step to its second step. So one client had finished before the other one began. The later client
  * read the token of the earlier one and chose a higher token. Otherwise this server would have rejected its token.
+ *
+ * @throws StoreUnusableError if a server may evict locks
  */
 export async function attempt(
   instances: Instances,
@@ -36,6 +38,7 @@ export async function attempt(
   const validity = new Validity(clock, ttlMs);
   const fail = async (result: AttemptResult): Promise<AttemptResult> => {
     await releaseEverywhere(instances, name, value);
+    if (instances.rejection !== undefined) throw instances.rejection;
     return result;
   };
 
@@ -54,7 +57,7 @@ export async function attempt(
     read: readDone,
   });
   const { yes, no } = confirmed;
-  if (validity.remainingMs > 0 && instances.agreed(yes.length)) {
+  if (validity.remainingMs > 0 && instances.agreed(yes.length) && instances.rejection === undefined) {
     return {
       kind: 'granted',
       lease: new RedlockLease(instances, clock, { ...lock, value, token, validity }),

@@ -1,8 +1,7 @@
-import type { RedisHandle } from '../../adapters/redis.ts';
-import { EngineUnavailableError, type ErrorOutcome } from '../../errors/index.ts';
+import { EngineUnavailableError, type ErrorOutcome, type StoreUnusableError } from '../../errors/index.ts';
 import { isError } from '../../runtime/builtins.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import type { Keys } from './keys.ts';
+import type { Instance } from './instance.ts';
 
 /**
  * A connection to one Redis server, such as a `Redis` from ioredis. This interface lists only some of its members, so you don't
@@ -41,17 +40,15 @@ export class Instances {
   readonly count: number;
   /** More than half of the servers. So any two quorums have at least one server in common. */
   readonly quorum: number;
-  readonly #clients: readonly RedisHandle[];
-  readonly #keys: Keys;
+  readonly #servers: readonly Instance[];
   readonly #clock: Clock;
   readonly #timeoutMs: number;
 
   /** @param timeoutMs how long to wait for the responses of the servers, in ms. */
-  constructor(clients: readonly RedisHandle[], keys: Keys, clock: Clock, timeoutMs: number) {
-    this.count = clients.length;
-    this.quorum = Math.floor(clients.length / 2) + 1;
-    this.#clients = clients;
-    this.#keys = keys;
+  constructor(servers: readonly Instance[], clock: Clock, timeoutMs: number) {
+    this.count = servers.length;
+    this.quorum = Math.floor(servers.length / 2) + 1;
+    this.#servers = servers;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
   }
@@ -80,8 +77,9 @@ export class Instances {
         while (responseCount() < this.count) failures.push(late);
         finish();
       });
-      for (const client of this.#clients) {
-        this.#call(client, script, name, args)
+      for (const server of this.#servers) {
+        server
+          .run(script, name, args)
           .then(read)
           .then(
             (response) =>
@@ -93,6 +91,11 @@ export class Instances {
           );
       }
     });
+  }
+
+  /** Why one of the servers must not be used, if its check has found a reason. */
+  get rejection(): StoreUnusableError | undefined {
+    return this.#servers.find(({ rejection }) => rejection !== undefined)?.rejection;
   }
 
   agreed(yes: number): boolean {
@@ -114,20 +117,5 @@ export class Instances {
       outcome,
       { cause: new AggregateError(failures) },
     );
-  }
-
-  // Always send the whole script, and not only its hash. If a server does not know the hash, the script must be sent again. This
-  // second request can arrive too late. For example, a client could release a lock before its request to take the lock arrives.
-  // The lock would then stay taken.
-  async #call(
-    client: RedisHandle,
-    script: string,
-    name: string,
-    args: readonly (string | number)[],
-  ): Promise<unknown> {
-    const keys = this.#keys.of(client, name);
-    return client.send(['EVAL', script, 2, keys.lock, keys.counter, JSON.stringify(keys), ...args], {
-      key: keys.lock,
-    });
   }
 }
