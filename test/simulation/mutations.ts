@@ -230,11 +230,45 @@ const OF_THE_SCHEDULES: readonly Mutation[] = [
   },
 ];
 
+const OF_THE_LOSSES: readonly Mutation[] = [
+  {
+    defect: 'a restart is taken for the flush of a test',
+    file: 'engines/redis/loss-witness.ts',
+    from: '!isSameServer || !this.#isTest(emptied)',
+    to: '!this.#isTest(emptied)',
+  },
+  {
+    defect: 'every flush is taken for that of a test',
+    file: 'engines/redis/loss-witness.ts',
+    from: '!isSameServer || !this.#isTest(emptied)',
+    to: '!isSameServer',
+  },
+  {
+    defect: 'a session is used before the store is suspended',
+    file: 'engines/redis/loss-witness.ts',
+    from: 'await this.#suspend(longestTtlMs, isSameServer);',
+    to: 'this.#suspend(longestTtlMs, isSameServer).catch(() => {});',
+  },
+  {
+    defect: 'a suspension only covers the TTLs of the new store',
+    file: 'engines/redis/loss-witness.ts',
+    from: 'this.#suspend(longestTtlMs,',
+    to: 'this.#suspend(life.longestTtlMs,',
+  },
+  {
+    defect: 'a suspended store grants a lock to a session that it has kept',
+    file: 'engines/redis/life.ts',
+    from: 'puts.some(({ key }) => key.startsWith(REQUESTS))',
+    to: 'puts.every(({ key }) => key.startsWith(REQUESTS))',
+  },
+];
+
 /** `only` says which simulation finds the defect. Default: that of the locks. */
-export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' | 'schedules' })[] = [
+export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' | 'schedules' | 'losses' })[] = [
   ...OF_THE_LOCKS,
   ...OF_THE_RECIPES.map((mutation) => ({ ...mutation, only: 'recipes' as const })),
   ...OF_THE_SCHEDULES.map((mutation) => ({ ...mutation, only: 'schedules' as const })),
+  ...OF_THE_LOSSES.map((mutation) => ({ ...mutation, only: 'losses' as const })),
 ];
 
 /** @returns what the simulation printed when it found the defect, or `undefined` if it did not. */

@@ -1,4 +1,5 @@
 import { Pawl } from '../../src/client/pawl.ts';
+import type { Engine } from '../../src/engines/engine.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import {
   type EngineMethod,
@@ -29,6 +30,8 @@ export interface ProcessOptions {
   /** Whether the node listens only when it has to, as on a store in another process. */
   readonly isFrugal: boolean;
   readonly makeClient?: (node: LockNode, clock: SimulatedClock) => Pawl;
+  /** Changes the engine's methods before the node uses it. */
+  readonly extendEngine?: (engine: Engine, faults: MemoryFaults, clock: SimulatedClock) => void;
   /** False for a process that decides each command the general way, as earlier releases do. */
   readonly hasFastPath?: boolean;
 }
@@ -67,6 +70,7 @@ export class SimulatedProcess {
     };
     const engine = memoryEngine({ store, clock: this.#engineClock, faults: this.#faults });
     Object.assign(engine, { isInProcess: !isFrugal });
+    options.extendEngine?.(engine, this.#faults, this.#engineClock);
     this.node = new LockNode(engine, { clock: this.clock, isPrivate: true, hasFastPath });
     this.pawl =
       options.makeClient?.(this.node, this.clock) ?? new Pawl(this.node, { clock: this.clock, log() {} });
