@@ -92,6 +92,19 @@ describe.runIf(process.platform === 'linux')('pawl run', () => {
     expect(isRunning()).toBe(false);
   });
 
+  it('S2: if everything with "pawl" in its command line is killed, the command ends before the next holder starts', async () => {
+    const { run, isRunning } = await start(STUBBORN, '--ttl', '4s');
+    await bench.run('ls');
+    const { pid } = run.child;
+    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ');
+    for (const child of children)
+      if (/pawl/i.test(readFileSync(`/proc/${child}/cmdline`, 'utf8')))
+        process.kill(Number(child), 'SIGKILL');
+    run.child.kill('SIGKILL');
+    await bench.run('run', 'x', '--', 'true');
+    expect([children.length, isRunning()]).toEqual([2, false]);
+  });
+
   it.each([
     ['under timeout, after a script that succeeds', `timeout 600 ${STUBBORN} & read line; true`, undefined],
     ['with setsid, after SIGTERM', `setsid ${STUBBORN} & read line`, 'SIGTERM'],
