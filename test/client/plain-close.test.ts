@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { pause, sleep } from '../../src/runtime/clock.ts';
 import { memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
-import { expectWarning } from '../support/warnings.ts';
 import { World } from './world.ts';
 
 const codeOf = (call) => call.catch((error) => error.code);
@@ -112,10 +111,19 @@ describe('close() without options', () => {
 });
 
 describe('the argument of close', () => {
+  it.each([
+    [60_000, 'paid'],
+    [Number.POSITIVE_INFINITY, 'paid'],
+    [1000.5, 'PAWL_LEASE_LOST'],
+  ])('C8: means drainMs if it is the number %d', async (ms, result) => {
+    const { world, pawl, call } = await busy(ms < 25_000 ? 5000 : 40_000);
+    await world.settle(pawl.close(ms));
+    expect(await world.settle(call)).toBe(result);
+  });
+
   it.each([25_000, 0, 'SIGTERM', null])(
     "doesn't keep the client from draining if it is %j",
     async (argument) => {
-      if (argument === 25_000) expectWarning('PAWL_IGNORED_OPTION', 'close({ drainMs: 25000 })');
       const world = new World();
       const { pawl, clock } = world.process({ log: undefined });
       const call = pawl.withLock('x', () => sleep(clock, 500).then(() => 'paid'));
