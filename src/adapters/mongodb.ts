@@ -32,6 +32,14 @@ export interface MongoDatabase {
   command(command: object, options: object): Promise<MongoDocument>;
 }
 
+interface MongoConnection {
+  readonly client: Driver;
+  /** The database that the library uses by default, if that can be known. */
+  readonly db: MongoDatabase | undefined;
+  /** True if the user has named that database apart from the connection string. */
+  readonly isNamed?: boolean;
+}
+
 /** A `MongoClient`. Without a name, `db` gives the database of the connection string. */
 export interface Driver {
   db(name?: string): MongoDatabase;
@@ -43,8 +51,8 @@ export interface MongoHandle {
   readonly dialect: 'mongodb';
   /** The same object for a client and all its sessions. */
   readonly owner: object;
-  /** Waits until the library is ready, and gives `undefined` if it has no connection. `db` is the database that it uses by default, if that can be known. */
-  connect(): Promise<{ readonly client: Driver; readonly db: MongoDatabase | undefined } | undefined>;
+  /** Waits until the library is ready, and gives `undefined` if it has no connection. */
+  connect(): Promise<MongoConnection | undefined>;
   /** Runs a transaction's callback in a context where the library can find the session. */
   within<T>(session: MongoSession, callback: () => Promise<T>): Promise<T>;
   /** The session, if the user passed one instead of a client. */

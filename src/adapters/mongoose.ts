@@ -5,6 +5,8 @@ interface Connection {
   asPromise(): Promise<unknown>;
   getClient(): Driver | undefined;
   readonly db?: MongoDatabase;
+  /** The `dbName` option. Mongoose has no public way to tell it from the driver's default. */
+  readonly $dbName?: string;
   /** The storage exists if the user has set the option `transactionAsyncLocalStorage`. */
   readonly base?: Versioned & { readonly transactionAsyncLocalStorage?: Storage };
   transaction(
@@ -51,7 +53,7 @@ export const mongoose: Adapter<MongoHandle> = {
       connect: async () => {
         await connection.asPromise();
         const [client, db] = [connection.getClient(), connection.db];
-        return client && db && { client, db };
+        return client && db && { client, db, isNamed: connection.$dbName !== undefined };
       },
       within: async (session, callback) => {
         const storage = connection.base?.transactionAsyncLocalStorage;

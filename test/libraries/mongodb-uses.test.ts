@@ -15,6 +15,17 @@ describe.skipIf(!haveMongodb())('locks and once through Mongoose and the oldest 
   });
   afterAll(() => mongoose.disconnect().finally(() => set.stop()));
 
+  it('accepts the database "test" if dbName names it, and rejects it as the default', async () => {
+    const open = async (options: object) => {
+      const connection = mongoose.createConnection(set.address.replace('/test', '/'), options);
+      onTestFinished(() => connection.close());
+      await using pawl = await connect(connection);
+      return await pawl.withLock('x', () => 'locked');
+    };
+    expect(await open({ dbName: 'test' })).toBe('locked');
+    await expect(open({})).rejects.toThrow('default database "test"');
+  });
+
   it('S2, L3: the oldest driver shares locks with the newest, and serves the fence and once', async () => {
     const client = new OldestClient(set.address);
     onTestFinished(() => client.close());
