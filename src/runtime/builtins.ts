@@ -52,6 +52,8 @@ export function disableStorage(storage: { disable(): void }): void {
 interface Require {
   (id: string): unknown;
   resolve(id: string): string;
+  /** The modules that have been loaded, by their paths. */
+  readonly cache?: object;
 }
 
 /** `createRequire`, hidden from bundlers. webpack would try to bundle all that the result might load, and fail or warn. */

@@ -35,6 +35,20 @@ export function openSqlite(path: string): DatabaseSync {
   return db;
 }
 
+/** The packages that bring their own SQLite. A bundle still loads their native part with `require`, so its name counts too. */
+const LIBRARIES: readonly (readonly [name: string, files: RegExp])[] = [
+  ['better-sqlite3', /node_modules[\\/]better-sqlite3[\\/]|better_sqlite3\.node$/],
+  ['sqlite3', /node_modules[\\/]sqlite3[\\/]|node_sqlite3\.node$/],
+  ['libsql', /node_modules[\\/]@libsql[\\/].*\.node$/],
+];
+
+/** The name of an SQLite library that this process has loaded, other than the one that {@link openSqlite} uses. */
+export function secondLibrary(): string | undefined {
+  const own = process.getBuiltinModule?.('node:sqlite') === undefined ? 'better-sqlite3' : undefined;
+  const loaded = Object.keys(requireFrom(process.execPath).cache ?? {});
+  return LIBRARIES.find(([name, files]) => name !== own && loaded.some((file) => files.test(file)))?.[0];
+}
+
 function loadBetterSqlite(path: string): BetterSqlite {
   // In a CommonJS bundle, `url` is undefined.
   const from = import.meta.url ?? join(process.cwd(), 'package.json');

@@ -1,5 +1,5 @@
 import { realpathSync, type Stats, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { StoreUnusableError } from '../errors/index.ts';
 import { mountOf } from '../runtime/machine.ts';
 
@@ -13,14 +13,14 @@ export function mountError(path: string): StoreUnusableError | undefined {
 }
 
 /**
- * Returns the error for a file that is mounted into a container's own directory. SQLite keeps its latest commits and its own locks
- * in two files next to the database, and each container then has its own. If the directory is on a volume too, they may be shared.
+ * Returns the error for a file that is mounted from another place than its directory. SQLite keeps its latest commits and its own
+ * locks in two files next to the database, so everyone who sees the file in a different directory has their own.
  */
 export function mountedFileError(path: string): StoreUnusableError | undefined {
   const realPath = realPathOf(path);
-  if (mountOf(realPath)?.point !== realPath || statOf(realPath)?.isDirectory()) return undefined;
-  const directory = mountOf(dirname(realPath));
-  if (directory?.point !== '/' && directory?.type !== 'tmpfs') return undefined;
+  const file = mountOf(realPath);
+  if (file?.point !== realPath || statOf(realPath)?.isDirectory()) return undefined;
+  if (file.origin === join(mountOf(dirname(realPath))?.origin ?? '', basename(realPath))) return undefined;
   return new StoreUnusableError(
     nameOf(resolve(path)),
     "it is mounted without its directory, so each container has its own -wal and -shm files, and misses the others' writes. " +

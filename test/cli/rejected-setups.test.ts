@@ -5,6 +5,7 @@ import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { connect } from '../../src/index.ts';
 import { haveMountNamespaces, inContainer } from '../support/mount-namespace.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
+import { freePort } from '../support/servers/server-tools.ts';
 import { quoted } from '../support/shell.ts';
 import { Bench } from './cli.ts';
 
@@ -37,6 +38,14 @@ describe("a comment in an SQLite file's path", () => {
     const { code, stdout } = await bench.run('engines', '--db', path(), '--json');
     expect([code, JSON.parse(stdout).findings.length, existsSync(path())]).toEqual([0, 1, false]);
   });
+});
+
+it("pawl move doesn't suggest --schema, which it lacks, for a target that names a schema", async () => {
+  await runJob(bench.db);
+  const to = `postgres://127.0.0.1:${await freePort()}/app?schema=shop`;
+  const { stderr } = await bench.run('move', '--from', bench.db, '--to', to);
+  expect(stderr).toMatch(/"schema=shop".*remove that setting/);
+  expect(stderr).not.toContain('--schema');
 });
 
 describe.skipIf(!haveRedis())('J1: pawl move keeps the ticks of a Redis that is rejected', () => {
@@ -92,6 +101,20 @@ describe.skipIf(!haveMountNamespaces())('a mounted SQLite file', () => {
     });
     await startWith('file', `move ${db.replace('--db', '--from')} --to ${bench.db}`).ended;
     expect((await bench.run('jobs')).stdout).toContain('nightly');
+  });
+
+  it.each([
+    ["S2: is rejected in a volume of the container's own", 'own', 69],
+    ['is accepted if its directory is mounted too', 'host', 0],
+  ])('%s', async (_, volume, code) => {
+    for (const folder of ['host', 'own', 'app']) {
+      mkdirSync(bench.path(folder));
+      writeFileSync(bench.path(`${folder}/locks.db`), '');
+    }
+    const db = bench.path('app/locks.db');
+    const volumes = { [bench.path(volume)]: bench.path('app'), [bench.path('host/locks.db')]: db };
+    const run = bench.shell(inContainer(volumes, `$PAWL run x --db ${db} -- true`));
+    expect((await run.ended).code).toBe(code);
   });
 
   it('is accepted with its directory', async () => {
