@@ -45,7 +45,10 @@ describe('closing a client or ending a lease', () => {
       slow();
       const ends: Promise<void>[] = [];
       await world.settle(
-        one.pawl.withLock('x', { fenced: true }, (lease) => void ends.push(end(one, lease))),
+        one.pawl.withLock('x', { fenced: true }, (lease) => {
+          ends.push(end(one, lease));
+          return lease.token;
+        }),
       );
       expect(await holders(other, 'x')).toEqual([]);
       await world.settle(Promise.all(ends));

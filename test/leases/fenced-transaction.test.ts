@@ -147,7 +147,7 @@ describe('a transaction under a lease', () => {
     expect(notes(db)).toEqual([]);
   });
 
-  it('S7: with fenced: true, is allowed after a loss as long as the fence accepts the token', async () => {
+  it('S7: with fenced: true, is allowed after a loss if the lock is free and the fence accepts the token', async () => {
     const world = new World();
     const { pawl, faults, clock } = world.process();
     const db = database();
@@ -155,6 +155,7 @@ describe('a transaction under a lease', () => {
     const working = pawl.withLock('x', settings, async (lease) => {
       faults.unreachable = true;
       await new Promise<void>((resolve) => void clock.setTimer(1000, resolve));
+      faults.unreachable = false;
       expect(lease.state).toBe('lost');
       return lease.transaction(db, write('x'));
     });

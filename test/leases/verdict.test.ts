@@ -27,6 +27,8 @@ const CELLS = Object.entries(TABLE).flatMap(([work, rows]) =>
 );
 
 const ttlMs = 600;
+/** `fenced: true` only counts for a callback that uses a fence or its token. */
+const withToken = (work) => (lease) => work(lease.token);
 /** The public calls that use each `demand` argument of `verdict`. */
 const CALLS = {
   alone: {
@@ -36,9 +38,16 @@ const CALLS = {
       (await pawl.oncePer('x', { exactly: 1 }, work, { ttlMs, ...more })).value,
   },
   fenced: {
-    withLock: (pawl, more, work) => pawl.withLock('x', { ttlMs, fenced: true, ...more }, work),
+    withLock: (pawl, more, work) => pawl.withLock('x', { ttlMs, fenced: true, ...more }, withToken(work)),
     oncePer: async (pawl, more, work) =>
-      (await pawl.oncePer('x', { exactly: 1 }, work, { ttlMs, fenced: true, takeOver: true, ...more })).value,
+      (
+        await pawl.oncePer('x', { exactly: 1 }, withToken(work), {
+          ttlMs,
+          fenced: true,
+          takeOver: true,
+          ...more,
+        })
+      ).value,
   },
   whole: {
     oncePer: async (pawl, more, work) =>

@@ -198,7 +198,8 @@ describe('a waiter that gives up while it is granted a tick', () => {
   it('J1: does not give up the tick if its client closes after the job has begun', async () => {
     const world = new World();
     const [a, b] = [world.process(), world.process()];
-    await world.settle(a.pawl.oncePer('job', { exactly: 1000 }, () => void a.pawl.close(), { fenced: true }));
+    const closed = a.pawl.oncePer('job', { exactly: 1000 }, () => void a.pawl.close());
+    expect(await world.failure(closed)).toMatchObject({ code: 'PAWL_LEASE_LOST', finished: true });
     expect(await b.pawl.oncePer('job', { exactly: 1000 }, () => 'b')).toEqual({
       ran: false,
       because: 'done',

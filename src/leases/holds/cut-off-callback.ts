@@ -1,19 +1,23 @@
 import { isPromise } from '../../fences/bearer.ts';
+import { confirmIfLate, type LeaseChecks } from '../fencing/late-writes.ts';
 
 /**
- * Wraps a transaction's callback so that it throws when `signal` aborts, even if it hangs. The fence then rolls back, as for
- * any error. A synchronous callback stays synchronous.
+ * Wraps a transaction's callback so that it throws when the lease is cut off, even if it hangs, or if it ends too late to be
+ * committed. The fence then rolls back, as for any error. A synchronous callback stays synchronous.
  */
-export function untilCutOff(callback: unknown, signal: AbortSignal | undefined): unknown {
+export function untilCutOff(callback: unknown, checks: LeaseChecks): unknown {
+  const [{ signal }] = checks;
   if (signal === undefined || typeof callback !== 'function') return callback;
   const throwIfCutOff = (value: unknown) => {
     signal.throwIfAborted();
     return value;
   };
+  const beforeCommit = (value: unknown) =>
+    confirmIfLate(checks)?.then(() => throwIfCutOff(value)) ?? throwIfCutOff(value);
   const limited = (tx: unknown) => {
     signal.throwIfAborted();
     const result: unknown = callback(tx);
-    return isPromise(result) ? unlessAborted(result, signal).then(throwIfCutOff) : throwIfCutOff(result);
+    return isPromise(result) ? unlessAborted(result, signal).then(beforeCommit) : throwIfCutOff(result);
   };
   // Keep an `async` function recognizable, because the fence of a synchronous client rejects one before running it.
   const isAsync = Object.prototype.toString.call(callback) === '[object AsyncFunction]';
