@@ -12,17 +12,19 @@ import type { AsyncLocalStorage } from 'node:async_hooks';
 
 type Storage = AsyncLocalStorage<object | undefined>;
 
+const NEW_LISTENER = 'newListener';
+
 /** The storages of all open clients. */
 const storages = new Set<Storage>();
 
 /** Keeps this storage's values from the listeners of signals. @returns a function that stops doing so */
 export function hideFromSignals(storage: Storage): () => void {
   const emitter = globalThis.process as Partial<NodeJS.EventEmitter> | undefined;
-  if (storages.size === 0) emitter?.prependListener?.('newListener', onNewListener);
+  if (storages.size === 0) emitter?.prependListener?.(NEW_LISTENER, onNewListener);
   storages.add(storage);
   return () => {
     storages.delete(storage);
-    if (storages.size === 0) emitter?.off?.('newListener', onNewListener);
+    if (storages.size === 0) emitter?.off?.(NEW_LISTENER, onNewListener);
   };
 }
 
@@ -31,5 +33,5 @@ function onNewListener(event: string | symbol, listener: unknown): void {
   // Emitting calls this function again, which then leaves the context of the next client.
   [...storages]
     .find((storage) => storage.getStore() !== undefined)
-    ?.run(undefined, () => (process as NodeJS.EventEmitter).emit('newListener', event, listener));
+    ?.run(undefined, () => (process as NodeJS.EventEmitter).emit(NEW_LISTENER, event, listener));
 }

@@ -63,8 +63,8 @@ export const OF_THE_RECIPES = [
   {
     defect: 'a transaction that began before a nested limit commits after it',
     file: 'leases/lease.ts',
-    from: 'bearer: this, signal: this.request.cutOffSignal',
-    to: 'bearer: this, signal: this.isLimited ? this.request.cutOffSignal : undefined',
+    from: 'bearer, signal: request.cutOffSignal',
+    to: 'bearer, signal: this.isLimited ? request.cutOffSignal : undefined',
   },
   {
     defect: 'a waiter breaks a holder, although a waiting list is before it',
