@@ -40,7 +40,7 @@ const ROUTES = `app.post('/seat', () => buySeat(1, 'a'));
     await pool.query("INSERT INTO booking (seat, buyer, reserved_at) SELECT generate_series(1, 3), 'a', '2000-01-01'");
     await pawl.oncePer('settle', { exactly: 1 }, settleReservations);
   });
-  app.post('/order', () => pawl.withLock('order:7', { maxHoldMs: 600_000, fenced: true }, () => chargeAtMostOnce({ id: 7 })));
+  app.post('/order', () => pawl.withLock('order:7', { maxHoldMs: 600_000, ttlMs: 60_000 }, () => chargeAtMostOnce({ id: 7 })));
 `;
 
 /** Starts the service, sends it a request, and returns when that is waiting for the payment provider. */
