@@ -32,14 +32,16 @@ export function ownSender(
   queue: StatementQueue,
   onError: (error: unknown) => void,
 ): MysqlSender {
+  /** The connections that have the short timeout. They keep it until a statement needs the usual one. */
+  const impatient = new WeakSet<PoolConnection>();
   /** Uses the driver's callbacks, because its promises capture a stack trace for each statement. */
-  const query = async (texts: readonly string[]) => {
+  const query = async (statements: readonly string[], isBatch = false) => {
     const connection = await connect();
+    const setting = isBatch ? SHORT_TIMEOUT : USUAL_TIMEOUT;
+    const texts = impatient.has(connection) === isBatch ? statements : [setting, ...statements];
+    impatient[isBatch ? 'add' : 'delete'](connection);
     return new Promise<unknown>((resolve, reject) => {
       connection.query(texts.join(';\n'), (error, results) => {
-        // After an error, the server skips the statement that restores the timeout.
-        if (error && texts.includes(SHORT_TIMEOUT))
-          connection.query(USUAL_TIMEOUT, (failure) => failure && connection.destroy());
         connection.release();
         if (!error) return resolve(texts.length > 1 ? (results as unknown[]).at(-1) : results);
         onError(error);
@@ -55,13 +57,14 @@ export function ownSender(
       lastRows,
     };
   };
-  const send = (upserts: readonly [Upsert, ...Upsert[]]) => {
+  const send = (upserts: readonly [Upsert, ...Upsert[]], lane: Lane) => {
     const keys = upserts.map(({ key }) => key);
-    const write = upsertSql(table, upserts);
-    // The shortest timeout can last up to three seconds, so a batch first checks that none of its rows is locked.
-    const check = () => `SELECT 1 FROM ${table} WHERE id IN (${keys.map(idOf)}) FOR UPDATE NOWAIT`;
-    const texts = upserts.length === 1 ? [write] : [check(), SHORT_TIMEOUT, write, USUAL_TIMEOUT];
-    const read = (text: string) => query([...texts, text]) as Promise<Row[]>;
+    const isBatch = upserts.length > 1;
+    const texts = [upsertSql(table, upserts)];
+    // Even the short timeout can last a few seconds, so results first check that none of their rows is locked.
+    if (isBatch && lane === 'results')
+      texts.unshift(`SELECT COUNT(*) FROM ${table} WHERE id IN (${keys.map(idOf)}) FOR UPDATE NOWAIT`);
+    const read = (text: string) => query([...texts, text], isBatch) as Promise<Row[]>;
     return findRecords(table, read, keys, upserts[0].isHashed);
   };
   const share = sharingCommits(queue, { send, mayBeOneWrite });
@@ -69,7 +72,7 @@ export function ownSender(
     lanes: { starts: inLane('starts'), results: inLane('results') },
     upsert: async (lane, upsert) =>
       upsert.row.length > MAX_SHARED_BYTES
-        ? ((await queue.run(lane, () => send([upsert])))[0] as Found)
+        ? ((await queue.run(lane, () => send([upsert], lane)))[0] as Found)
         : share(lane, upsert),
   };
 }

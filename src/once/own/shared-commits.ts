@@ -19,7 +19,7 @@ export interface WriteSender<W extends Write, Result> {
    *
    * @returns a result for each write, after the commit
    */
-  send(writes: readonly [W, ...W[]]): Promise<readonly Result[]>;
+  send(writes: readonly [W, ...W[]], lane: Lane): Promise<readonly Result[]>;
   /** Whether the error proves a rollback, and may concern only one of the writes. */
   mayBeOneWrite(error: unknown): boolean;
 }
@@ -46,7 +46,10 @@ export function sharingCommits<W extends Write, Result>(
       await new Promise<void>(beforeNextEvent);
       close();
       // With one order of keys, two batches can't deadlock.
-      return send(writes.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key)));
+      return send(
+        writes.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key)),
+        lane,
+      );
     });
     // The batch may time out in the queue.
     results.catch(close);
@@ -62,7 +65,7 @@ export function sharingCommits<W extends Write, Result>(
       return (await batch.results)[batch.writes.indexOf(write)] as Result;
     } catch (error) {
       if (batch.writes.length === 1 || !mayBeOneWrite(error)) throw error;
-      return (await queue.run(lane, () => send([write])))[0] as Result;
+      return (await queue.run(lane, () => send([write], lane)))[0] as Result;
     }
   };
 }

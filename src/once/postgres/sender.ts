@@ -11,7 +11,7 @@ type Send = (lane: Lane, text: string, values?: readonly unknown[]) => Promise<r
 /** Sends the statements of a store. Each fails if its commit's wait for a synchronous standby was cancelled. */
 export interface PostgresSender {
   readonly send: Send;
-  /** For a start or a result, whose first value is its key, and which returns one row with one string. */
+  /** For the few statements of starts and results. Their first value is the key, and they return one row with one string. */
   readonly write: Send;
 }
 
@@ -71,9 +71,12 @@ export function ownSender(
     );
   if (!canPipeline) return { send, write: send };
 
+  const numbered = new Map<string, string>();
   const share = sharingCommits<Write & { readonly values: (string | null)[] }, Row>(queue, {
     async send(writes) {
-      const text = numberPlaceholders(writes[0].statement, writes[0].values);
+      const [first] = writes;
+      const text = numbered.get(first.statement) ?? numberPlaceholders(first.statement, first.values);
+      numbered.set(first.statement, text);
       const settings = { text: writes.length > 1 ? IMPATIENTLY : BY_INDEX, values: [] };
       const statements = [settings, ...writes.map(({ values }) => ({ text, values }))];
       const rows = await borrow((client) => named.pipeline(client, statements));

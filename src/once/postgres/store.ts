@@ -52,13 +52,6 @@ const IS_READ_COMMITTED = "current_setting('transaction_isolation') = 'read comm
 type Begun = [runs: number | null, earlier: OnceRow | null];
 const BEGUN = 'json_build_array(max(runs), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0))';
 
-interface QueryOptions {
-  readonly lane?: Lane;
-  readonly send?: PostgresSender['send'];
-  /** For a start, the read of the record that comes before it. */
-  readonly look?: string;
-}
-
 /** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
 
@@ -147,21 +140,32 @@ export function postgresStoreOn(
     return addPostgresHashColumn(client, table);
   });
 
-  /** Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id. */
-  const query = async <T>(
+  /**
+   * Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id.
+   *
+   * @param before the query's earlier `WITH` items, each followed by a comma
+   */
+  const wrap = (text: string, summary: string, before = '') => `WITH ${before} found AS (${text})
+    SELECT concat('${RESULT_PREFIX}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
+  const wrapRun = ({ begin, look, finish }: OnceStatements['plain']) => ({
+    begin: wrap(begin, BEGUN, `earlier AS (${look} AND ${IS_READ_COMMITTED}),`),
+    finish: wrap(finish, 'value'),
+    look,
+  });
+  const [plain, hashed] = [wrapRun(sql.plain), wrapRun(sql.hashed)];
+  /** Sends a wrapped statement, and repairs what it lacks. */
+  const sendWrapped = async <T>(
+    send: PostgresSender['send'],
+    lane: Lane,
     text: string,
     values: unknown[],
-    summary: string,
-    { lane = 'results', send = sender.send, look }: QueryOptions = {},
   ): Promise<[T, string | null]> => {
-    const whole = `WITH ${look === undefined ? '' : `earlier AS (${look} AND ${IS_READ_COMMITTED}),`} found AS (${text})
-      SELECT concat('${RESULT_PREFIX}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
     for (let tries = 1; ; tries += 1) {
       const prepared = prepare;
       try {
         await prepared();
-        if (look !== undefined) await closeToApi();
-        return JSON.parse(resultIn(table, await send(lane, whole, values)));
+        if (text === plain.begin || text === hashed.begin) await closeToApi();
+        return JSON.parse(resultIn(table, await send(lane, text, values)));
       } catch (error) {
         const { code, message } = databaseError(error);
         if (code === NOT_ALLOWED) throw missingPrivileges(table, message, error);
@@ -172,8 +176,10 @@ export function postgresStoreOn(
       }
     }
   };
+  const query = <T>(text: string, values: unknown[], summary: string, lane: Lane = 'results') =>
+    sendWrapped<T>(sender.send, lane, wrap(text, summary), values);
   const rows = async <Row>(lane: Lane, text: string, ...values: unknown[]) =>
-    (await query<Row[]>(text, values, "coalesce(json_agg(found), '[]')", { lane }))[0];
+    (await query<Row[]>(text, values, "coalesce(json_agg(found), '[]')", lane))[0];
   const change = async (text: string, ...values: unknown[]) =>
     (await query<number>(`${text} RETURNING 1`, values, 'count(*)'))[0];
   const readRecord = async (look: string, key: string) => (await rows<OnceRow>('results', look, key))[0];
@@ -184,9 +190,9 @@ export function postgresStoreOn(
   };
   const storeResult = async (key: string, json: string, keepMs: number | undefined): Promise<string> => {
     for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-      const { finish } = hasHashes ? sql.hashed : sql.plain;
+      const { finish } = hasHashes ? hashed : plain;
       const values = [key, json, keepMs ?? null];
-      const [finished] = await query<string | null>(finish, values, 'value', { send: sender.write });
+      const [finished] = await sendWrapped<string | null>(sender.write, 'results', finish, values);
       if (finished !== null) return finished;
       const row = await readRecord(sql.plain.look, key);
       if (row?.done === 1) return row.value ?? '';
@@ -233,11 +239,15 @@ export function postgresStoreOn(
       }
       if (joinsTransaction(client)) throw startInTransaction(table);
       const isHashed = options.note?.hash !== undefined;
-      const { begin, look } = isHashed ? sql.hashed : sql.plain;
+      const { begin, look } = isHashed ? hashed : plain;
       const values = [key, key, run, noteText(options.note), options.runMs, options.takeOver ? 1 : 0];
-      const start = { lane: 'starts', send: sender.write, look } as const;
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const [[runs, earlier], marker] = await query<Begun>(begin, values, BEGUN, start).catch((error) => {
+        const [[runs, earlier], marker] = await sendWrapped<Begun>(
+          sender.write,
+          'starts',
+          begin,
+          values,
+        ).catch((error) => {
           if (isUnstorable(key, error)) throw unstorableKey(key, error);
           throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
         });
