@@ -1,5 +1,5 @@
 import { MYSQL_SERVERS } from '../test/engines/mysql/mysql-fixture.ts';
-import { haveMongodb, MongodbServer } from '../test/support/servers/mongodb-server.ts';
+import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../test/support/servers/mongodb-server.ts';
 import { havePostgres, PostgresServer } from '../test/support/servers/postgres-server.ts';
 import { started } from './resources.ts';
 import { isChosen } from './settings.ts';
@@ -8,7 +8,7 @@ import { isChosen } from './settings.ts';
 export interface OnceDatabase {
   readonly kind: string;
   /** Starts the server for the running suite. @returns its URL */
-  start(): Promise<string>;
+  start(options?: { readonly withLocks: boolean }): Promise<string>;
 }
 
 const postgres: OnceDatabase = {
@@ -18,7 +18,8 @@ const postgres: OnceDatabase = {
 };
 const mongodb: OnceDatabase = {
   kind: 'MongoDB',
-  start: async () => (await started(new MongodbServer())).address,
+  start: async (options) =>
+    (await started(options?.withLocks ? new MongodbReplicaSet() : new MongodbServer())).address,
 };
 // With MySQL's default settings, `onceStore` would use TLS, and the other contestants wouldn't.
 const mysql = MYSQL_SERVERS.map(({ kind, Server }) => ({

@@ -65,5 +65,5 @@ async function measure(kind: string, url: string): Promise<void> {
 }
 
 await suite(ONCE_DATABASES.length > 0, async () => {
-  for (const { kind, start } of ONCE_DATABASES) await measure(kind, await start());
+  for (const { kind, start } of ONCE_DATABASES) await measure(kind, await start({ withLocks: true }));
 });

@@ -55,6 +55,25 @@ export function burstContract(url: () => string): void {
     expect(replays).toEqual(keys.map((key, i) => (i % 2 ? key : 'PAWL_ONCE_MISMATCH')));
   });
 
+  it('O1: lets the calls that wait for one key share their reads', async () => {
+    const { store, charged, pay, payAll } = await payments(url());
+    const provider = Promise.withResolvers();
+    const first = pay('order', {}, provider.promise);
+    await expect.poll(() => charged).toEqual(['order']);
+    const { list } = store;
+    let [reads, inFlight, mostInFlight] = [0, 0, 0];
+    store.list = (...args) => {
+      mostInFlight = Math.max(mostInFlight, ++inFlight);
+      if (++reads === 5) provider.resolve();
+      return list(...args).finally(() => inFlight--);
+    };
+    expect([await payAll(Array(100).fill('order'), { waitMs: 60_000 }), await first]).toEqual([
+      Array(100).fill('order'),
+      'order',
+    ]);
+    expect(mostInFlight).toBe(1);
+  });
+
   it('O3, O13: keeps each result for its own keepMs', async () => {
     const { charged, pay, payAll } = await payments(url());
     await Promise.all([pay('brief', { keepMs: 1 }), pay('long', { keepMs: 3_600_000 }), pay('forever')]);
