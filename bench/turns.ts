@@ -8,6 +8,8 @@ import { printTable } from './table.ts';
 export const RUNS = 3;
 const TURNS_PER_RUN = quick ? 1 : 6;
 const TURN_MS = 125;
+/** With longer turns, two copies of one build differed by up to 15 %. Many tasks at once need the time to reach their pace. */
+const SINGLE_TURN_MS = 10;
 const WARM_UP_MS = 1500;
 
 /** One operation to measure. `id` increases with each call, so it can serve as a new lock name or token. */
@@ -59,6 +61,7 @@ export async function compareTasks(
       for (const { name } of PACKAGES)
         if (name in tasks) await repeat(tasks[name], concurrency, scaled(2 * WARM_UP_MS));
     const ratios = await compare(`${title}, ${concurrency} at once`, Object.fromEntries(contestants), {
+      turnMs: concurrency === 1 ? SINGLE_TURN_MS : TURN_MS,
       warmUpMs: isFirst ? WARM_UP_MS : TURN_MS,
     });
     const gain = ratios.get(PREVIOUS.name);
@@ -103,8 +106,10 @@ export async function compare(
 
 async function run(turns: readonly ((forMs: number) => Promise<Turn>)[], turnMs: number) {
   const totals = turns.map((turn) => ({ turn, done: [] as Turn[], tookMs: 0, machineUs: 0 }));
-  for (let i = 0; i < TURNS_PER_RUN; i += 1) {
-    for (const total of totals) {
+  const hasTime = () => totals.some(({ tookMs }) => tookMs < scaled(TURNS_PER_RUN * TURN_MS));
+  for (let i = 0; i < TURNS_PER_RUN || hasTime(); i += 1) {
+    // A contestant inherits the garbage and the background work of the one before it, so the order is random.
+    for (const total of shuffled(totals)) {
       const [startUs, startMs] = [machineUs(), performance.now()];
       total.done.push(await total.turn(turnMs));
       total.tookMs += performance.now() - startMs;
@@ -122,6 +127,13 @@ async function run(turns: readonly ((forMs: number) => Promise<Turn>)[], turnMs:
       otherUs: Math.max(0, machineUs - clientUs) / timesMs.length,
     };
   });
+}
+
+function shuffled<T>(items: readonly T[]): T[] {
+  return items
+    .map((item) => ({ item, rank: Math.random() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ item }) => item);
 }
 
 /** The CPU time that the whole machine has used. */
