@@ -40,13 +40,19 @@ describe("a comment in an SQLite file's path", () => {
   });
 });
 
-it("pawl move doesn't suggest --schema, which it lacks, for a target that names a schema", async () => {
-  await runJob(bench.db);
-  const to = `postgres://127.0.0.1:${await freePort()}/app?schema=shop`;
-  const { stderr } = await bench.run('move', '--from', bench.db, '--to', to);
-  expect(stderr).toMatch(/"schema=shop".*remove that setting/);
-  expect(stderr).not.toContain('--schema');
-});
+it.each([
+  ['--to', '--from'],
+  ['--from', '--to'],
+])(
+  "J1: pawl move rejects a schema in %s, and doesn't suggest --schema, which it lacks",
+  async (flag, other) => {
+    await runJob(bench.db);
+    const url = `postgres://127.0.0.1:${await freePort()}/app?schema=shop`;
+    const { stderr } = await bench.run('move', flag, url, other, bench.db);
+    expect(stderr).toMatch(/"schema=shop".*remove that setting/);
+    expect(stderr).not.toContain('--schema');
+  },
+);
 
 describe.skipIf(!haveRedis())('J1: pawl move keeps the ticks of a Redis that is rejected', () => {
   async function redisWithJob(): Promise<string> {
