@@ -1,11 +1,11 @@
 import { cancelStatement } from '../../adapters/pg-cancel.ts';
+import { NamedStatements, type Parameter } from '../../adapters/pg-named-statements.ts';
 import { onCancelledWait, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { LastResponse } from '../last-response.ts';
 import type { OwnPool, PostgresClient } from './connection.ts';
 import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from './failures.ts';
-import { NamedStatements, type Parameter } from './named-statements.ts';
 import { SuspectConnections } from './suspect-connections.ts';
 
 /**

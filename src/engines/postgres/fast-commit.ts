@@ -1,7 +1,7 @@
+import type { Parameter } from '../../adapters/pg-named-statements.ts';
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 import { byteaArray } from './commit.ts';
 import { CLOCK_TOLERANCE_MS, functionName, IS_READ_COMMITTED, PLANNED_ONCE } from './functions.ts';
-import type { Parameter } from './named-statements.ts';
 import { keepUp, lastVersion } from './versions.ts';
 
 /*

@@ -1,9 +1,10 @@
 import { databaseError } from '../../adapters/errors.ts';
+import { addUnref } from '../../adapters/pg.ts';
+import { hasWire } from '../../adapters/pg-named-statements.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
 import { postgresHandle } from '../../database/postgres.ts';
 import { loadPg } from '../../engines/driver.ts';
-import { addUnref, type PostgresClient } from '../../engines/postgres/connection.ts';
-import { hasWire } from '../../engines/postgres/named-statements.ts';
+import type { PostgresClient } from '../../engines/postgres/connection.ts';
 import { checkedPgParameters, urlForPg } from '../../engines/postgres/url.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import type { UrlAddress } from '../../input/address.ts';

@@ -1,8 +1,8 @@
 import { databaseError } from '../../adapters/errors.ts';
+import { NamedStatements } from '../../adapters/pg-named-statements.ts';
 import { cancelledWaits, onCancelledWait, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import { numberPlaceholders, type Row, type SqlHandle } from '../../adapters/sql.ts';
 import type { PostgresClient } from '../../engines/postgres/connection.ts';
-import { NamedStatements } from '../../engines/postgres/named-statements.ts';
 import { sharingCommits, type Write } from '../own/shared-commits.ts';
 import type { Lane, StatementQueue } from '../statement-queue.ts';
 

@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import type { PostgresClient } from './connection.ts';
-import { codeOf } from './failures.ts';
 
 /** SQLSTATE: the server has no prepared statement of this name. Nothing has been committed. */
 const NO_SUCH_STATEMENT = '26000';
@@ -27,6 +25,13 @@ interface Answer {
 
 const BACKEND_PID: Statement = { text: 'SELECT pg_backend_pid()', values: [] };
 
+/** The class `Client` of `pg`. */
+interface Client {
+  query(text: string, values?: unknown[]): Promise<{ rows: unknown[] }>;
+  query(submittable: { submit(wire: never): void }): unknown;
+  readonly processID?: number;
+}
+
 /** The class `Connection` of `pg`. */
 interface Wire {
   readonly stream: { cork?(): void; uncork?(): void };
@@ -46,13 +51,13 @@ interface Wire {
  */
 export class NamedStatements {
   /** The statements that each connection has prepared. `null` if it must not use names. */
-  readonly #prepared = new WeakMap<PostgresClient, Set<string> | null>();
+  readonly #prepared = new WeakMap<Client, Set<string> | null>();
   readonly #names = new Map<string, string>();
   /** Whether the connection that was probed last leads straight to Postgres. False before the first probe. */
   isDirect = false;
 
   /** @param text one of a few `SELECT`s, with a single `text` column named `answer` */
-  async query(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
+  async query(client: Client, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
     const prepared = this.#prepared.get(client);
     if (prepared === undefined) return this.#probe(client, text, values);
     if (prepared === null) return client.query(text, values);
@@ -64,7 +69,7 @@ export class NamedStatements {
    *
    * @returns the first column of all their rows, as `answer`
    */
-  async pipeline(client: PostgresClient, statements: readonly Statement[]): Promise<{ rows: unknown[] }> {
+  async pipeline(client: Client, statements: readonly Statement[]): Promise<{ rows: unknown[] }> {
     const prepared = this.#prepared.get(client);
     const all = prepared === undefined ? [BACKEND_PID, ...statements] : statements;
     const call = new NamedCall(
@@ -83,13 +88,13 @@ export class NamedStatements {
       else for (const { text } of statements) prepared?.add(text);
       return { rows };
     } catch (error) {
-      if (!prepared || codeOf(error) !== NO_SUCH_STATEMENT) throw error;
+      if (!prepared || Object(error).code !== NO_SUCH_STATEMENT) throw error;
       this.#prepared.set(client, null);
       return this.pipeline(client, statements);
     }
   }
 
-  async #probe(client: PostgresClient, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
+  async #probe(client: Client, text: string, values: Parameter[]): Promise<{ rows: unknown[] }> {
     const response = await client.query(
       text.replace('SELECT', 'SELECT pg_backend_pid() AS backend,'),
       values,
@@ -99,7 +104,7 @@ export class NamedStatements {
     return response;
   }
 
-  #classify(client: PostgresClient, backendPid: unknown): void {
+  #classify(client: Client, backendPid: unknown): void {
     this.isDirect = backendPid === client.processID;
     this.#prepared.set(client, this.isDirect && hasWire(client) ? new Set() : null);
   }
