@@ -1,8 +1,8 @@
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ownPool } from '../../../src/engines/postgres/connection.ts';
-import { withConvertedTimeouts } from '../../../src/engines/postgres/timeouts.ts';
 import { urlForPg } from '../../../src/engines/postgres/url.ts';
+import { withConvertedTimeouts } from '../../../src/input/postgres-timeouts.ts';
 import { havePostgres, PostgresServer } from '../../support/servers/postgres-server.ts';
 import { expectWarning } from '../../support/warnings.ts';
 

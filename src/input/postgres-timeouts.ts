@@ -1,4 +1,4 @@
-import { UrlParameters } from '../../input/url-parameters.ts';
+import { UrlParameters } from './url-parameters.ts';
 
 /** The server's settings that `pg` sends at login. It reads them with `parseInt`, so `30s` would mean 30 ms. */
 const SERVER_TIMEOUTS = ['statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout'];
