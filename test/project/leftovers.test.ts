@@ -13,9 +13,10 @@ it.each([
     /A timer of 60000 ms is pending/,
   ],
   ['a changed variable', () => vi.stubEnv('PAWL_DB', 'x'), /process\.env\.PAWL_DB/],
+  ['a replaced class', () => vi.stubGlobal('Response', class {}), /changed Response/],
   ['fake timers', () => vi.useFakeTimers(), /changed setTimeout/],
 ])('the check after each test file reports %s', async (_, leave, report) => {
-  onTestFinished(() => void vi.unstubAllEnvs().useRealTimers());
+  onTestFinished(() => void vi.unstubAllEnvs().unstubAllGlobals().useRealTimers());
   const findLeftovers = watchLeftovers();
   await leave();
   expect(await findLeftovers(0)).toContainEqual(expect.stringMatching(report));

@@ -8,6 +8,10 @@ import './warnings.ts';
 const { setTimeout: realSetTimeout } = globalThis;
 /** Work that is already ending, such as a `close()` that nobody awaits, gets this long. */
 const GRACE_MS = 5000;
+/** The global classes and functions. Libraries replace some of them: Hono's server has its own `Response`, for example. */
+const GLOBALS = Object.getOwnPropertyNames(globalThis).filter(
+  (name) => !name.endsWith('Storage') && typeof globalThis[name] === 'function',
+);
 
 /** The open clients and pending timers that use real time. Each has an error whose stack shows who made it. */
 const clients = new Map<ClientLocks, Error>();
@@ -47,7 +51,11 @@ ClientLocks.prototype.close = function () {
 function sharedState(): Map<string, unknown> {
   const { random } = Math;
   const { emitWarning, exit, exitCode, platform } = process;
-  const globals = { Date, fetch, setTimeout, setInterval, setImmediate, random, now: Date.now };
+  const globals = {
+    ...Object.fromEntries(GLOBALS.map((name) => [name, globalThis[name]])),
+    random,
+    now: Date.now,
+  };
   const events = ['SIGINT', 'SIGTERM', 'SIGHUP', 'warning', 'uncaughtException', 'unhandledRejection'];
   return new Map([
     ...Object.entries({ ...globals, emitWarning, exit, exitCode, platform, 'process.cwd()': process.cwd() }),

@@ -32,9 +32,18 @@ export const FRAMEWORKS: readonly [name: string, start: (service: Service) => Pr
   ['node:http', (service) => listen(createServer(plain(service)))],
   ['Express', (service) => listen(createServer(expressApp(service)))],
   ['Fastify', startFastify],
-  ['Hono', (service) => listen(createServer(getRequestListener(honoApp(service, new Hono()).fetch)))],
-  ['Hono 5', (service) => listen(createServer(getRequestListener(honoApp(service, new Hono5()).fetch)))],
+  ['Hono', (service) => startHono(honoApp(service, new Hono()))],
+  ['Hono 5', (service) => startHono(honoApp(service, new Hono5()))],
 ];
+
+const { Request: NodeRequest, Response: NodeResponse } = globalThis;
+
+/** Hono's server replaces two global classes, which later test files would inherit. */
+async function startHono(app): Promise<Running> {
+  const { url, close } = await listen(createServer(getRequestListener(app.fetch)));
+  const restore = () => void Object.assign(globalThis, { Request: NodeRequest, Response: NodeResponse });
+  return { url, close: () => close().then(restore) };
+}
 
 const settings = ({ store, serialized }: Service) => ({ store, serialized });
 
