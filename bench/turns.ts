@@ -11,6 +11,7 @@ const TURN_MS = 125;
 /** With longer turns, two copies of one build differed by up to 15 %. Many tasks at once need the time to reach their pace. */
 const SINGLE_TURN_MS = 10;
 const WARM_UP_MS = 1500;
+const SPEEDUP_MS = 20_000;
 
 /** One operation to measure. `id` increases with each call, so it can serve as a new lock name or token. */
 export type Task = (id: number) => unknown;
@@ -22,6 +23,8 @@ export interface Turn {
   /** The CPU time of the clients' processes. */
   readonly clientUs: number;
 }
+
+type TakeTurn = (forMs: number) => Promise<Turn>;
 
 let lastId = 0;
 const speedups: [string, number][] = [];
@@ -60,13 +63,31 @@ export async function compareTasks(
     if (!isFirst)
       for (const { name } of PACKAGES)
         if (name in tasks) await repeat(tasks[name], concurrency, scaled(2 * WARM_UP_MS));
-    const ratios = await compare(`${title}, ${concurrency} at once`, Object.fromEntries(contestants), {
-      turnMs: concurrency === 1 ? SINGLE_TURN_MS : TURN_MS,
-      warmUpMs: isFirst ? WARM_UP_MS : TURN_MS,
-    });
-    const gain = ratios.get(PREVIOUS.name);
-    if (gain !== undefined) speedups.push([`${title}, ${concurrency} at once`, gain]);
+    const turnMs = concurrency === 1 ? SINGLE_TURN_MS : TURN_MS;
+    const heading = `${title}, ${concurrency} at once`;
+    const turns = Object.fromEntries(contestants);
+    await compare(heading, turns, { turnMs, warmUpMs: isFirst ? WARM_UP_MS : TURN_MS });
+    if (PREVIOUS.name in turns)
+      speedups.push([heading, await speedup(contestants[0][1], turns[PREVIOUS.name], scaled(turnMs) / 2)]);
   }
+}
+
+/**
+ * Compares two releases more exactly than `compare`, because they differ by only a few percent. A stall of the machine spoils one
+ * pair of turns, which the median ignores.
+ */
+async function speedup(today: TakeTurn, previous: TakeTurn, turnMs: number): Promise<number> {
+  const ratios: number[] = [];
+  for (const endMs = performance.now() + scaled(SPEEDUP_MS); performance.now() < endMs; ) {
+    const rates = new Map<TakeTurn, number>();
+    for (const turn of shuffled([today, previous])) {
+      const startMs = performance.now();
+      const { timesMs } = await turn(turnMs);
+      rates.set(turn, timesMs.length / (performance.now() - startMs));
+    }
+    ratios.push(rates.get(today) / rates.get(previous));
+  }
+  return median(ratios);
 }
 
 /** With `--previous`, prints a summary of the speedups over that release. */
@@ -78,14 +99,12 @@ export function printGains(): void {
 /**
  * Prints the median of three runs, and the first contestant's throughput divided by each other contestant's. Within a run, the
  * contestants take short turns, because the speed of a shared machine changes within seconds.
- *
- * @returns these ratios, by contestant
  */
 export async function compare(
   title: string,
-  contestants: Record<string, (forMs: number) => Promise<Turn>>,
+  contestants: Record<string, TakeTurn>,
   { turnMs = TURN_MS, warmUpMs = WARM_UP_MS } = {},
-): Promise<Map<string, number>> {
+): Promise<void> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
   for (const turn of turns) await turn(scaled(warmUpMs));
   const runs: Awaited<ReturnType<typeof run>>[] = [];
@@ -101,10 +120,9 @@ export async function compare(
   ]);
   const head = ['', 'a second', `${names[0]} ÷ this`, 'p50 ms', 'p99 ms', 'client CPU µs', 'other CPU µs'];
   printTable(title, [head, ...rows]);
-  return new Map(names.map((name, i) => [name, ratios[i]]));
 }
 
-async function run(turns: readonly ((forMs: number) => Promise<Turn>)[], turnMs: number) {
+async function run(turns: readonly TakeTurn[], turnMs: number) {
   const totals = turns.map((turn) => ({ turn, done: [] as Turn[], tookMs: 0, machineUs: 0 }));
   const hasTime = () => totals.some(({ tookMs }) => tookMs < scaled(TURNS_PER_RUN * TURN_MS));
   for (let i = 0; i < TURNS_PER_RUN || hasTime(); i += 1) {
