@@ -1,14 +1,13 @@
 import { withoutExpired } from '../core/holders.ts';
 import { type JobState, jobState } from '../core/jobs.ts';
 import { encodeName, JOB_PREFIX, jobKey, lockKey, nameOfKey } from '../core/names.ts';
-import { decodeLock } from '../core/records.ts';
 import { hasStopped } from '../core/schedules.ts';
 import { lastDoneTick } from '../core/ticks.ts';
 import type { Engine } from '../engines/engine.ts';
 import { MAX_PAGE_SIZE } from '../protocol/arguments.ts';
 import type { CallOf, ResponseOf } from '../protocol/calls.ts';
 import { turn } from '../runtime/clock.ts';
-import { findEndedSessions } from './inspection.ts';
+import { readLocks } from './inspection.ts';
 import { inHalves, jobIn } from './reading.ts';
 
 export interface FoundJob {
@@ -52,21 +51,17 @@ async function readPage(
 
 /** Reads each job again together with its lock. Otherwise a run that ends between two reads would look lost. */
 async function statesOf(engine: Engine, names: readonly string[], nowMs: number): Promise<FoundJob[]> {
-  const { entries } = await engine.read({ keys: [...names.map(jobKey), ...names.map(lockKey)], ranges: [] });
-  const found = names.flatMap((name) => {
-    const job = jobIn(entries, name)?.record;
-    const entry = entries.get(lockKey(name));
-    const { holders = [], doneTickMs } = entry ? decodeLock(entry.key, entry.value, entry.version) : {};
-    return job === undefined ? [] : [{ name, job, holders, doneTickMs }];
+  const query = { keys: [...names.map(jobKey), ...names.map(lockKey)], ranges: [] };
+  const { read, records, ended } = await readLocks(engine, names, query);
+  return names.flatMap((name, i) => {
+    const job = jobIn(read.entries, name)?.record;
+    if (job === undefined) return [];
+    const { holders = [], doneTickMs } = records[i] ?? {};
+    return {
+      state: jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
+      isStopped: hasStopped(job, lastDoneTick({ doneTickMs, job })),
+    };
   });
-  const ended = await findEndedSessions(
-    engine,
-    found.flatMap(({ holders }) => holders),
-  );
-  return found.map(({ name, job, holders, doneTickMs }) => ({
-    state: jobState({ name, holders: withoutExpired(name, holders, ended), doneTickMs }, job, nowMs),
-    isStopped: hasStopped(job, lastDoneTick({ doneTickMs, job })),
-  }));
 }
 
 /** Whether the last run threw, or lost its lock before its end. */

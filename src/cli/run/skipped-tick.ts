@@ -20,12 +20,7 @@ type Skipped = TickResult<unknown> & { readonly ran: false };
  *
  * @throws EngineUnavailableError
  */
-export async function hasTickFailed(...args: Parameters<typeof seemsFailed>): Promise<boolean> {
-  // A run that succeeds and closes its session in the middle of our read looks lost. A second read finds its result.
-  return (await seemsFailed(...args)) && seemsFailed(...args);
-}
-
-async function seemsFailed(
+export async function hasTickFailed(
   pawl: Pawl,
   lock: string,
   tick: number | JobInterval,
