@@ -1,23 +1,31 @@
 import { isError } from '../runtime/builtins.ts';
 import { printable } from '../runtime/printable.ts';
 import type { Token } from '../tokens/token.ts';
+import { leaseController } from './requests/lease-signal.ts';
 import type { Grants } from './requests/request-state.ts';
 
 /** Implements `lease.finishRequested` for one lease. */
 export class FinishSignal {
-  readonly #controller = new AbortController();
+  readonly #controller: AbortController;
+  /** Reading `signal.aborted` instead would check the deadline, in the middle of a change to the lease. */
+  #isAborted = false;
   /**
    * Requests to finish that haven't been matched to a grant yet. One can arrive before its grant, or be meant for an earlier
    * grant with the same request ID.
    */
   readonly #received: { readonly name: string; readonly token: Token }[] = [];
 
+  /** @param checkDeadline is called at each read, because this signal also reports a loss in `lead` and `spread` */
+  constructor(checkDeadline: () => void) {
+    this.#controller = leaseController(checkDeadline, undefined);
+  }
+
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
   receive(name: string, token: Token): void {
-    if (!this.signal.aborted) this.#received.push({ name, token });
+    if (!this.#isAborted) this.#received.push({ name, token });
   }
 
   /** Aborts the signal if a message was about one of these grants. */
@@ -31,7 +39,8 @@ export class FinishSignal {
 
   /** The reason is an `AbortError`, which libraries treat as a deliberate stop rather than a failure. */
   abort(name: string): void {
-    if (this.signal.aborted) return;
+    if (this.#isAborted) return;
+    this.#isAborted = true;
     this.#controller.abort(
       new DOMException(`The holder of lock "${printable(name)}" was asked to finish.`, 'AbortError'),
     );

@@ -12,6 +12,7 @@ const LONG = [
   'job-outages',
   'job-intervals',
   'jobs',
+  'lead',
   'reconciling',
   'schedule-changes',
   'schedules',

@@ -1,10 +1,12 @@
 import { missingCallback } from '../../errors/call-arguments.ts';
 import { ClosedError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
+import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import { checkName } from '../../protocol/arguments.ts';
 import { within } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
+import { LeaderLoop, type LeadSettings } from '../election/lead.ts';
 import { TickWarnings } from './job-schedule.ts';
 import { type Job, oncePer, type TickResult } from './once-per.ts';
 import { Schedule } from './schedule.ts';
@@ -14,12 +16,13 @@ import { Timetable, type When } from './timetable.ts';
 
 type Meter = <T>(call: Promise<TickResult<T>>) => Promise<TickResult<T>>;
 
-/** The schedules of one client, and the runs that it has in progress. */
+/** The schedules and the leaders of one client, and the runs that it has in progress. */
 export class Jobs {
   readonly #locks: Locks;
   readonly #meter: Meter;
   readonly #warnings: TickWarnings;
-  readonly #schedules = new Map<string, AbortController>();
+  readonly #loops = new Map<string, AbortController>();
+  readonly #leaders = new Set<Promise<void>>();
   readonly #runs = new Map<Promise<unknown>, HeldLock>();
   #isFinishing = false;
 
@@ -28,7 +31,7 @@ export class Jobs {
     this.#locks = locks;
     this.#meter = meter;
     this.#warnings = new TickWarnings(locks.log);
-    locks.onDrain(() => this.stopSchedules());
+    locks.onDrain(() => this.stopLoops());
   }
 
   /** See `Pawl.oncePer`. */
@@ -53,46 +56,66 @@ export class Jobs {
     const checked = checkScheduleSettings(locks, settings);
     const startMs = nowOf(locks.clock);
     const timetable = new Timetable(when, startMs);
+    const plan = { ...checked, name, timetable, startMs, callback };
+    void this.#startLoop(name, settings.signal, (stopped) =>
+      new Schedule(locks, { ...plan, stopped, oncePer: (job) => this.oncePer(job) }).run(),
+    );
+  }
+
+  /** See `Pawl.lead`. */
+  lead(name: string, step: (lease: Lease) => unknown, settings: LeadSettings): void {
+    checkName(name);
+    this.#locks.checkBuiltName(name);
+    const loop = new LeaderLoop(this.#locks, name, step, settings);
+    const running = this.#startLoop(name, settings.signal, (stopped) => loop.run(stopped));
+    this.#leaders.add(running);
+    void running.then(() => this.#leaders.delete(running));
+  }
+
+  /** Runs a loop in the background, until `signal` aborts or the client shuts down. @returns resolves when it has ended */
+  #startLoop(
+    name: string,
+    signal: AbortSignal | undefined,
+    loop: (stopped: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    const locks = this.#locks;
     if (locks.isDraining || locks.isClosed) throw new ClosedError('This Pawl client');
-    if (this.#schedules.has(name))
+    if (this.#loops.has(name))
       throw invalidArgument(
         'name',
-        `This client already has a schedule named "${printable(name)}", and two would take each other's ticks. Choose another name, or abort the signal of the first.`,
+        `This client already has a schedule or a leader named "${printable(name)}", and the two would compete for one lock. Choose another name, or abort the signal of the first.`,
       );
-    const { signal } = settings;
-    if (signal?.aborted) return;
+    if (signal?.aborted || this.#isFinishing) return Promise.resolve();
     const controller = new AbortController();
     const stop = () => controller.abort();
     const stopped = controller.signal;
-    this.#schedules.set(name, controller);
+    this.#loops.set(name, controller);
     signal?.addEventListener('abort', stop);
     stopped.addEventListener('abort', () => {
       signal?.removeEventListener('abort', stop);
-      this.#schedules.delete(name);
+      this.#loops.delete(name);
     });
-    const plan = { ...checked, name, timetable, startMs, callback, stopped };
-    const schedule = new Schedule(locks, { ...plan, oncePer: (job) => this.oncePer(job) });
-    // The caller may be inside a lock's callback, whose lease the runs must not share.
-    void locks.scopes.outside(() => schedule.run()).finally(stop);
+    // The caller may be inside a lock's callback, whose lease the loop must not share.
+    return locks.scopes.outside(() => loop(stopped)).finally(stop);
   }
 
-  stopSchedules(): void {
-    for (const controller of [...this.#schedules.values()]) controller.abort();
+  stopLoops(): void {
+    for (const controller of [...this.#loops.values()]) controller.abort();
   }
 
   /**
-   * Shuts the jobs down, while the client still accepts other calls. A run that starts meanwhile is asked to finish too.
+   * Shuts the jobs and the leaders down, while the client still accepts other calls. A run that starts meanwhile is asked to finish too.
    *
-   * @returns whether all runs have ended within `limitMs`
+   * @returns whether all runs and steps have ended within `limitMs`
    */
   async finish(limitMs: number): Promise<boolean> {
     const { clock } = this.#locks;
     const untilMs = clock.monotonicMs() + limitMs;
     this.#isFinishing = true;
-    this.stopSchedules();
+    this.stopLoops();
     for (const held of this.#runs.values()) held.askToFinish('shutdown');
-    while (this.#runs.size > 0) {
-      const ended = Promise.allSettled(this.#runs.keys());
+    while (this.#runs.size + this.#leaders.size > 0) {
+      const ended = Promise.allSettled([...this.#runs.keys(), ...this.#leaders]);
       if (!(await within(clock, Math.max(0, untilMs - clock.monotonicMs()), ended))) return false;
     }
     return true;

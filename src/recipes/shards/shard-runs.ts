@@ -137,12 +137,10 @@ export class ShardRuns {
     const { clock, acquire, report } = this.#settings;
     try {
       const held = await acquire(shard, isResting);
-      const { signal } = held.lease;
       this.#rejections.delete(shard);
       run.held = held;
-      // Pass a loss on to `finishRequested`, so that the callback only has to watch one signal.
-      signal.addEventListener('abort', () => held.askToFinish());
-      if (run.isGivenUp || signal.aborted) held.askToFinish();
+      held.finishOnAbort();
+      if (run.isGivenUp) held.askToFinish();
       return held;
     } catch (error) {
       if (isPawlError(error) && error.code === 'PAWL_HELD') return undefined;

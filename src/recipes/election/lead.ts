@@ -1,0 +1,121 @@
+import { checkOptionsArgument, missingCallback } from '../../errors/call-arguments.ts';
+import { LeaseLostError } from '../../errors/index.ts';
+import { checkOptions } from '../../errors/unknown-option.ts';
+import { isAbort } from '../../leases/finish-signal.ts';
+import type { Lease } from '../../leases/lease.ts';
+import type { HeldLock, Locks } from '../../leases/locks.ts';
+import type { AcquireSettings } from '../../leases/options.ts';
+import { checkDuration } from '../../protocol/arguments.ts';
+import { pause, turnIfBlocked, within } from '../../runtime/clock.ts';
+import { type ElectSettings, elect } from './election.ts';
+
+const DEFAULT_PAUSE_MS = 1000;
+/** The shortest delay after a failure, in ms. */
+const RETRY_MS = 1000;
+/** When a step without a limit is logged, and how long an instance waits for a step that has lost its lease, in ms. */
+const SLOW_STEP_MS = 300_000;
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+
+/** Options for `lead`. Aborting `signal` takes this instance out of the election, and aborts the lease's signals. */
+export interface LeadSettings extends Pick<AcquireSettings, 'ttlMs' | 'owner' | 'lockDelayMs' | 'signal'> {
+  /** The pause between two steps, in ms. It is not a schedule, because a new leader starts immediately. Default: 1,000. */
+  readonly pauseMs?: number | undefined;
+  /**
+   * How long each step may take, in ms. After half of that time, `lease.finishRequested` aborts. At its end, another instance
+   * takes over, even though the step is still running. Default: the client's `defaults.maxHoldMs`, or else no limit.
+   */
+  readonly maxHoldMs?: number | undefined;
+}
+
+/** One instance's part in `Pawl.lead`. It stands for election again and again, and runs steps during each of its terms. */
+export class LeaderLoop {
+  readonly #locks: Locks;
+  readonly #name: string;
+  readonly #step: (lease: Lease) => unknown;
+  readonly #candidacy: ElectSettings;
+  readonly #pauseMs: number;
+  readonly #maxStepMs: number;
+
+  /** @throws the errors of a wrong argument */
+  constructor(locks: Locks, name: string, step: (lease: Lease) => unknown, settings: LeadSettings) {
+    if (typeof step !== 'function') throw missingCallback('lead', step);
+    checkOptionsArgument('lead', settings);
+    checkOptions(settings, { pauseMs: 1, maxHoldMs: 1, ttlMs: 1, owner: 1, lockDelayMs: 1, signal: 1 });
+    const { pauseMs = DEFAULT_PAUSE_MS, ...candidacy } = settings;
+    checkDuration('pauseMs', pauseMs, 0);
+    this.#maxStepMs = locks.check(candidacy).maxHoldMs ?? NO_LIMIT;
+    this.#locks = locks;
+    this.#name = name;
+    this.#step = step;
+    this.#candidacy = { ...candidacy, maxHoldMs: NO_LIMIT };
+    this.#pauseMs = pauseMs;
+  }
+
+  /** Resolves when `stopped` has aborted and the last step has ended. Never rejects. */
+  async run(stopped: AbortSignal): Promise<void> {
+    const [locks, name] = [this.#locks, this.#name];
+    const term = (lease: Lease, held: HeldLock) => this.#term(lease, held, stopped);
+    while (!stopped.aborted) {
+      try {
+        await elect(locks, name, { ...this.#candidacy, signal: stopped }, term);
+      } catch (error) {
+        // A lost lease has its own log entry.
+        if (!stopped.aborted && !(error instanceof LeaseLostError))
+          locks.emitter.emit('campaignFailed', { name, error });
+        await pause(locks.clock, RETRY_MS, stopped);
+      }
+    }
+  }
+
+  async #term(lease: Lease, held: HeldLock, stopped: AbortSignal): Promise<void> {
+    held.finishOnAbort();
+    const steps = this.#runSteps(lease, held);
+    await Promise.race([steps, held.ended]);
+    // A failover can take the lease, and leave the step on a dead connection. If each instance waited for such a step forever,
+    // there would eventually be nobody left to lead.
+    await within(this.#locks.clock, SLOW_STEP_MS, steps, stopped);
+    if (stopped.aborted) await steps;
+  }
+
+  async #runSteps(lease: Lease, held: HeldLock): Promise<void> {
+    const { finishRequested } = lease;
+    const rest = (ms: number) => pause(this.#locks.clock, ms, finishRequested);
+    while (!finishRequested.aborted && lease.held) {
+      try {
+        const result: { more?: unknown } = Object(await this.#runStep(lease, held));
+        // Steps that never wait for I/O would keep the lease from being renewed.
+        await (result.more === true ? turnIfBlocked() : rest(this.#pauseMs));
+      } catch (error) {
+        if (isAbort(error, lease)) return;
+        this.#report('had an error in its step, and lets the next instance try.', { error });
+        // Pause before stepping down. Otherwise, if all instances fail, each of them would add an attempt to every pause.
+        return rest(Math.max(this.#pauseMs, RETRY_MS));
+      }
+    }
+  }
+
+  async #runStep(lease: Lease, held: HeldLock): Promise<unknown> {
+    const [step, maxMs] = [this.#step, this.#maxStepMs];
+    const slowMs = maxMs === NO_LIMIT ? SLOW_STEP_MS : Math.ceil(maxMs / 2);
+    const onSlow = () => {
+      const advice =
+        maxMs === NO_LIMIT
+          ? 'If it hangs, nobody takes over while it has its lease. Give its calls a timeout, or pass maxHoldMs to lead.'
+          : 'That is half of its maxHoldMs, so Pawl has asked it to finish. Make the steps shorter, or raise that limit.';
+      this.#report(`has been in one step for ${slowMs} ms. ${advice}`);
+      if (maxMs !== NO_LIMIT) held.askToFinish();
+    };
+    const slow = this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
+    held.limitHold(maxMs);
+    try {
+      return await step(lease);
+    } finally {
+      slow.cancel();
+      held.limitHold(NO_LIMIT);
+    }
+  }
+
+  #report(what: string, failure?: { readonly error: unknown }): void {
+    this.#locks.log.job('stepFailed', this.#name, `The leader of "${this.#name}" ${what}`, failure);
+  }
+}
