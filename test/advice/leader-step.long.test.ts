@@ -7,12 +7,13 @@ const MARK = "await query('UPDATE message SET is_sent = true WHERE id = $1', [id
 
 /** The page's sample, with a step that publishes one message. */
 const frameWith = (statements: string) => `const pool = openPool();
+  pool.options.allowExitOnIdle = true;
   async function publishNextBatch(lease) {
     const query = (text, values) => lease.transaction(pool, (tx) => tx.query(text, values));
     const { rows } = await query('SELECT id FROM message WHERE NOT is_sent ORDER BY id LIMIT 1');
     for (const { id } of rows) { ${statements} }
   }
-  // sample: pawl.elect`;
+  // sample: pawl.lead`;
 
 describe.skipIf(!havePostgres())(
   'a leader that dies while it waits for the broker (docs/tasks/leader.md)',

@@ -12,16 +12,14 @@ import { databaseFor } from './guide-sample.ts';
 const page = 'docs/tasks/leader.md';
 const bench = new Bench();
 
-/** The page's sample, which steps down on SIGUSR2. Unless the page names a call for that, it aborts a signal of its own. */
+/** The page's sample, which makes the page's call on SIGUSR2. */
 function candidateProgram(): string {
-  const call = /`(pawl\.requestFinish\(.+?\))`/.exec(CHECKOUT.read(page))?.[1];
-  const frame = `const own = new AbortController();
-    process.on('SIGUSR2', () => ${call ?? 'own.abort()'});
+  const [, call] = /`(pawl\.requestFinish\(.+?\))`/.exec(CHECKOUT.read(page));
+  const frame = `process.on('SIGUSR2', () => ${call});
     const publishNextBatch = async (lease) => console.log('step', String(lease.token));
-    // sample: pawl.elect('outbox'
+    // sample: pawl.lead('outbox'
   `;
-  const program = assemble(frame, page);
-  return call ? program : program.replace("elect('outbox', {", '$& signal: own.signal,');
+  return assemble(frame, page);
 }
 
 /** The tokens of the terms in which a candidate has worked. */

@@ -22,7 +22,7 @@ describe.skipIf(!havePostgres())('examples/leader', () => {
     const steady = spawn();
     await expect.poll(revenue, { timeout: 60_000 }).toEqual([{ cents: 600, last_sale: 3 }]);
     paused.resume();
-    await paused.says('hit an error, and Pawl will try again');
+    await paused.says('had an error in its step');
     expect(await revenue()).toEqual([{ cents: 600, last_sale: 3 }]);
 
     await steady.kill('SIGTERM');
@@ -45,27 +45,30 @@ describe.skipIf(!havePostgres())('examples/leader', () => {
     const count = (text) => replica.output.split(text).length - 1;
     await replica.says('booking sale 3');
 
-    // The leader tries twice a second.
     await rows('ALTER TABLE sale RENAME TO away');
-    await replica.until(() => count('does not exist') > 14, 'seven seconds of errors');
+    await replica.until(() => count('does not exist') > 3, 'ten seconds of errors');
     await rows('ALTER TABLE away RENAME TO sale');
     expect(replica.output).not.toContain('maxHoldMs');
 
     await rows('BEGIN; LOCK TABLE sale');
-    await replica.says('maxHoldMs');
+    await replica.says('held for its maxHoldMs');
     await rows('INSERT INTO sale (cents) VALUES (400); COMMIT');
     await expect.poll(() => rows('SELECT cents::int FROM revenue')).toEqual([{ cents: 1000 }]);
   });
 
   it('lets a standby take over when the leader is asked to finish', async () => {
-    const { url } = await app.database();
+    const { url, rows } = await app.database();
     const first = app.spawn({ DATABASE_URL: url });
     await first.says('booking sale 3');
     const second = app.spawn({ DATABASE_URL: url });
     await using operator = await connect(url);
     await expect.poll(async () => (await operator.inspect('bookkeeper')).waiting).toBe(1);
+    const [{ token }] = (await operator.inspect('bookkeeper')).holders;
     await operator.requestFinish('bookkeeper');
-    await second.says('leading after sale 3');
+    const leader = async () => (await operator.inspect('bookkeeper')).holders[0]?.token;
+    await expect.poll(leader).toBeGreaterThan(token);
+    await rows('INSERT INTO sale (cents) VALUES (400)');
+    await second.says('booking sale 4');
     expect(first.exit).toBeUndefined();
   });
 

@@ -308,13 +308,12 @@ const leader: Row = {
   sql: 'CREATE TABLE published (id serial, token bigint)',
   frame: `
     const pool = openPool();
+    pool.options.allowExitOnIdle = true;
     async function publishNextBatch(lease) {
       await outside(lease.token);
       await lease.transaction(pool, (tx) => tx.query('INSERT INTO published (token) VALUES ($1)', [lease.token]));
     }
-    // sample: pawl.elect
-    await pool.end();`,
-  shorten: { 'maxHoldMs: 60_000': 'maxHoldMs: 8000', 'extendHold(60_000)': 'extendHold(8000)' },
+    // sample: pawl.lead`,
   // No leader has written after its successor.
   async always(scene) {
     const tokens = (order) => scene.query(`SELECT token FROM published ORDER BY ${order}`);
@@ -324,13 +323,16 @@ const leader: Row = {
     killed: { says: 'the other instance takes over' },
     paused: { says: 'the other instance takes over, and the first is a candidate again' },
     restart: { says: 'both instances remain candidates' },
-    dataRestart: {
-      says: 'the leader keeps the lead',
-      replace: SEPARATE_LOCKS,
-      check: (scene) => scene.first.succeeds(),
+    dataRestart: { says: 'both instances remain candidates', replace: SEPARATE_LOCKS },
+    fails: {
+      says: 'both instances try, and remain candidates',
+      check: (scene) => expect(callers(scene)).toBe(2),
     },
-    fails: { says: 'the leader keeps the lead', check: (scene) => expect(callers(scene)).toBe(1) },
-    hangs: { says: 'the lead moves on, and both remain candidates', meanwhile: secondCalls },
+    hangs: {
+      says: 'with maxHoldMs, the lead moves on, and both remain candidates',
+      replace: { 'count > 0 };\n}': 'count > 0 };\n}, { maxHoldMs: 8000 }' },
+      meanwhile: secondCalls,
+    },
     sigterm: {
       says: 'the step finishes, and the other instance takes over',
       async check(scene) {
@@ -644,9 +646,7 @@ const service: Row = {
   frame: `
     const pool = openPool();
     const sendReport = async () => {};
-    async function lead(lease) {
-      while (!lease.signal.aborted) await new Promise((resolve) => setTimeout(resolve, 100));
-    }
+    const publishNextBatch = async () => {};
     async function debit(lease, id) {
       const { rows } = await lease.transaction(pool, (tx) => tx.query('SELECT debits FROM wallet'));
       await outside(id);

@@ -26,7 +26,7 @@ const RESERVATIONS = `// sample: async function buySeat
 `;
 const SERVICE = `console.error = (message) => logger.error(message);
   const sendReport = () => {};
-  const lead = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+  const publishNextBatch = () => {};
   async function debit(lease, id) {
     const query = (text) => lease.transaction(pool, (tx) => tx.query(text, [id]));
     if ((await query('SELECT balance FROM wallet WHERE id = $1')).rows[0].balance < 100) return;

@@ -46,7 +46,7 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
     await database.create();
     const supplied = `const debit = (lease) => lease.transaction(pool, (tx) => tx.query('SELECT 1'));
       const sendReport = () => {};
-      const lead = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));`;
+      const publishNextBatch = () => {};`;
     const blocks = CHECKOUT.read('docs/deploy/service.md').match(
       /(?<=^```(?:ts|typescript)\n).*?(?=^```)/gms,
     );

@@ -8,9 +8,7 @@ async function work(what: string) {
 }
 const debit = (_lease: Lease, id: string) => work(`debit ${id}`);
 const sendReport = (tick: Date) => work(`report ${tick.getTime()}`);
-async function lead({ signal }: Lease) {
-  while (!signal.aborted) await sleep(100);
-}
+const publishNextBatch = (_lease: Lease) => work('batch');
 
 // sample: const pool
 // sample: Fastify(

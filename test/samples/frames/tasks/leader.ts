@@ -1,4 +1,6 @@
 // This frame is only type-checked. test/guides/table.ts runs the sample.
-declare function publishNextBatch(lease: Lease): Promise<void>;
+import type { Lease } from 'pawl';
 
-// sample: pawl.elect
+declare function publishNextBatch(lease: Lease): Promise<number>;
+
+// sample: pawl.lead
