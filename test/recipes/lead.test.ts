@@ -270,7 +270,7 @@ describe('with a blocked event loop', () => {
     const { pawl } = await realClient();
     const fired = Promise.withResolvers();
     let [isSet, hasFired] = [false, false];
-    const endMs = Date.now() + 10_000;
+    const endMs = Date.now() + 4000;
     pawl.lead('outbox', () => {
       if (!isSet) setTimeout(() => (hasFired = true), 1);
       isSet = true;
