@@ -5,7 +5,7 @@ import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import type { AcquireSettings } from '../../leases/options.ts';
-import { checkDuration } from '../../protocol/arguments.ts';
+import { checkDuration, checkName } from '../../protocol/arguments.ts';
 import { pause, turnIfBlocked, within } from '../../runtime/clock.ts';
 import { type ElectSettings, elect } from './election.ts';
 
@@ -38,6 +38,8 @@ export class LeaderLoop {
 
   /** @throws the errors of a wrong argument */
   constructor(locks: Locks, name: string, step: (lease: Lease) => unknown, settings: LeadSettings) {
+    checkName(name);
+    locks.checkBuiltName(name);
     if (typeof step !== 'function') throw missingCallback('lead', step);
     checkOptionsArgument('lead', settings);
     checkOptions(settings, { pauseMs: 1, maxHoldMs: 1, ttlMs: 1, owner: 1, lockDelayMs: 1, signal: 1 });

@@ -1,12 +1,10 @@
 import { missingCallback } from '../../errors/call-arguments.ts';
 import { ClosedError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
-import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock, Locks } from '../../leases/locks.ts';
 import { checkName } from '../../protocol/arguments.ts';
 import { within } from '../../runtime/clock.ts';
 import { printable } from '../../runtime/printable.ts';
-import { LeaderLoop, type LeadSettings } from '../election/lead.ts';
 import { TickWarnings } from './job-schedule.ts';
 import { type Job, oncePer, type TickResult } from './once-per.ts';
 import { Schedule } from './schedule.ts';
@@ -14,6 +12,8 @@ import { checkScheduleSettings, type Plan, type ScheduleSettings } from './sched
 import { nowOf } from './schedule-waits.ts';
 import { Timetable, type When } from './timetable.ts';
 
+/** Runs until `stopped` aborts, and never rejects. */
+type Loop = (stopped: AbortSignal) => Promise<void>;
 type Meter = <T>(call: Promise<TickResult<T>>) => Promise<TickResult<T>>;
 
 /** The schedules and the leaders of one client, and the runs that it has in progress. */
@@ -62,22 +62,15 @@ export class Jobs {
     );
   }
 
-  /** See `Pawl.lead`. */
-  lead(name: string, step: (lease: Lease) => unknown, settings: LeadSettings): void {
-    checkName(name);
-    this.#locks.checkBuiltName(name);
-    const loop = new LeaderLoop(this.#locks, name, step, settings);
-    const running = this.#startLoop(name, settings.signal, (stopped) => loop.run(stopped));
+  /** Starts the loop of `Pawl.lead`, which shares its names and its shutdown with the schedules. */
+  startLeader(name: string, signal: AbortSignal | undefined, loop: Loop): void {
+    const running = this.#startLoop(name, signal, loop);
     this.#leaders.add(running);
     void running.then(() => this.#leaders.delete(running));
   }
 
   /** Runs a loop in the background, until `signal` aborts or the client shuts down. @returns resolves when it has ended */
-  #startLoop(
-    name: string,
-    signal: AbortSignal | undefined,
-    loop: (stopped: AbortSignal) => Promise<void>,
-  ): Promise<void> {
+  #startLoop(name: string, signal: AbortSignal | undefined, loop: Loop): Promise<void> {
     const locks = this.#locks;
     if (locks.isDraining || locks.isClosed) throw new ClosedError('This Pawl client');
     if (this.#loops.has(name))
