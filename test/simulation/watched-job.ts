@@ -95,6 +95,9 @@ export class WatchedJob {
     if (!mayDisagree && /another schedule|has changed|lost its record|has stopped/.test(message))
       this.#stage.fail(`J8: a false alarm: ${message}`);
     if (fromMs) this.#reported.push([fromMs, timeAfter('continues with') - 1]);
+    // The other schedule may have got its tick without ever starting the callback, so `#runs` need not show it.
+    if (message.includes('skips a tick here'))
+      this.#reported.push([timeAfter('has run it at'), timeAfter('will again at') - 1]);
     if (!tickMs || !message.includes("won't be repeated")) return;
     const lastSuccess = Math.max(0, ...[...this.completed].filter((each) => each < tickMs));
     this.#reported.push([
