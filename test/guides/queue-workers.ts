@@ -10,6 +10,7 @@ import { assemble } from '../samples/assemble.ts';
 import type { Replacements } from './row.ts';
 
 export const PAGE = 'docs/tasks/queues.md';
+const REFERENCE = 'docs/reference/schedulers.md';
 
 /** The source of a worker, and the npm packages that it needs. */
 export interface WorkerProgram {
@@ -96,7 +97,7 @@ import { PawlModule } from 'pawl/nest';
     app.enableShutdownHooks();
     // sample: function startDrain
     serve({ ...bullmqFunctions(app.get(getQueueToken('accounts'))) });`;
-  return changed(withHandle(frame, packages), SHORTER_TIMES);
+  return changed(withHandle(assemble(frame, REFERENCE), packages), SHORTER_TIMES);
 }
 
 /** The parts of the first sample that the page's list of other queues keeps. */

@@ -142,7 +142,9 @@ describe.skipIf(!havePostgres() || !haveRedis())('a BullMQ worker (docs/tasks/qu
     const folder = await mkdtemp(join(root, 'test/.snippets-'));
     onTestFinished(() => rm(folder, { recursive: true }));
     await symlink(installed(BULLMQ_PACKAGES), join(folder, 'node_modules'));
-    const programs = documentedPrograms('tasks/queues');
+    const programs = ['tasks/queues', 'reference/schedulers']
+      .flatMap(documentedPrograms)
+      .filter((program) => program.includes("from 'bullmq'"));
     expect(programs).toHaveLength(2);
     for (const [i, program] of programs.entries()) await writeFile(join(folder, `${i}.ts`), program);
     // A Nest project has decorators and parameter properties.
