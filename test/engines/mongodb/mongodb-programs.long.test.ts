@@ -47,7 +47,8 @@ describe.skipIf(!haveMongodb())('MongoDB as the only database', { timeout: 120_0
     const folder = mkdtempSync(join(import.meta.dirname, '../..', '.snippets-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const stopping = program
-      .replace('fenced: true', 'fenced: true, ttlMs: 3000')
+      // With `fenced`, it is the database that rejects the late write, and not the client.
+      .replace("withLock('invoice:42',", '$& { fenced: true, ttlMs: 3000 },')
       .replace('await lease.transaction', "console.log('stops'); process.kill(process.pid, 'SIGSTOP'); $&");
     saveProgram(join(folder, 'stopping.js'), stopping);
     const environment = { MONGO_URL: address };

@@ -29,7 +29,8 @@ describe.each(MYSQL_SERVERS)('$kind as the only database', { timeout: 120_000 },
     const folder = mkdtempSync(join(import.meta.dirname, '../..', '.snippets-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const stopping = invoiceProgram
-      .replace('fenced: true', 'fenced: true, ttlMs: 2000')
+      // With `fenced`, it is the database that rejects the late write, and not the client.
+      .replace("withLock('invoice:42',", '$& { fenced: true, ttlMs: 2000 },')
       .replace('await lease.transaction', "console.log('stops'); process.kill(process.pid, 'SIGSTOP'); $&");
     saveProgram(join(folder, 'stopping.js'), stopping);
     const environment = { DATABASE_URL: server.address };
