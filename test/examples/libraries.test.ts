@@ -1,7 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { ROOT } from '../releases/release.ts';
@@ -10,7 +9,7 @@ import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { documentedPrograms } from '../support/servers/server-tools.ts';
 import { Application } from './application.ts';
 
-const PROGRAMS = ['hook.ts', 'tus.ts', 'hocuspocus.ts', 'cachified.ts'];
+const PROGRAMS = ['hook.ts', 'tus.ts', 'hocuspocus.ts'];
 
 describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-libraries.md', () => {
   const app = new Application('test/examples/libraries');
@@ -101,23 +100,5 @@ describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-li
 
     // This name is too long for a lock, so the document could be edited but never stored.
     await edit(later, `c ${'x'.repeat(512)}`).says('rejected');
-  });
-
-  it('cachified loads once for two instances, and again when the entry has expired', async () => {
-    const { waitersOf } = await client(env.REDIS_URL);
-    const store = new Redis(env.REDIS_URL);
-    onTestFinished(() => store.disconnect());
-    const replicas = await Promise.all([1, 2].map(() => app.start(env, 'node report.js')));
-    const askBoth = async () => {
-      const answers = Promise.all(replicas.map(async ({ url }) => (await fetch(url)).text()));
-      await expect.poll(() => waitersOf('cache:report')).toBe(1);
-      await store.rpush('go', 1);
-      return answers;
-    };
-    expect(await askBoth()).toEqual(['1', '1']);
-
-    const { value, metadata } = JSON.parse(await store.get('report'));
-    await store.set('report', JSON.stringify({ value, metadata: { ...metadata, createdTime: 0 } }));
-    expect(await askBoth()).toEqual(['2', '2']);
   });
 });

@@ -1,5 +1,0 @@
-import { connect } from 'pawl';
-
-const pawl = await connect(process.env.REDIS_URL);
-
-// sample: cachified({
