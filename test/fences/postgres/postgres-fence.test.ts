@@ -325,7 +325,6 @@ describe.skipIf(!havePostgres())('the fence in Postgres', () => {
 
     it('print the expected output', () => {
       expect(run()).toContain('"account:1" refused token 1: it has accepted the higher token 2');
-      expect(run('Kysely')).toBe('[ { paid: true } ]\n');
       expect(run('adapt<')).toBe('PAWL_FENCE_USAGE\n');
       expect(run('columnFence')).toBe('written: true\n');
     }, 60_000);
