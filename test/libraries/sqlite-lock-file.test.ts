@@ -16,11 +16,10 @@ async function hasTwoHolders(locks: string, data: string) {
   return code === 0;
 }
 
-it("S2: moving the locks to their own file protects them from the application's SQLite (docs/databases/sqlite.md)", async () => {
+it("S2: a file that gets the application's tables after connect grants no lock, until the locks are moved (docs/databases/sqlite.md)", async () => {
   const data = bench.path('data.db');
-  expect(await hasTwoHolders(bench.path('shared.db'), bench.path('shared.db'))).toBe(true);
-  await (await connect(data)).close();
-  expect(await bench.run('move', '--from', data, '--to', bench.db)).toMatchObject({ code: 0 });
+  await expect(hasTwoHolders(data, data)).rejects.toThrow('pawl move');
+  expect((await bench.start(['move', '--from', data, '--to', bench.db]).ended).code).toBe(0);
   expect(await hasTwoHolders(bench.db, data)).toBe(false);
 });
 
