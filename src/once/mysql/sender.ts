@@ -1,4 +1,3 @@
-import type { PoolConnection } from 'mysql2';
 import { databaseError } from '../../adapters/errors.ts';
 import type { Row, SqlStatements } from '../../adapters/sql.ts';
 import { DEADLOCK, LOCKED } from '../../database/mysql.ts';
@@ -6,6 +5,12 @@ import { sharingCommits } from '../own/shared-commits.ts';
 import type { Lane, StatementQueue } from '../statement-queue.ts';
 import { type Found, findRecords, type Upsert, upsertSql } from './records.ts';
 import { idOf } from './statements.ts';
+
+/** A connection of a `mysql2` pool. Importing the driver's type would break the build of users who don't have that driver. */
+interface PoolConnection {
+  query(text: string, callback: (error: unknown, results: unknown) => void): unknown;
+  release(): void;
+}
 
 /** Sends statements on Pawl's own connections, where each commits by itself. */
 export interface MysqlSender {
