@@ -108,7 +108,9 @@ describe.skipIf(!havePostgres())('the service of docs/deploy/service.md', () => 
     const ticks = done.filter((what) => what.startsWith('report'));
     expect(ticks.length).toBeGreaterThan(3);
     expect(ticks).toEqual([...new Set(ticks)]);
-    expect(statuses.filter((status) => status === 204)).toHaveLength(done.length - ticks.length);
+    expect(done).toContain('batch');
+    const debits = done.filter((what) => what.startsWith('debit'));
+    expect(statuses.filter((status) => status === 204)).toHaveLength(debits.length);
     expect(statuses.filter((status) => ![204, 503, 'refused'].includes(status))).toEqual([]);
     // Pino's level 40 is `warn`. A busy machine can miss a tick of one second.
     const alarms = all
