@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
-import { DAY, fail, HOUR, MINUTE, scene } from './schedule-scene.ts';
+import { DAY, dailyAt, fail, HOUR, MINUTE, scene } from './schedule-scene.ts';
 
 const catchUpMs = 7 * HOUR;
 
@@ -96,6 +96,50 @@ describe('every with catchUpMs', () => {
     const { runs, start } = await downUntil(hour);
     await start('repeat', { catchUpMs, when: HOUR / 2 });
     expect(runs).toEqual(expected);
+  });
+
+  it.each([2, 4])('J7: repeats the failed run of 03:00 once if the job moves to %i:00', async (hour) => {
+    const { runs, start, until } = await scene(new World());
+    const old = await start('repeat', {
+      catchUpMs: DAY,
+      when: dailyAt(3),
+      work: () => runs.length > 1 && fail(),
+    });
+    await until(29);
+    await old.close();
+    const before = runs.length;
+    await start('repeat', { catchUpMs: DAY, when: dailyAt(hour) });
+    await until(53);
+    expect(runs.slice(before)).toEqual([24 + hour, 48 + hour]);
+  });
+
+  it('J7: continues after a reset if its limit is shorter than ten minutes', async () => {
+    const { world, runs, start, client, at, until } = await scene(new World());
+    const settings = { when: MINUTE, catchUpMs: 2 * MINUTE };
+    await (await start('repeat', settings)).close();
+    await until(1);
+    await start('repeat', settings);
+    await world.settle(client().pawl.resetJob('job', { doneTick: at(1) }));
+    await until(1.26);
+    expect(runs).toHaveLength(15);
+  });
+
+  it("J7: doesn't let its own backoff take it past the limit", async () => {
+    const { runs, start, logged, at, until } = await scene(new World());
+    const work = (_, clock) => clock.wallMs() < at(12.5 / 60) && fail();
+    await start('repeat', { when: MINUTE, catchUpMs: 12 * MINUTE, work });
+    await until(0.51);
+    expect(logged('jobFailed')).not.toContain('has stopped');
+    expect(new Set(runs).size).toBe(30);
+  });
+
+  it('J7: logs no error if it leaves a tick to another instance in a shutdown (docs/tasks/jobs.md)', async () => {
+    const { world, runs, entries, start } = await downUntil(2.5);
+    const work = (lease, clock) => sleep(clock, 10_000).then(() => lease.finishRequested.throwIfAborted());
+    await (await start('repeat', { catchUpMs, work })).close();
+    await start('repeat', { catchUpMs });
+    await world.advance(5000);
+    expect([runs, entries]).toEqual([[1, 2, 2], []]);
   });
 
   it("J7: doesn't start a backlog from 1970 if its record disappears", async () => {

@@ -107,10 +107,10 @@ describe('the first step of an instance', () => {
       {},
     ],
     [
-      'takes over that time with catchUpMs',
+      'owes its closest tick instead with catchUpMs',
       other,
       5.5,
-      { ...register(0, 5), afterMs: at(4.25) - 1 },
+      { ...register(0, 4), afterMs: at(4) - 1 },
       { catchUpMs: HOUR },
     ],
     [

@@ -77,6 +77,26 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
     expect([runs, entries]).toEqual([expected, []]);
   });
 
+  it.each<[string, Life, Life, number[]]>([
+    ['later, in a deployment across the old tick', [three, 1, 27.1], [four, 26.9, 77], [3, 27, 52, 76]],
+    ['later, between the two times', [three, 1, 27.6], [four, 27.5, 53], [3, 27, 52]],
+    ['later, after a downtime', [three, 1, 12], [four, 30, 53], [3, 28, 52]],
+    ['earlier, between the two times', [four, 1, 28.1], [three, 27.5, 52], [4, 27, 51]],
+    ['earlier, after a downtime', [four, 1, 12], [three, 30, 52], [4, 27, 51]],
+    ['earlier, after the run', [four, 1, 30], [three, 29, 52], [4, 28, 51]],
+    ['by twelve hours', [three, 1, 5], [dailyAt(15), 4, 40], [3, 15, 39]],
+  ])('J7: with catchUpMs, runs a daily job once a day if it moves %s', async (_, old, next, expected) => {
+    expect((await play([old, next], { catchUpMs: 7 * DAY })).runs).toEqual(expected);
+  });
+
+  it('J7: with catchUpMs, owes no tick from before its first start if it moves to an earlier hour', async () => {
+    const lives: Life[] = [
+      [four, 3.5, 3.6],
+      [three, 3.7, 28],
+    ];
+    expect((await play(lives, { catchUpMs: 7 * DAY })).runs).toEqual([27]);
+  });
+
   it('J4, J8: waits for its next tick, and logs an error, if it replaces a schedule that has never run', async () => {
     const { runs, logged } = await play([
       [900 * DAY, 1, 2],

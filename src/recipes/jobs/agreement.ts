@@ -11,6 +11,11 @@ const MAX_JITTER_MS = 60_000;
 export const DISAGREEMENT =
   'Unless you are changing the schedule, give all instances the same times and time zone, or give each schedule its own name.';
 
+export interface Rules {
+  readonly timetable: Timetable;
+  readonly catchUpMs: number | undefined;
+}
+
 /** Records that a new or changed schedule owes its ticks after a time, so that a restart can't hide the first one. */
 export interface Registration {
   readonly kind: 'register';
@@ -56,12 +61,22 @@ function isCloseToTick(atMs: number, everyMs: number, timetable: Timetable): boo
   return tickMs <= atMs + jitterMs && timetable.next(tickMs) > atMs + marginMs;
 }
 
+/**
+ * A job with `catchUpMs` must neither gain nor lose a run when its time of day moves. So a tick of another schedule stands for
+ * the closest tick of this one.
+ *
+ * @returns the later tick that such a run has already done, or `-NEVER`
+ */
+export function coveredBy(run: LatestRun | undefined, { timetable, catchUpMs }: Rules): number {
+  if (catchUpMs === undefined || run?.nextMs === undefined || run.isOpen || isOwnRun(run, timetable))
+    return -NEVER;
+  const tickMs = timetable.closestTo(run.tickMs);
+  return tickMs > run.tickMs && tickMs - run.tickMs <= run.nextMs - tickMs ? tickMs : -NEVER;
+}
+
 /** Call this if the record's newest entry isn't of this schedule, and no run is in progress. */
-export function registrationFor(
-  { job, doneTickMs }: LockState,
-  { timetable, catchUpMs }: { readonly timetable: Timetable; readonly catchUpMs: number | undefined },
-  startMs: number,
-): Registration {
+export function registrationFor({ job, doneTickMs }: LockState, rules: Rules, startMs: number): Registration {
+  const { timetable, catchUpMs } = rules;
   const run = latestRun(job, doneTickMs);
   const owedMs = Math.min((run?.isOpen ? run.tickMs : run?.nextMs) ?? NEVER, job?.nextTickMs ?? NEVER);
   const isRollback = run?.nextMs !== undefined && isOwnRun(run, timetable);
@@ -69,8 +84,12 @@ export function registrationFor(
   // A rollback continues from its own last run. With catchUpMs, any schedule takes over the time that the old one still owes.
   if (isRollback || catchUpMs !== undefined) {
     const doneMs = run === undefined || (isRollback && !run.isOpen) ? doneTickMs : undefined;
+    // If the job has moved to an earlier hour, the tick that it owes has too.
+    const movedMs = catchUpMs === undefined || owedMs === NEVER ? NEVER : timetable.closestTo(owedMs);
+    const settledMs = Math.max(doneTickMs ?? job?.ticksAfterMs ?? -NEVER, coveredBy(run, rules));
+    const firstMs = movedMs > settledMs ? Math.min(movedMs, owedMs) : owedMs;
     if (doneMs !== undefined) afterMs = Math.min(startMs, doneMs);
-    else if (owedMs <= startMs) afterMs = timetable.justBefore(owedMs) ?? owedMs - 1;
+    else if (firstMs <= startMs) afterMs = timetable.justBefore(firstMs) ?? firstMs - 1;
   }
   const missedFromMs = Math.min(owedMs, run?.isOpen ? (run.missedFromMs ?? NEVER) : NEVER);
   return {

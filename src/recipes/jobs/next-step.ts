@@ -3,17 +3,20 @@
 import { type LatestRun, latestRun } from '../../core/schedules.ts';
 import { marginOf, tickText } from '../../core/ticks.ts';
 import type { LockState } from '../../protocol/service.ts';
-import { DISAGREEMENT, floorIn, isOwnRun, type Registration, registrationFor } from './agreement.ts';
+import {
+  coveredBy,
+  DISAGREEMENT,
+  floorIn,
+  isOwnRun,
+  type Registration,
+  type Rules,
+  registrationFor,
+} from './agreement.ts';
 import { describeMissedTicks } from './missed-ticks.ts';
 import { NEVER, type Timetable } from './timetable.ts';
 
 /** A last tick that is further ahead of this instance's clock is reported, in ms. */
 const MAX_SKEW_MS = 60_000;
-
-export interface Rules {
-  readonly timetable: Timetable;
-  readonly catchUpMs: number | undefined;
-}
 
 /** What an instance carries from one step to the next. */
 export interface Memory {
@@ -45,7 +48,8 @@ export type Step =
   | { readonly kind: 'sleep'; readonly untilMs: number }
   /** Nobody queues behind a run, because by its end the tick may be outdated. */
   | { readonly kind: 'poll' }
-  | { readonly kind: 'stop'; readonly owedMs: number };
+  /** After a reset to the present, the job has `slackMs` until it is too far behind again. */
+  | { readonly kind: 'stop'; readonly owedMs: number; readonly slackMs: number };
 
 /** An entry for the log. `what` completes "The job … ". */
 export interface Report {
@@ -65,9 +69,13 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
   const run = latestRun(state.job, state.doneTickMs);
   // A clock that is set back must not leave anything that we remember in the future.
   const startMs = Math.min(before.startMs, nowMs);
-  const floorMs = before.floorMs ?? floorIn(state, timetable, startMs);
+  const coveredMs = run !== undefined && run.tickMs <= nowMs ? coveredBy(run, rules) : -NEVER;
+  const owesAfterMs = Math.max(startMs, coveredMs);
+  const floorMs = before.floorMs ?? floorIn(state, timetable, owesAfterMs);
   if (floorMs === undefined) {
-    const step: Step = state.job?.running ? { kind: 'poll' } : registrationFor(state, rules, startMs);
+    let step: Step = { kind: 'poll' };
+    if (coveredMs > nowMs) step = { kind: 'sleep', untilMs: coveredMs };
+    else if (!state.job?.running) step = registrationFor(state, rules, owesAfterMs);
     return { step, memory: { startMs, seenRun: run }, reports: [] };
   }
 
@@ -77,7 +85,10 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
   const memory = {
     startMs,
     // Once the schedule has run, it continues from there, even if this instance has registered it with a later time.
-    floorMs: run?.nextMs !== undefined && isOwnRun(run, timetable) ? -NEVER : Math.min(floorMs, nowMs),
+    floorMs:
+      run?.nextMs !== undefined && isOwnRun(run, timetable)
+        ? -NEVER
+        : Math.min(Math.max(floorMs, coveredMs), nowMs),
     doneMs: doneMs && Math.min(doneMs, nowMs),
     usedMs: before.usedMs && Math.min(before.usedMs, nowMs),
     seenRun: run,
@@ -133,7 +144,16 @@ function stepForOwedTick(
     memory.usedMs ?? -NEVER,
     doneTickMs === undefined ? (memory.doneMs ?? -NEVER) : doneTickMs + marginMs,
   );
-  const lastMs = Math.max(doneMs, run?.tickMs ?? (doneMs === -NEVER ? memory.startMs : doneMs));
+  // With catchUpMs, another schedule's unfinished tick is still owed, perhaps at an earlier time.
+  const isInherited =
+    catchUpMs !== undefined &&
+    doneMs > -NEVER &&
+    run?.isOpen &&
+    run.nextMs !== undefined &&
+    !isOwnRun(run, timetable);
+  const lastMs = isInherited
+    ? doneMs
+    : Math.max(doneMs, run?.tickMs ?? (doneMs === -NEVER ? memory.startMs : doneMs));
   if (lastMs > nowMs) {
     const step: Step = { kind: 'sleep', untilMs: timetable.next(nowMs) };
     if (lastMs - marginMs <= nowMs + MAX_SKEW_MS) return { step };
@@ -143,7 +163,7 @@ function stepForOwedTick(
 
   // Each tick follows from the one before. Around a change of the clocks, cron libraries respond differently to other times.
   const isOpen =
-    run?.isOpen === true && run.tickMs > doneMs && (isOwnRun(run, timetable) || timetable.has(lastMs));
+    run?.isOpen === true && lastMs > doneMs && (isOwnRun(run, timetable) || timetable.has(lastMs));
   const owedMs = isOpen ? lastMs : timetable.next(lastMs);
   if (owedMs > nowMs) return { step: { kind: 'sleep', untilMs: owedMs } };
   // An instance whose run has reached maxHoldMs needs a moment to take the lock back.
@@ -152,7 +172,8 @@ function stepForOwedTick(
 
   if (catchUpMs !== undefined && nowMs - timetable.next(owedMs) > catchUpMs) {
     const what = `has stopped, because it owes every tick from ${tickText(owedMs)} on, which is more than catchUpMs allows. Check this instance's clock. Then raise catchUpMs to run those ticks, or skip them with "pawl reset-job --done-tick".`;
-    return { step: { kind: 'stop', owedMs }, report: { event: 'jobFailed', what } };
+    const slackMs = timetable.next(owedMs) - owedMs + catchUpMs;
+    return { step: { kind: 'stop', owedMs, slackMs }, report: { event: 'jobFailed', what } };
   }
   const tickMs = catchUpMs === undefined ? timetable.latestFrom(owedMs, nowMs) : owedMs;
   // An unfinished run says where its backlog begins. The last done tick may be another schedule's, or there may be none.

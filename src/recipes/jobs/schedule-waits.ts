@@ -29,6 +29,11 @@ export function backOff(failures: number, maxMs = MAX_RETRY_MS): number {
   return randomInt(ms, 1.25 * ms);
 }
 
+/** Shortens a delay to half of the time that is left, so that Pawl's own waiting doesn't take a job past its `catchUpMs`. */
+export function delayWithin(leftMs: number, delayMs: number): number {
+  return Math.min(delayMs, Math.max(RETRY_MS, Math.floor(leftMs / 2)));
+}
+
 export function pollDelay(runningForMs: number): number {
   return backOff(Math.floor(Math.max(0, runningForMs) / SLOWER_POLL_AFTER_MS), MAX_POLL_MS);
 }

@@ -3,12 +3,13 @@ import { tickText } from '../../core/ticks.ts';
 import type { Lease } from '../../leases/lease.ts';
 import type { Locks } from '../../leases/locks.ts';
 import type { LockState } from '../../protocol/service.ts';
+import { isError } from '../../runtime/builtins.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { Run } from './next-step.ts';
 import { failureIn, type JobSettings } from './once-per.ts';
 import { holdDuring } from './schedule-lock.ts';
 import type { Plan } from './schedule-settings.ts';
-import { backOff, MAX_RETRY_MS, nowOf, type Wait } from './schedule-waits.ts';
+import { backOff, delayWithin, MAX_RETRY_MS, nowOf, type Wait } from './schedule-waits.ts';
 import { NEVER } from './timetable.ts';
 
 /** A call that takes less than this may start its tick even if the next one is due, so that a slow store can't stop a job, in ms. */
@@ -33,7 +34,7 @@ export class TickRunner {
    */
   async run({ tickMs, missedFromMs, missed }: Run, state: LockState, onStart: () => void): Promise<Wait> {
     const { clock, log } = this.#locks;
-    const { name, timetable, callback, oncePer, repeats, catchUpMs } = this.#plan;
+    const { name, timetable, callback, oncePer, repeats, catchUpMs, stopped } = this.#plan;
     const nextMs = timetable.next(tickMs);
     const outdatedAtMs = catchUpMs === undefined ? nextMs : NEVER;
     const { runs = 0, againMs = -NEVER } = this.#tried?.tickMs === tickMs ? this.#tried : {};
@@ -74,12 +75,15 @@ export class TickRunner {
       if (running === undefined) throw error;
       const isRepeated = repeats && nowOf(clock) < outdatedAtMs;
       const what = `for ${tickText(tickMs)} failed, and ${isRepeated ? 'will be tried again' : "won't be repeated"}.`;
-      log.job('jobFailed', name, `The run of the job "${name}" ${what}`, { error });
+      // Stopping for a deployment is routine, as long as another instance finishes the tick.
+      const isHandedOn = isRepeated && stopped.aborted && isError(error) && error.name === 'AbortError';
+      if (!isHandedOn) log.job('jobFailed', name, `The run of the job "${name}" ${what}`, { error });
       if (isRepeated && !isOver) await holdDuring(this.#locks, this.#plan, running, outdatedAtMs);
     } finally {
       overrun?.cancel();
     }
-    this.#tried = { tickMs, runs: runs + 1, againMs: clock.monotonicMs() + backOff(runs) };
+    const delayMs = delayWithin(nextMs + (catchUpMs ?? NEVER) - nowOf(clock), backOff(runs));
+    this.#tried = { tickMs, runs: runs + 1, againMs: clock.monotonicMs() + delayMs };
     // Only the record shows whether the run has counted. Its release may have come too late, or a `waitUntil` promise rejected.
     return { delayMs: 0 };
   }
