@@ -60,10 +60,20 @@ describe.each(SHUTDOWNS)('a job with takeOver, in a shutdown by %s', (_, shutDow
     expect(await stepsOf(polls, STEPS, shutDown)).toEqual([STEPS, STEPS]);
   });
 
+  const nested = (pawl, steps) => pawl.withLock('outer', () => pawl.withLock('ledger', steps));
+  async function acquired(pawl, steps) {
+    const lease = await pawl.acquire('ledger');
+    await steps(lease).finally(() => lease.release());
+  }
+  const prolonged = (pawl, steps) =>
+    new Promise((resolve) => pawl.withLock('ledger', (lease) => lease.waitUntil(steps(lease).then(resolve))));
+
   it.each([
-    ['repeats its tick if that callback stops for a shutdown', polls, [2, STEPS]],
-    ["doesn't if that callback never looks at its signal", () => () => false, [STEPS]],
-  ])('J1: inside another lock, %s', async (_, watch, expected) => {
+    ['repeats its tick if that callback stops for a shutdown', nested, polls, [2, STEPS]],
+    ['repeats it if that lock comes from acquire', acquired, polls, [2, STEPS]],
+    ['repeats it if a promise of waitUntil stops', prolonged, polls, [2, STEPS]],
+    ["doesn't if that callback never looks at its signal", nested, () => () => false, [STEPS]],
+  ])('J1: inside another lock, %s', async (_, underLock, watch, expected) => {
     const [world, runs] = [new World(), []];
     const instances = [world.process(), world.process()];
     const calls = instances.map(({ pawl, clock }) => {
@@ -71,7 +81,7 @@ describe.each(SHUTDOWNS)('a job with takeOver, in a shutdown by %s', (_, shutDow
         const [run, shouldStop] = [runs.push(0) - 1, watch(lease)];
         for (; runs[run] < STEPS && !shouldStop(); runs[run] += 1) await sleep(clock, 100);
       }
-      const job = () => pawl.withLock('outer', () => pawl.withLock('ledger', steps));
+      const job = () => underLock(pawl, steps);
       return pawl.oncePer('job', { exactly: 1 }, job, { takeOver: true });
     });
     await world.advance(150);

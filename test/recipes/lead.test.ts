@@ -280,3 +280,37 @@ describe('with a blocked event loop', () => {
     expect(await fired.promise).toBe(true);
   });
 });
+
+describe('what a step starts', () => {
+  it('E1: ends before the next step, if it is passed to waitUntil', async () => {
+    const scene = await start(1, ({ lease, wait }) => lease.waitUntil(wait(4000)));
+    await scene.world.advance(9000);
+    expect(scene.starts).toHaveLength(2);
+  });
+
+  it("E2: counts towards the step's maxHoldMs", async () => {
+    const step = ({ lease, instance }) => instance === 0 && lease.waitUntil(hang());
+    const scene = await start(2, step, { maxHoldMs: 20_000 });
+    await scene.world.advance(MINUTE);
+    expect(leadersOf(scene)).toEqual([0, 1]);
+  });
+
+  it("C8: is asked to finish by Nest's hook, if it holds another lock", async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    pawl.lead('outbox', () =>
+      pawl.withLock('ledger', (lease) => pause(clock, MINUTE, lease.finishRequested)),
+    );
+    await world.advance(100);
+    const sinceMs = clock.monotonicMs();
+    await world.settle(new PawlModule(pawl).beforeApplicationShutdown());
+    expect(clock.monotonicMs() - sinceMs).toBeLessThan(1000);
+  });
+});
+
+it('E2: a step that returns a 503 response is logged, and hands the lead on', async () => {
+  const scene = await start(2, ({ instance }) => new Response('', { status: instance === 0 ? 503 : 200 }));
+  await scene.world.advance(5000);
+  expect([leadersOf(scene), eventsOf(scene)]).toEqual([[0, 1], ['stepFailed']]);
+  expect(scene.entries[0].message).toContain('the status 503');
+});

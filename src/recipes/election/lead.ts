@@ -1,5 +1,6 @@
 import { checkOptionsArgument, missingCallback } from '../../errors/call-arguments.ts';
 import { LeaseLostError } from '../../errors/index.ts';
+import { returnedFailure } from '../../errors/returned-failure.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
@@ -71,7 +72,11 @@ export class LeaderLoop {
 
   async #term(lease: Lease, held: HeldLock, stopped: AbortSignal): Promise<void> {
     held.finishOnAbort();
+    // Nest's hook stops the leaders without a drain, which would have told the locks inside the step.
+    const shutDown = () => held.askToFinish('shutdown');
+    stopped.addEventListener('abort', shutDown);
     const steps = this.#runSteps(lease, held);
+    void held.ended.then(() => stopped.removeEventListener('abort', shutDown));
     await Promise.race([steps, held.ended]);
     // A failover can take the lease, and leave the step on a dead connection. If each instance waited for such a step forever,
     // there would eventually be nobody left to lead.
@@ -110,8 +115,13 @@ export class LeaderLoop {
     const slow = this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
     held.limitHold(maxMs);
     try {
-      return await step(lease);
+      const value = await step(lease);
+      const failure = returnedFailure(value);
+      if (failure !== undefined) throw new Error(`The step has returned ${failure.description}.`);
+      return value;
     } finally {
+      // What the step has left running belongs to it. It must not overlap the next step, or escape the log and the limit.
+      await held.settled();
       slow.cancel();
       held.limitHold(NO_LIMIT);
     }
