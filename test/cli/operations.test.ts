@@ -27,7 +27,8 @@ describe('pawl move', () => {
   it("rejects a source that doesn't exist or is the same as the target", async () => {
     expect(await move()).toMatchObject({
       code: 69,
-      stderr: expect.stringContaining('not stored any locks there'),
+      // Running pawl migrate would create an empty store, whose move succeeds.
+      stderr: expect.stringMatching(/^(?!.*migrate).*not stored any locks there.*schema/s),
     });
     expect(existsSync(bench.db)).toBe(false);
     expect((await move(bench.db, bench.db)).code).toBe(64);
