@@ -314,3 +314,16 @@ it('E2: a step that returns a 503 response is logged, and hands the lead on', as
   expect([leadersOf(scene), eventsOf(scene)]).toEqual([[0, 1], ['stepFailed']]);
   expect(scene.entries[0].message).toContain('the status 503');
 });
+
+it.each(['signal', 'finishRequested'])(
+  'C8: the listeners that a step leaves on %s are dropped, while those of the current step are called',
+  async (name) => {
+    const called = [];
+    const scene = await start(1, ({ lease, nth, wait }) => {
+      lease[name].addEventListener('abort', () => called.push(nth));
+      return nth < 50 ? { more: true } : wait(1000);
+    });
+    await scene.world.settle(scene.instances[0].pawl.close());
+    expect(called).toEqual([50]);
+  },
+);

@@ -89,7 +89,7 @@ export class LeaderLoop {
     const rest = (ms: number) => pause(this.#locks.clock, ms, finishRequested);
     while (!finishRequested.aborted && lease.held) {
       try {
-        const result: { more?: unknown } = Object(await this.#runStep(lease, held));
+        const result: { more?: unknown } = Object(await this.#runStep(held));
         // Steps that never wait for I/O would keep the lease from being renewed.
         await (result.more === true ? turnIfBlocked() : rest(this.#pauseMs));
       } catch (error) {
@@ -101,7 +101,8 @@ export class LeaderLoop {
     }
   }
 
-  async #runStep(lease: Lease, held: HeldLock): Promise<unknown> {
+  async #runStep(held: HeldLock): Promise<unknown> {
+    const ended = new AbortController();
     const [step, maxMs] = [this.#step, this.#maxStepMs];
     const slowMs = maxMs === NO_LIMIT ? SLOW_STEP_MS : Math.ceil(maxMs / 2);
     const onSlow = () => {
@@ -115,13 +116,14 @@ export class LeaderLoop {
     const slow = this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
     held.limitHold(maxMs);
     try {
-      const value = await step(lease);
+      const value = await step(held.leaseForStep(ended.signal));
       const failure = returnedFailure(value);
       if (failure !== undefined) throw new Error(`The step has returned ${failure.description}.`);
       return value;
     } finally {
       // What the step has left running belongs to it. It must not overlap the next step, or escape the log and the limit.
       await held.settled();
+      ended.abort();
       slow.cancel();
       held.limitHold(NO_LIMIT);
     }
