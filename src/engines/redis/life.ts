@@ -20,7 +20,10 @@ export const MAX_SUSPENSION_MS = 45_000;
 /** The code of the error reply of a suspended store. The time that is left follows it, in ms. */
 export const SUSPENDED = 'SUSPENDED';
 
-/** Every grant stores its request. A suspended store accepts all other writes, so that a holder can still record its job's result. */
+/**
+ * Every grant stores its request. A suspended store accepts all other writes, so that a holder can still record its job's result,
+ * unless its release grants the lock to a waiter.
+ */
 export function mayGrant({ puts }: ConditionalWrite): boolean {
   return puts.some(({ key }) => key.startsWith(REQUESTS));
 }

@@ -25,7 +25,10 @@ export interface Memory {
   readonly floorMs?: number | undefined;
   /** The last done tick that this instance has read, in case the record disappears. */
   readonly doneMs?: number | undefined;
-  /** With `'skip'`, the last tick that this instance has started. It never does so again, even if the store loses its writes. */
+  /**
+   * A tick that this instance never starts again, whatever the record says. It is the last one that it has started with `'skip'`,
+   * or one that the store has forgotten.
+   */
   readonly usedMs?: number | undefined;
   readonly seenRun?: LatestRun | undefined;
   /** Whether another schedule has run since this one started. */
@@ -81,6 +84,8 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
 
   const seen = before.floorMs === undefined ? run : before.seenRun;
   const other = run?.startMs !== seen?.startMs && isOtherSchedule(run, timetable, nowMs) ? run : undefined;
+  const forgottenMs = forgottenTick(run, seen);
+  const usedMs = Math.max(before.usedMs ?? -NEVER, forgottenMs ?? -NEVER);
   const doneMs = state.doneTickMs ?? (isLost(state, before.doneMs) ? before.doneMs : undefined);
   const memory = {
     startMs,
@@ -90,7 +95,7 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
         ? -NEVER
         : Math.min(Math.max(floorMs, coveredMs), nowMs),
     doneMs: doneMs && Math.min(doneMs, nowMs),
-    usedMs: before.usedMs && Math.min(before.usedMs, nowMs),
+    usedMs: usedMs === -NEVER ? undefined : Math.min(usedMs, nowMs),
     seenRun: run,
     hasMetOther: before.hasMetOther === true || other !== undefined,
   };
@@ -106,7 +111,7 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
 
   const { step, report } = stepForOwedTick(state, rules, memory, seen, nowMs);
   const reports = report === undefined ? [] : [report];
-  if (run === undefined && isLost(state, seen?.tickMs))
+  if (forgottenMs !== undefined || (run === undefined && isLost(state, seen?.tickMs)))
     reports.unshift({
       event: 'jobMissed',
       what: 'has been reset, or the store has lost its record. A tick may run twice.',
@@ -121,6 +126,17 @@ function isOtherSchedule(
   nowMs: number,
 ): run is LatestRun & { readonly nextMs: number } {
   return run?.nextMs !== undefined && run.nextMs > nowMs && timetable.next(run.tickMs) !== run.nextMs;
+}
+
+/**
+ * The done tick that the store has forgotten by going back to an older copy, as Redis does after a crash. A reset differs from that,
+ * because it leaves no run. So does a grant that was undone, which only takes the record back by one run that hadn't ended.
+ */
+function forgottenTick(run: LatestRun | undefined, seen: LatestRun | undefined): number | undefined {
+  if (run === undefined || seen === undefined || seen.isOpen) return undefined;
+  const hasEnded = seen.outcome === 'succeeded' || seen.outcome === 'failed';
+  const mayBeUndone = !hasEnded && (seen.missedFromMs ?? seen.tickMs) <= (run.nextMs ?? NEVER);
+  return run.startMs < seen.startMs && run.tickMs < seen.tickMs && !mayBeUndone ? seen.tickMs : undefined;
 }
 
 /** Whether the record has forgotten a tick. If it still has an earlier registration, the tick's run was only undone. */
