@@ -130,11 +130,13 @@ describe.each(SERVERS)(
     ])('U1: renews %s', async (key, statement, table) => {
       // The pool reuses its idle connection, which keeps the setting.
       const pool = closing(createPool(urlAt(server.port)));
-      await mysqlOnceStore(pool, { table: 'behind' }).begin(key, 'one', { ...MINUTE, runMs: -1 });
+      const runs = [1, 2].map((n) => ({ key: `${key} ${n}`, run: 'one' }));
+      const direct = mysqlOnceStore(pool, { table: 'behind' });
+      for (const { key, run } of runs) await direct.begin(key, run, { ...MINUTE, runMs: -1 });
       await pool.query(statement);
       const store = mysqlOnceStore(pool, { table });
-      await store.renew([{ key, run: 'one' }], 60_000);
-      expect(await store.list({ key })).toMatchObject([{ state: 'running' }]);
+      await store.renew(runs, 60_000);
+      for (const { key } of runs) expect(await store.list({ key })).toMatchObject([{ state: 'running' }]);
     });
   },
 );
