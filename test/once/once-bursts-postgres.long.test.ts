@@ -95,6 +95,15 @@ describe.skipIf(!havePostgres())('once on Postgres, in a burst', { timeout: 120_
     expect(await payAll(['a', 'b'], options)).toEqual(['a', 'b']);
   });
 
+  it("doesn't let Postgres compile a trigger's query just because scans are discouraged", async () => {
+    const { table, pay } = await payments(url());
+    await admin.query(`CREATE TABLE seen_jit (setting text);
+      CREATE FUNCTION note_jit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen_jit VALUES (current_setting('jit')); RETURN NEW; END $$;
+      CREATE TRIGGER audit AFTER INSERT ON ${table} FOR EACH ROW EXECUTE FUNCTION note_jit()`);
+    await pay('audited');
+    expect(await ask('SELECT setting FROM seen_jit')).toBe('off');
+  });
+
   it("doesn't scan a large table with a plan that it made for a tiny one", async () => {
     const { store, table, pay } = await payments(url());
     await admin.query(`VACUUM ANALYZE ${table}`);

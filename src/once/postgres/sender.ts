@@ -15,8 +15,11 @@ export interface PostgresSender {
   readonly write: Send;
 }
 
-/** Postgres keeps the plan of a prepared statement. If it was made while the table was tiny, it must not scan the table later. */
-const BY_INDEX = "SELECT set_config('enable_seqscan', 'off', true)";
+/**
+ * Postgres keeps the plan of a prepared statement. If it was made while the table was tiny, it must not scan the table later.
+ * That makes a trigger's scan look so costly that Postgres would compile it on every call, so JIT is off too.
+ */
+const BY_INDEX = "SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)";
 /** One locked row must not hold up the other writes of a batch. */
 const IMPATIENTLY = `${BY_INDEX}, set_config('lock_timeout', '200ms', true)`;
 /** The SQLSTATEs for bad data, constraints, conflicts, row-level security, limits, locks and triggers. */
