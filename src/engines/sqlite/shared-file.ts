@@ -15,13 +15,16 @@ const FENCE_OR_ONCE = /\((resource TEXT PRIMARY KEY, token INTEGER|key TEXT PRIM
 /** The tables that a fence adds for its guards. */
 const AUXILIARY = /\$(carried|never|unfenced|guards|conflicts)$/;
 
+/** The tables of SQLite itself, and of Litestream, which backs the file up from another process. */
+const OF_TOOLS = /^(?:sqlite|_litestream)_/;
+
 /** The tables that the engine hasn't created, which shows that another connection uses the file. */
 function otherTables(db: DatabaseSync): { readonly name: string; readonly sql: string }[] {
   return db
     .prepare("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
     .all()
     .map(({ name, sql }) => ({ name: String(name), sql: String(sql) }))
-    .filter(({ name }) => !TABLE_NAMES.includes(name) && !name.startsWith('sqlite_'));
+    .filter(({ name }) => !TABLE_NAMES.includes(name) && !OF_TOOLS.test(name));
 }
 
 /** @throws StoreUnusableError if the locks share their file with tables that a second library of this process may be using */
