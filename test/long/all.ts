@@ -1,6 +1,7 @@
 /** `npm run test:long -- [GROUP…]`: runs the named groups of long tests, or all of them. */
 import { randomInt } from 'node:crypto';
 import { globSync, readFileSync } from 'node:fs';
+import { haveRepack } from '../support/servers/postgres-server.ts';
 import { runGroups } from './groups.ts';
 
 const seed = process.env.PAWL_SEED || String(randomInt(2 ** 31));
@@ -42,6 +43,9 @@ if (unknown !== undefined) {
   console.error(`There is no group "${unknown}". The groups are: ${Object.keys(GROUPS).join(', ')}.`);
   process.exit(2);
 }
+
+// This may upgrade Postgres, so it has to happen before any server starts.
+if (names.length === 0 || names.includes('long')) haveRepack();
 
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort());

@@ -6,6 +6,7 @@ import { MongoClient } from 'mongodb';
 import { ask } from '../engines/mysql/mysql-fixture.ts';
 import { inPostgres } from '../releases/catalogue.ts';
 import { gateway } from '../support/servers/etcd-server.ts';
+import { haveRepack } from '../support/servers/postgres-server.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 
 const run = promisify(execFile);
@@ -73,7 +74,6 @@ const inSqlite = (statement) => (path) =>
     statement,
   ]);
 
-const haveRepack = () => havePackage('postgresql-15-repack', () => works('pg_repack', ['--version']));
 const haveDump = () =>
   havePackage('mariadb-client', () => works('mariadb-dump', ['--no-defaults', '--version']));
 

@@ -8,11 +8,16 @@ import {
 } from '../../../packages/lab/src/torture/servers/postgres.ts';
 import { madeOnce } from './made-once.ts';
 import { isLeftOut, PINNED } from './pinned-build.ts';
-import { freePort, havePackage } from './server-tools.ts';
+import { freePort, havePackage, works } from './server-tools.ts';
 
 /** Whether this machine has Postgres. If it is missing, this function tries to install Debian's package first. */
 export function havePostgres(): boolean {
   return !isLeftOut('Postgres') && havePackage('postgresql', () => lackForPostgres() === undefined);
+}
+
+/** Whether this machine has `pg_repack`. Installing it can upgrade Postgres, which breaks the servers that are running. */
+export function haveRepack(): boolean {
+  return havePackage('postgresql-15-repack', () => works('pg_repack', ['--version']));
 }
 
 /** A Postgres server for tests. It can also use TLS, or be a standby. */
