@@ -74,7 +74,8 @@ function describeOther(value: unknown): string {
   const text = Array.isArray(value) || typeof value.toString !== 'function' ? '[object ' : String(value);
   if (!text.includes('[object ')) return text;
   const json = asJson(value);
-  return json === '{}' && labels.length > 0 ? labels.join(' ') : json;
+  if (json !== '{}') return json;
+  return labels.join(' ') || (Object.getPrototypeOf(value) === null ? UNKNOWN : json);
 }
 
 /** Like `JSON.stringify`, but accepts a `bigint` and an object that refers to itself. */

@@ -56,7 +56,7 @@ describe('thrownText', () => {
     ['an object as the message', withFields('', { message: { id: 7 } }), 'Error: {"id":7}'],
     ['another object', { errors: [new Error('no')] }, '{"errors":["no"]}'],
     ['an array', [{ id: 7 }], '[{"id":7}]'],
-    ['an object without a prototype', Object.create(null), '{}'],
+    ['an object without a prototype', Object.create(null), 'a value that cannot be converted to a string'],
     ['a circular object', circular, '{"id":"7","self":"…"}'],
     ['a response', new Response('', { status: 503 }), '503'],
     ['a string', 'no', 'no'],
