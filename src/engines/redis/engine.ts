@@ -48,6 +48,7 @@ import {
   POLL_EXPIRED,
   RAISE,
   READ,
+  READ_LIFE,
   SUSPEND,
   TIMES_LEFT,
 } from './scripts.ts';
@@ -149,6 +150,8 @@ class RedisEngine implements Engine {
   readonly #clock: Clock;
   readonly #prepare = preparingOnce(async () => {
     await Promise.all([this.#checkFormat(), this.#given === 'client' && this.#scripts.pinDatabase()]);
+    // A standby only reads until its turn comes, which may be right after a loss. If this fails, its first session tries again.
+    if (!this.#readOnly) await this.#learnLife().catch(() => {});
   });
   readonly #isCluster: boolean;
   readonly #readOnly: boolean;
@@ -295,6 +298,10 @@ class RedisEngine implements Engine {
     await this.#witness.see(toLife(life)).catch(() => {});
     this.#expiryFeed.noteNextDue(dueIn(nextMs));
     return { alive, list };
+  }
+
+  async #learnLife(): Promise<void> {
+    await this.#witness.see(toLife((await this.#scripts.run(READ_LIFE, [])) as LifeResponse));
   }
 
   async #suspend(forMs: number, isSameServer: boolean): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** What Redis reports about a store whenever a session is opened or renewed. A new life begins each time that it loses data. */
+/** What Redis reports about a store on its first use, and whenever a session is opened or renewed. Each loss of data begins a new life. */
 export interface Life {
   /** When this life began, in ms of the store's time. */
   readonly born: string;

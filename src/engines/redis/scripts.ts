@@ -210,6 +210,12 @@ end
 return { now, correction, { living, next_due(), ARGV[4] == '0' and {} or range_of(unpack(ARGV, 2, 4)), life(ARGV[5]) } }
 `;
 
+/** Returns the store's life. */
+export const READ_LIFE = `${TIMED}${LIFE}
+${EVEN_IF_FULL}
+return life('')
+`;
+
 /**
  * Makes the store grant nothing until the leases from before its current life have run out. See life.ts.
  *

@@ -46,6 +46,15 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
     }
   });
 
+  it('S2: a standby that has only read the store grants nothing after an empty restart', async () => {
+    const redis = await startRedis();
+    const [holder, standby] = [await redis.connect(), await redis.connect()];
+    await standby.inspect('invoice');
+    await holder.acquire('invoice', LONG);
+    await redis.restart();
+    await expect(standby.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+  });
+
   it('S2: a renewal of the holder protects it from a client that starts later', async () => {
     const { redis, holder } = await withHolder();
     const lease = await holder.acquire('invoice', { ttlMs: 9000 });
