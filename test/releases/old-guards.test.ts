@@ -3,6 +3,7 @@ import { mysqlFence } from '../../src/fences/mysql/index.ts';
 import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { emptyMysql, emptyPostgres, emptySqlite, onManyConnections } from '../fences/guarded-databases.ts';
 import { guardWarnings, REFUSED, withSavedInvoices } from '../fences/real-tables.ts';
+import { PREVIOUS } from './release.ts';
 import { RECIPES } from './saving/recipes.ts';
 import { haveStore, startStore } from './test-stores.ts';
 
@@ -47,6 +48,17 @@ describe.each(Object.entries(RECIPES.guards.in))('saved guards in %s', (kind, la
   beforeEach(resetWarnings);
   const empty = { sqlite: emptySqlite, postgres: emptyPostgres }[kind] ?? (() => emptyMysql(server));
   const saved = (recipe, layout) => withSavedInvoices(empty, recipe, layout, kind);
+
+  it.runIf(isMysql)('U3: an unchanged guard of the previous release keeps its triggers', async () => {
+    const { db, run, guards } = await empty();
+    const triggers = async () => (await run(db, 'SHOW TRIGGERS')).map(({ Trigger }) => Trigger).sort();
+    const guard = { table: 'invoice', mode: 'enforce', resource: 'invoice:{id}' };
+    await run(db, 'CREATE TABLE invoice (id INT PRIMARY KEY)');
+    await (await PREVIOUS.load('pawl/fences/mysql')).installGuard(db, guard);
+    const before = await triggers();
+    await guards.installGuard(db, guard);
+    expect(await triggers()).toEqual(before);
+  });
 
   it.each(layouts)(
     'U2, S7: those of %s work beside a new guard, and can be reinstalled and removed',
