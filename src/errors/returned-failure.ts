@@ -31,14 +31,15 @@ const MAX_DEPTH = 3;
  */
 export function returnedFailure(value: unknown): ReturnedFailure | undefined {
   try {
-    return search(value, MAX_DEPTH);
+    return search(value, MAX_DEPTH, new Map());
   } catch {
     // A getter or a proxy has thrown, which none of those libraries' results do.
     return undefined;
   }
 }
 
-function search(value: unknown, depth: number): ReturnedFailure | undefined {
+/** @param searched how deep each object has been searched, so that one that many rows share is only searched once */
+function search(value: unknown, depth: number, searched: Map<object, number>): ReturnedFailure | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const status = statusOf(value);
   if (status !== undefined)
@@ -47,9 +48,10 @@ function search(value: unknown, depth: number): ReturnedFailure | undefined {
       : undefined;
   if (!Array.isArray(value) && !isPlain(value)) return undefined;
   if (isFailedEnvelope(value)) return envelopeFailure(value);
-  if (depth === 0) return undefined;
+  if (depth <= (searched.get(value) ?? 0)) return undefined;
+  searched.set(value, depth);
   for (const part of Object.values(value)) {
-    const failure = search(part, depth - 1);
+    const failure = search(part, depth - 1, searched);
     if (failure !== undefined) return failure;
   }
   return undefined;

@@ -86,3 +86,15 @@ describe('returnedFailure', () => {
     expect(returnedFailure(value)).toBeUndefined();
   });
 });
+
+it('searches an object that many rows share only once', () => {
+  let reads = 0;
+  const shared = {
+    get price() {
+      reads += 1;
+      return 1;
+    },
+  };
+  expect(returnedFailure(Array.from({ length: 100 }, () => ({ shared })))).toBeUndefined();
+  expect(reads).toBe(1);
+});
