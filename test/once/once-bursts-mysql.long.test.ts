@@ -84,6 +84,14 @@ describe.each(MYSQL_SERVERS)('once on $kind, in a burst', { timeout: 120_000 }, 
     expect(results).toEqual(Array(16).fill(large));
   });
 
+  it("O13: doesn't fail the next calls after a result that fits into no packet", async () => {
+    const { store, pay } = await payments(server.address);
+    const huge = once(store, 'huge', () => 'x'.repeat(300_000), REFUSE);
+    await expect(huge).rejects.toMatchObject({ code: 'PAWL_ONCE_UNRECORDED' });
+    const keys = keysOf('next', 16);
+    expect(await Promise.all(keys.map((key) => pay(key)))).toEqual(keys);
+  });
+
   it("O8: starts no run with an input if the table lacks the column for its hash, and can't get it", async () => {
     await mysql.ask('CREATE DATABASE shop');
     const { table } = await payments(server.address, 'shop.payments');

@@ -10,6 +10,7 @@ import { idOf } from './statements.ts';
 interface PoolConnection {
   query(text: string, callback: (error: unknown, results: unknown) => void): unknown;
   release(): void;
+  destroy(): void;
 }
 
 /** Sends statements on Pawl's own connections, where each commits by itself. */
@@ -25,6 +26,8 @@ const SHORT_TIMEOUT = 'SET innodb_lock_wait_timeout = 1';
 const USUAL_TIMEOUT = 'SET innodb_lock_wait_timeout = DEFAULT';
 /** MySQL's error number for `NOWAIT`. MariaDB reports a timeout instead. */
 const WOULD_WAIT = 3572;
+/** MySQL's error number for a statement above `max_allowed_packet`, after which the server closes the connection. */
+const PACKET_TOO_LARGE = 1153;
 /** The classes of SQLSTATE for bad data, constraints and the signal of a trigger. */
 const OF_ONE_ROW = /^(?:22|23|45)/;
 /** MySQL's error number for a failed check, which has no SQLSTATE of its own. */
@@ -47,7 +50,8 @@ export function ownSender(
     impatient[isBatch ? 'add' : 'delete'](connection);
     return new Promise<unknown>((resolve, reject) => {
       connection.query(texts.join(';\n'), (error, results) => {
-        connection.release();
+        if (error && databaseError(error).errno === PACKET_TOO_LARGE) connection.destroy();
+        else connection.release();
         if (!error) return resolve(texts.length > 1 ? (results as unknown[]).at(-1) : results);
         onError(error);
         reject(error);
