@@ -129,6 +129,6 @@ function differentStores(urls: readonly string[]): StoreUnusableError {
   return new StoreUnusableError(
     'This list of lock servers',
     `${urls.map((url) => url.replace(/^ws/, 'http')).join(' and ')} have different stores, so each would grant the same lock. ` +
-      'Start all of them with the same --db and --schema, or list only one',
+      'Start all of them with the same --db and --schema, or list only one. If one has stopped and their database was emptied since, restart this process',
   );
 }
