@@ -110,3 +110,13 @@ it("C8: Nest's hook also waits for a job that starts during it, and asks it and 
     error: expect.stringContaining('for a shutdown'),
   });
 });
+
+it("C8: Nest's hook waits for a job's waitUntil promise", async () => {
+  const world = new World();
+  const { pawl, clock } = world.process();
+  let isSaved = false;
+  const save = () => sleep(clock, 5000).then(() => (isSaved = true));
+  await world.settle(pawl.oncePer('job', { exactly: 1 }, (lease) => lease.waitUntil(save())));
+  await world.settle(new PawlModule(pawl).beforeApplicationShutdown());
+  expect(isSaved).toBe(true);
+});

@@ -36,14 +36,16 @@ export class Jobs {
 
   /** See `Pawl.oncePer`. */
   oncePer<T>(job: Job<T>): Promise<TickResult<Awaited<T>>> {
-    const forget = () => this.#runs.delete(call);
     const onStart = (held: HeldLock) => {
-      this.#runs.set(call, held);
+      // The call doesn't wait for the promises of `waitUntil`, which are part of the run.
+      const ended: Promise<unknown> = Promise.allSettled([call])
+        .then(() => held.settled())
+        .then(() => this.#runs.delete(ended));
+      this.#runs.set(ended, held);
       if (this.#isFinishing) held.askToFinish('shutdown');
-      call.then(forget, forget);
     };
     const call: Promise<TickResult<Awaited<T>>> = oncePer(this.#locks, this.#warnings, job, onStart);
-    // The caller gets another promise, because `forget` would keep Node from reporting a rejection that nobody handles.
+    // The caller gets another promise, because `allSettled` would keep Node from reporting a rejection that nobody handles.
     return this.#meter(call.then((result) => result));
   }
 
