@@ -113,6 +113,18 @@ describe('every with catchUpMs', () => {
     expect(runs.slice(before)).toEqual([24 + hour, 48 + hour]);
   });
 
+  it('J7: repeats no earlier day if two schedules keep failing next to each other', async () => {
+    const { world, runs, start, at, until } = await scene(new World());
+    const work = (_, clock) => clock.wallMs() > at(26) && clock.wallMs() < at(42) && fail();
+    const old = await start('repeat', { catchUpMs: 7 * DAY, when: dailyAt(3), work });
+    await until(41);
+    await start('repeat', { catchUpMs: 7 * DAY, when: dailyAt(4), work });
+    await world.advance(30 * MINUTE);
+    await old.close();
+    await until(53);
+    expect([...new Set(runs)]).toEqual([3, 27, 28, 52]);
+  });
+
   it('J7: continues after a reset if its limit is shorter than ten minutes', async () => {
     const { world, runs, start, client, at, until } = await scene(new World());
     const settings = { when: MINUTE, catchUpMs: 2 * MINUTE };

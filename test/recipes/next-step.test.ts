@@ -62,9 +62,9 @@ function expectStep(
   state,
   now: number,
   step,
-  { memory = { startMs: at(now) }, catchUpMs, logs, when = HOUR } = {},
+  { memory = { startMs: at(now) }, catchUpMs, repeats = false, logs, when = HOUR } = {},
 ) {
-  const rules = { timetable: new Timetable(when, at(now)), catchUpMs };
+  const rules = { timetable: new Timetable(when, at(now)), catchUpMs, repeats };
   const decision = nextStep(Object.freeze(state), rules, Object.freeze(memory), at(now));
   expect(decision.step).toMatchObject(step);
   expect(decision.reports.map(({ what }) => what)).toEqual(logs ? [expect.stringContaining(logs)] : []);
@@ -184,6 +184,13 @@ describe('a later step', () => {
       3.5,
       sleep(4),
       { memory: having(ran(3, 'succeeded')), logs: 'lost its record' },
+    ],
+    [
+      "J7: does with 'repeat', because the job's writes may be gone too",
+      done,
+      3.5,
+      run(3),
+      { ...catchUp, repeats: true, memory: having(ran(3, 'succeeded')), logs: 'lost its record' },
     ],
     [
       "J3: doesn't repeat several ticks that it has seen start either",

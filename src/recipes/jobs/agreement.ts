@@ -14,6 +14,7 @@ export const DISAGREEMENT =
 export interface Rules {
   readonly timetable: Timetable;
   readonly catchUpMs: number | undefined;
+  readonly repeats: boolean;
 }
 
 /** Records that a new or changed schedule owes its ticks after a time, so that a restart can't hide the first one. */

@@ -25,10 +25,7 @@ export interface Memory {
   readonly floorMs?: number | undefined;
   /** The last done tick that this instance has read, in case the record disappears. */
   readonly doneMs?: number | undefined;
-  /**
-   * A tick that this instance never starts again, whatever the record says. It is the last one that it has started with `'skip'`,
-   * or one that the store has forgotten.
-   */
+  /** With `'skip'`, the last tick that this instance has started, or has seen the store forget. It never starts that tick again. */
   readonly usedMs?: number | undefined;
   readonly seenRun?: LatestRun | undefined;
   /** Whether another schedule has run since this one started. */
@@ -85,7 +82,8 @@ export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: 
   const seen = before.floorMs === undefined ? run : before.seenRun;
   const other = run?.startMs !== seen?.startMs && isOtherSchedule(run, timetable, nowMs) ? run : undefined;
   const forgottenMs = forgottenTick(run, seen);
-  const usedMs = Math.max(before.usedMs ?? -NEVER, forgottenMs ?? -NEVER);
+  // A job that may be repeated runs such a tick again, because its own writes may have been lost with it.
+  const usedMs = Math.max(before.usedMs ?? -NEVER, rules.repeats ? -NEVER : (forgottenMs ?? -NEVER));
   const doneMs = state.doneTickMs ?? (isLost(state, before.doneMs) ? before.doneMs : undefined);
   const memory = {
     startMs,
@@ -144,6 +142,13 @@ function isLost({ job, doneTickMs }: LockState, tickMs: number | undefined): boo
   return tickMs !== undefined && doneTickMs === undefined && tickMs <= (job?.ticksAfterMs ?? NEVER);
 }
 
+/** With `catchUpMs`, another schedule's unfinished tick is still owed. @returns a time just before the tick that stands for it */
+function beforeInheritedTick(run: LatestRun | undefined, timetable: Timetable): number | undefined {
+  if (!run?.isOpen || run.nextMs === undefined || isOwnRun(run, timetable)) return undefined;
+  const tickMs = Math.min(timetable.closestTo(run.tickMs), run.tickMs);
+  return timetable.justBefore(tickMs) ?? tickMs - 1;
+}
+
 function stepForOwedTick(
   state: LockState,
   { timetable, catchUpMs }: Rules,
@@ -160,16 +165,11 @@ function stepForOwedTick(
     memory.usedMs ?? -NEVER,
     doneTickMs === undefined ? (memory.doneMs ?? -NEVER) : doneTickMs + marginMs,
   );
-  // With catchUpMs, another schedule's unfinished tick is still owed, perhaps at an earlier time.
-  const isInherited =
-    catchUpMs !== undefined &&
-    doneMs > -NEVER &&
-    run?.isOpen &&
-    run.nextMs !== undefined &&
-    !isOwnRun(run, timetable);
-  const lastMs = isInherited
-    ? doneMs
-    : Math.max(doneMs, run?.tickMs ?? (doneMs === -NEVER ? memory.startMs : doneMs));
+  const inheritedAfterMs = catchUpMs === undefined ? undefined : beforeInheritedTick(run, timetable);
+  const lastMs = Math.max(
+    doneMs,
+    inheritedAfterMs ?? run?.tickMs ?? (doneMs === -NEVER ? memory.startMs : doneMs),
+  );
   if (lastMs > nowMs) {
     const step: Step = { kind: 'sleep', untilMs: timetable.next(nowMs) };
     if (lastMs - marginMs <= nowMs + MAX_SKEW_MS) return { step };
@@ -179,7 +179,10 @@ function stepForOwedTick(
 
   // Each tick follows from the one before. Around a change of the clocks, cron libraries respond differently to other times.
   const isOpen =
-    run?.isOpen === true && lastMs > doneMs && (isOwnRun(run, timetable) || timetable.has(lastMs));
+    run?.isOpen === true &&
+    run.tickMs > doneMs &&
+    inheritedAfterMs === undefined &&
+    (isOwnRun(run, timetable) || timetable.has(lastMs));
   const owedMs = isOpen ? lastMs : timetable.next(lastMs);
   if (owedMs > nowMs) return { step: { kind: 'sleep', untilMs: owedMs } };
   // An instance whose run has reached maxHoldMs needs a moment to take the lock back.
