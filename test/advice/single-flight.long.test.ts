@@ -8,7 +8,8 @@ describe.skipIf(!havePostgres())('the cache', () => {
   const start = ({ newClient, pool }, sumOrders) =>
     loadSample(
       { page, declares: 'function dailyTotal' },
-      { pawl: newClient(), pool, warehouse: { sumOrders } },
+      // A holder must not find out in a renewal that a test has broken its lock.
+      { pawl: newClient({ defaults: { ttlMs: 600_000 } }), pool, warehouse: { sumOrders } },
     );
 
   it('computes a day without orders once (docs/tasks/single-flight.md)', async () => {
