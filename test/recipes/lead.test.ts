@@ -158,17 +158,23 @@ describe('a step that hangs', () => {
     expect([leadersOf(scene), scene.entries]).toEqual([[0], []]);
   });
 
-  it('E2: keeps the only instance from leading for five minutes if it has lost its lease', async () => {
-    const scene = await start(1, ({ nth }) => nth === 1 && hang());
-    const [{ faults }] = scene.instances;
-    faults.unreachable = true;
-    await scene.world.advance(20_000);
-    faults.unreachable = false;
-    await scene.world.advance(4 * MINUTE);
-    expect([scene.starts.length, scene.starts[0].lease.finishRequested.aborted]).toEqual([1, true]);
-    await scene.world.advance(MINUTE);
-    expect(scene.starts.length).toBeGreaterThan(1);
-  });
+  it.each([
+    ['itself', hang],
+    ['in waitUntil', (lease) => lease.waitUntil(hang())],
+  ])(
+    'E2: %s, keeps the only instance from leading for five minutes if it has lost its lease',
+    async (_, stall) => {
+      const scene = await start(1, ({ nth, lease }) => nth === 1 && stall(lease));
+      const [{ faults }] = scene.instances;
+      faults.unreachable = true;
+      await scene.world.advance(20_000);
+      faults.unreachable = false;
+      await scene.world.advance(4 * MINUTE);
+      expect([scene.starts.length, scene.starts[0].lease.finishRequested.aborted]).toEqual([1, true]);
+      await scene.world.advance(MINUTE);
+      expect(scene.starts.length).toBeGreaterThan(1);
+    },
+  );
 });
 
 describe('a leader that stops', () => {
@@ -286,6 +292,16 @@ describe('what a step starts', () => {
     const scene = await start(1, ({ lease, wait }) => lease.waitUntil(wait(4000)));
     await scene.world.advance(9000);
     expect(scene.starts).toHaveLength(2);
+  });
+
+  it('E2: is told to stop if the step throws, and the instances still pause between their attempts', async () => {
+    const scene = await start(2, ({ lease }) => {
+      lease.waitUntil(new Promise((resolve) => lease.signal.addEventListener('abort', resolve)));
+      return fail();
+    });
+    await scene.world.advance(2500);
+    expect(scene.starts.map(({ instance }) => instance)).toEqual([0, 1, 0]);
+    expect(scene.entries[0].message).toContain('The provider is down');
   });
 
   it("E2: counts towards the step's maxHoldMs", async () => {

@@ -1,5 +1,5 @@
 import { checkOptionsArgument, missingCallback } from '../../errors/call-arguments.ts';
-import { LeaseLostError } from '../../errors/index.ts';
+import { AcquireAbortedError, LeaseLostError } from '../../errors/index.ts';
 import { returnedFailure } from '../../errors/returned-failure.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { isAbort } from '../../leases/finish-signal.ts';
@@ -75,33 +75,30 @@ export class LeaderLoop {
     // Nest's hook stops the leaders without a drain, which would have told the locks inside the step.
     const shutDown = () => held.askToFinish('shutdown');
     stopped.addEventListener('abort', shutDown);
-    const steps = this.#runSteps(lease, held);
+    const steps = this.#runSteps(lease, held, stopped);
     void held.ended.then(() => stopped.removeEventListener('abort', shutDown));
     await Promise.race([steps, held.ended]);
     // A failover can take the lease, and leave the step on a dead connection. If each instance waited for such a step forever,
     // there would eventually be nobody left to lead.
     await within(this.#locks.clock, SLOW_STEP_MS, steps, stopped);
     if (stopped.aborted) await steps;
+    else if (!lease.held && held.isProlonged) held.cutOffNow('its step had not ended five minutes later');
   }
 
-  async #runSteps(lease: Lease, held: HeldLock): Promise<void> {
+  async #runSteps(lease: Lease, held: HeldLock, stopped: AbortSignal): Promise<void> {
+    const { clock } = this.#locks;
     const { finishRequested } = lease;
-    const rest = (ms: number) => pause(this.#locks.clock, ms, finishRequested);
     while (!finishRequested.aborted && lease.held) {
-      try {
-        const result: { more?: unknown } = Object(await this.#runStep(held));
-        // Steps that never wait for I/O would keep the lease from being renewed.
-        await (result.more === true ? turnIfBlocked() : rest(this.#pauseMs));
-      } catch (error) {
-        if (isAbort(error, lease)) return;
-        this.#report('had an error in its step, and lets the next instance try.', { error });
-        // Pause before stepping down. Otherwise, if all instances fail, each of them would add an attempt to every pause.
-        return rest(Math.max(this.#pauseMs, RETRY_MS));
-      }
+      const outcome = await this.#runStep(lease, held);
+      if (outcome === 'aborted') return;
+      // Pause before stepping down. Otherwise, if all instances fail, each of them would add an attempt to every pause.
+      if (outcome === 'failed') return pause(clock, Math.max(this.#pauseMs, RETRY_MS), stopped);
+      // Steps that never wait for I/O would keep the lease from being renewed.
+      await (outcome === 'more' ? turnIfBlocked() : pause(clock, this.#pauseMs, finishRequested));
     }
   }
 
-  async #runStep(held: HeldLock): Promise<unknown> {
+  async #runStep(lease: Lease, held: HeldLock): Promise<'done' | 'more' | 'aborted' | 'failed'> {
     const ended = new AbortController();
     const [step, maxMs] = [this.#step, this.#maxStepMs];
     const slowMs = maxMs === NO_LIMIT ? SLOW_STEP_MS : Math.ceil(maxMs / 2);
@@ -119,7 +116,13 @@ export class LeaderLoop {
       const value = await step(held.leaseForStep(ended.signal));
       const failure = returnedFailure(value);
       if (failure !== undefined) throw new Error(`The step has returned ${failure.description}.`);
-      return value;
+      return Object(value).more === true ? 'more' : 'done';
+    } catch (error) {
+      if (isAbort(error, lease)) return 'aborted';
+      this.#report('had an error in its step, and lets the next instance try.', { error });
+      // What the step has left running may be waiting for a signal.
+      if (held.isProlonged) held.stop(new AcquireAbortedError(this.#name, error));
+      return 'failed';
     } finally {
       // What the step has left running belongs to it. It must not overlap the next step, or escape the log and the limit.
       await held.settled();
