@@ -84,7 +84,8 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
     ['earlier, between the two times', [four, 1, 28.1], [three, 27.5, 52], [4, 27, 51]],
     ['earlier, after a downtime', [four, 1, 12], [three, 30, 52], [4, 27, 51]],
     ['earlier, after the run', [four, 1, 30], [three, 29, 52], [4, 28, 51]],
-    ['by twelve hours', [three, 1, 5], [dailyAt(15), 4, 40], [3, 15, 39]],
+    ['later by twelve hours', [three, 1, 5], [dailyAt(15), 4, 40], [3, 39]],
+    ['earlier by twelve hours', [dailyAt(15), 1, 17], [three, 16, 52], [15, 27, 51]],
   ])('J7: with catchUpMs, runs a daily job once a day if it moves %s', async (_, old, next, expected) => {
     expect((await play([old, next], { catchUpMs: 7 * DAY })).runs).toEqual(expected);
   });
