@@ -151,7 +151,7 @@ class RedisEngine implements Engine {
   readonly #prepare = preparingOnce(async () => {
     await Promise.all([this.#checkFormat(), this.#given === 'client' && this.#scripts.pinDatabase()]);
     // A standby only reads until its turn comes, which may be right after a loss. If this fails, its first session tries again.
-    if (!this.#readOnly) await this.#learnLife().catch(() => {});
+    if (!this.#readOnly && !this.#hasAskedForSession) await this.#learnLife().catch(() => {});
   });
   readonly #isCluster: boolean;
   readonly #readOnly: boolean;
@@ -162,6 +162,8 @@ class RedisEngine implements Engine {
   /** Whether the eviction policy needs no further check. */
   #isAccepted: boolean;
   #isPrepared = false;
+  /** Opening a session reports the store's life, which then needs no round trip of its own. */
+  #hasAskedForSession = false;
   /** The subscriptions that a call last waited for. */
   #awaited: Promise<unknown> | undefined;
   #closed = false;
@@ -267,6 +269,7 @@ class RedisEngine implements Engine {
   }
 
   async openSession(id: string, ttlMs: number): Promise<boolean> {
+    this.#hasAskedForSession = true;
     if (!this.#isAccepted) await this.#accept();
     const channel = this.#channels + SHORT_SESSIONS;
     const [opened, nextMs, life] = await this.#runWithClockCheck<[number, number, LifeResponse]>(OPEN, () => [
