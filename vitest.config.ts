@@ -101,7 +101,7 @@ export default defineConfig({
     // Node loads the files itself, as it does for users. This is faster than Vite's loader, but `vi.mock` does not work.
     experimental: { viteModuleRunner: false, nodeLoader: false },
     // With this condition, tests import the sources of the package `pawl`, not the built files.
-    execArgv: ['--conditions=pawl-source', '--disable-warning=ExperimentalWarning'],
+    execArgv: ['--conditions=pawl-source'],
     // Test files share the process of their worker. A new process for each file would make the run much slower.
     isolate: false,
     // Tests wait for much of their time, for servers or until a session ends. So several can run at once.

@@ -32,7 +32,7 @@ console.log(
 build();
 // Each suite has its own process, so that Node optimizes the code for one store, as in a user's program.
 for (const name of names.length > 0 ? names : allSuites) {
-  const args = ['--expose-gc', '--disable-warning=ExperimentalWarning', join(SUITES, `${name}.ts`), ...flags];
+  const args = ['--expose-gc', join(SUITES, `${name}.ts`), ...flags];
   if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status === 0) continue;
   console.error(`The suite ${name} failed.`);
   process.exitCode = 1;

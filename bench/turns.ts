@@ -78,7 +78,7 @@ export async function compareTasks(
  */
 async function speedup(today: TakeTurn, previous: TakeTurn, turnMs: number): Promise<number> {
   const ratios: number[] = [];
-  for (const endMs = performance.now() + scaled(SPEEDUP_MS); performance.now() < endMs; ) {
+  for (const endMs = performance.now() + scaled(SPEEDUP_MS); performance.now() < endMs;) {
     const rates = new Map<TakeTurn, number>();
     for (const turn of shuffled([today, previous])) {
       const startMs = performance.now();

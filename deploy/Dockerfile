@@ -1,5 +1,5 @@
 # To build the image, run this in the root of the repository: docker build -f deploy/Dockerfile -t pawl .
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json tsconfig.json tsconfig.build.json ./
 COPY bin bin
@@ -12,7 +12,7 @@ RUN npm pack
 # Installs the server and the drivers of all stores, without the build tools.
 RUN npm install --prefix /app --ignore-scripts --omit=dev ./pawl-*.tgz @grpc/grpc-js@1 ioredis@6 mongodb@7 mysql2@3 pg@8
 
-FROM node:24-slim
+FROM node:26-slim
 # Node cannot reap the orphans that a command of pawl run leaves, so process 1 is an init.
 RUN apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 COPY --from=build /app/node_modules /app/node_modules

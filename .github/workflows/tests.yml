@@ -20,7 +20,7 @@ jobs:
     # The tests install their servers from Debian's packages, so they need Debian and root.
     # They also kill processes, and `--init` reaps the orphans that would otherwise look alive.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v4

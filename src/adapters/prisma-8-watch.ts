@@ -1,4 +1,3 @@
-import { withResolvers } from '../runtime/builtins.ts';
 import { warnOnce } from '../runtime/warnings.ts';
 import { has } from './adapter.ts';
 import { INSTALL_GUARD, type StatementGuard, UNWATCHED } from './sql.ts';
@@ -87,7 +86,7 @@ function watchStatements(tx: DriverTransaction, send: StatementGuard['send']): D
     watchStatements(await send('SAVEPOINT', () => savepoint.call(tx, name)), send);
   tx.query = async function* (request) {
     // A cursor occupies the connection until its last row has been read, so the guard must count it as running until then.
-    const finished = withResolvers<void>();
+    const finished = Promise.withResolvers<void>();
     let isAllowed = false;
     const sent = send(request.sql, () => {
       isAllowed = true;

@@ -197,8 +197,7 @@ export type CleanUpOutcome =
 export type BreakOutcome = { readonly kind: 'broken'; readonly owner: Owner } | { readonly kind: 'notHeld' };
 export type FinishOutcome = { readonly kind: 'asked' | 'notHeld' };
 export type TransferOutcome =
-  | { readonly kind: 'transferred'; readonly grants: readonly Grant[] }
-  | { readonly kind: 'notHeld' };
+  { readonly kind: 'transferred'; readonly grants: readonly Grant[] } | { readonly kind: 'notHeld' };
 export type PromoteOutcome = { readonly kind: 'promoted' };
 export type ResetJobOutcome = { readonly kind: 'reset'; readonly previousTickMs: number | undefined };
 

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { FenceUsageError } from '../errors/fence-errors.ts';
-import { disableStorage } from '../runtime/builtins.ts';
 
 /** A resource that a transaction has locked, and the lease or token with which it did so. */
 interface Check {
@@ -26,7 +25,6 @@ interface Frame {
 }
 
 const frames = new AsyncLocalStorage<Frame>();
-let openTransactions = 0;
 
 /** Runs a transaction's callback, so that {@link enclosingTransactions} finds the transaction from inside it. */
 export function runInTransactionContext<T>(
@@ -54,7 +52,6 @@ export function callerOf(checks: readonly Check[]): 'work' | 'library' | undefin
 }
 
 async function inFrame<T>(own: Frame, run: () => Promise<T>): Promise<T> {
-  openTransactions += 1;
   try {
     return await frames.run(own, run);
   } finally {
@@ -62,7 +59,6 @@ async function inFrame<T>(own: Frame, run: () => Promise<T>): Promise<T> {
     own.isOver = true;
     // A callback may schedule the next transaction, which inherits its frame. In a loop, the chain would otherwise grow forever.
     while (own.outer !== undefined && hasEnded(own.outer)) own.outer = own.outer.outer;
-    if (--openTransactions === 0) disableStorage(frames);
   }
 }
 

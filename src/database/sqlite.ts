@@ -24,8 +24,8 @@ export function definitionOf(table: string): string {
 }
 
 /**
- * Whether a transaction is open. If so, `BEGIN` fails, because SQLite has no nested transactions. The property `isTransaction`
- * would be simpler, but Node 22.13 does not have it.
+ * Whether a transaction is open. If so, `BEGIN` fails, because SQLite has no nested transactions. Unlike the drivers' own
+ * properties, this works on all of them.
  */
 export function inTransaction(db: SqliteDatabase): boolean {
   try {

@@ -77,7 +77,7 @@ function afterEscaped(text: string, from: number, quote: string): number {
 function afterNested(text: string, from: number): number {
   const marks = /\/\*|\*\//g;
   marks.lastIndex = from;
-  for (let depth = 1; depth > 0; ) {
+  for (let depth = 1; depth > 0;) {
     const found = marks.exec(text);
     if (found === null) return text.length;
     depth += found[0] === '/*' ? 1 : -1;

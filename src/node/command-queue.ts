@@ -1,4 +1,3 @@
-import { groupBy } from '../runtime/builtins.ts';
 import type { KeySet, Pending } from './submission.ts';
 
 /** Locks and requests that earlier commands use. Later commands on them must wait. */
@@ -153,7 +152,7 @@ export function groupByKeys<P extends Pending>(pending: readonly P[]): P[][] {
     mergeOverlapping(item.keySet.requestKeys, i, requests);
   }
   if (!shared) return pending.map((item) => [item]);
-  return [...groupBy(pending.entries(), ([i]) => find(i)).values()].map((group) =>
+  return [...Map.groupBy(pending.entries(), ([i]) => find(i)).values()].map((group) =>
     group.map(([, item]) => item),
   );
 }

@@ -228,7 +228,7 @@ export class Committer {
 
   /** Reads the locks and requests that these commands use. If this is too much for one read, half of the commands wait. */
   async #load(all: readonly Submission[]): Promise<{ items: readonly Submission[]; loaded: LoadResult }> {
-    for (let items = all; ; ) {
+    for (let items = all; ;) {
       try {
         return { items, loaded: await load(this.#options.engine, items, HEAD_WINDOW, this.#ended) };
       } catch (error) {

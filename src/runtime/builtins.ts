@@ -1,48 +1,11 @@
-/* Functions that Node 20 or another runtime lacks. A library must not add them to the globals of its user. */
+/* Small wrappers around built-ins that behave differently in some runtimes, test runners and bundlers. */
 
-/** A promise, and the functions that settle it. */
-export interface Resolvers<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T | PromiseLike<T>) => void;
-  readonly reject: (reason?: unknown) => void;
-}
-
-/** `Promise.withResolvers`. */
-export function withResolvers<T>(): Resolvers<T> {
-  let resolve!: Resolvers<T>['resolve'];
-  let reject!: Resolvers<T>['reject'];
-  const promise = new Promise<T>((onValue, onError) => {
-    resolve = onValue;
-    reject = onError;
-  });
-  return { promise, resolve, reject };
-}
-
-/** `Map.groupBy`. */
-export function groupBy<K, T>(items: Iterable<T>, keyOf: (item: T, index: number) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  let index = 0;
-  for (const item of items) {
-    const key = keyOf(item, index++);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-}
-
-/** `Error.isError`. Unlike `instanceof`, it recognizes errors from another realm, such as all of Node's own errors under Jest. */
+/**
+ * Whether a value is an error. `instanceof` misses those of another realm, such as all of Node's own errors under Jest, and
+ * `Error.isError` misses those that only inherit from `Error.prototype`.
+ */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
-}
-
-/** Disables an `AsyncLocalStorage`. Before Node 24, each one that is enabled slows every `await` of the process. */
-export function disableStorage(storage: { disable(): void }): void {
-  try {
-    storage.disable();
-  } catch {
-    // workerd does not implement this, and does not need it.
-  }
+  return value instanceof Error || Error.isError(value);
 }
 
 /**

@@ -1,7 +1,6 @@
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { withResolvers } from '../runtime/builtins.ts';
 import type { CheckedOptions } from './options.ts';
 
 /** An HTTP or HTTPS server with the limits on connections and requests. */
@@ -17,8 +16,7 @@ export function httpServer(
     headersTimeout,
     // This is how often Node checks whether requests have timed out.
     connectionsCheckingInterval: Math.ceil(headersTimeout / 4),
-    // If a client offers another protocol, such as HTTP/2, ignore the offer and handle the request normally. Only Node 24.9 and
-    // newer have this setting.
+    // If a client offers another protocol, such as HTTP/2, ignore the offer and handle the request normally.
     shouldUpgradeCallback: ({ headers }: IncomingMessage) => headers.upgrade?.toLowerCase() === 'websocket',
     requestTimeout: limits.requestMs,
     keepAliveTimeout: limits.keepAliveMs,
@@ -46,7 +44,7 @@ export function httpServer(
 }
 
 export function listen(server: Server, port: number, host: string): Promise<AddressInfo> {
-  const { promise, resolve, reject } = withResolvers<AddressInfo>();
+  const { promise, resolve, reject } = Promise.withResolvers<AddressInfo>();
   server.once('error', reject);
   server.listen(port, host, () => {
     server.off('error', reject);

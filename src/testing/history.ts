@@ -1,4 +1,3 @@
-import { groupBy } from '../runtime/builtins.ts';
 import type { Token } from '../tokens/token.ts';
 
 /**
@@ -44,10 +43,10 @@ export interface History {
  */
 export function checkHistory({ grants, effects }: History): string[] {
   const violations: string[] = [];
-  for (const [lock, all] of groupBy(grants, (grant) => grant.lock)) {
+  for (const [lock, all] of Map.groupBy(grants, (grant) => grant.lock)) {
     violations.push(...checkTokens(lock, all), ...checkExclusion(lock, all));
   }
-  for (const [resource, all] of groupBy(effects, (effect) => effect.resource)) {
+  for (const [resource, all] of Map.groupBy(effects, (effect) => effect.resource)) {
     for (const [i, { token }] of all.entries()) {
       const before = all[i - 1];
       if (before !== undefined && before.token > token) {
@@ -75,7 +74,7 @@ function checkTokens(lock: string, grants: readonly GrantSeen[]): string[] {
       violations.push(`S1: ${describe(grant)} on "${lock}" came after ${describe(highest)}`);
     }
   }
-  for (const [token, same] of groupBy(grants, (grant) => grant.token)) {
+  for (const [token, same] of Map.groupBy(grants, (grant) => grant.token)) {
     if (same.length > 1) {
       violations.push(
         `S1: token ${token} of "${lock}" was granted to ${same.map((grant) => grant.client).join(' and ')}`,

@@ -27,7 +27,7 @@ async function sendUntil(library: string, fault: (server: RedisServer) => unknow
   // The client has no defaults, so that the test depends on the sample's own TTL.
   const pawl = createPawl(redis);
   onTestFinished(() => pawl.close());
-  const sample = { page: 'docs/tasks/conversations.md', declares: 'function send', install: 'ai@7.1.5' };
+  const sample = { page: 'docs/tasks/conversations.md', declares: 'function send', install: 'ai@7.1.25' };
   const send = await loadSample(sample, { pawl, redis, console: { error() {} } });
 
   const struck = Promise.withResolvers<void>();

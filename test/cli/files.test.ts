@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { createSecretKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { inspect, promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { followAuthFile } from '../../src/cli/serve/serve.ts';
@@ -100,9 +100,9 @@ describe('keys and certificates', () => {
     expect(settings({ 'tls-cert': both, 'tls-key': both }).tls.cert).toBe(pem('server') + pem('ca'));
   });
 
-  it('a binary secret is rejected', () => {
+  it('a binary secret is rejected', async () => {
     const edge = fc.constantFrom([], [0x0a], [0x20, 0], [0xff, 0xfe]);
-    fc.assert(
+    await fc.assert(
       fc.property(edge, fc.uint8Array({ minLength: 30, maxLength: 40 }), edge, (start, middle, end) => {
         const bytes = Buffer.from([...start, ...middle, 0x9f, 0xff, ...end]);
         expect(() => settings({ 'sequencer-key': bytes })).toThrow('not UTF-8 text');
@@ -233,7 +233,7 @@ describe('config and auth files', () => {
     expect(changeAuth).not.toHaveBeenCalled();
   });
 
-  it('a randomly corrupted file is either parsed as JSON or rejected without leaking a secret', () => {
+  it('a randomly corrupted file is either parsed as JSON or rejected without leaking a secret', async () => {
     const texts = fc.constantFrom(
       ['config', JSON.stringify({ db: 'postgres://app:S3cret@db/app', port: 1 })],
       ['config', JSON.stringify({ port: 'postgres://app:S3cret@db/app' })],
@@ -241,7 +241,7 @@ describe('config and auth files', () => {
       ['auth', '["S3cret"]'],
     );
     const damage = fc.constantFrom('', ...'{}[]",:\\\n');
-    fc.assert(
+    await fc.assert(
       fc.property(texts, fc.nat(), fc.nat(1), damage, ([option, text], position, cut, put) => {
         const at = position % text.length;
         fc.pre(option === 'auth' || text.includes('"db"') || !/[\w:/@]/.test(text[at]));

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { escaped, unescaped } from '../../src/cli/output/escapes.ts';
 import { once, sqliteOnceStore } from '../../src/once/index.ts';
@@ -107,12 +107,12 @@ describe('pawl once', () => {
     expect((await pawlOnce('forget', '--help')).stdout).toMatch(/singleUse[^$]*refresh\stoken\stwice/);
   });
 
-  it('can read back every key that it prints', () => {
+  it('can read back every key that it prints', async () => {
     const part = fc.oneof(
       fc.constantFrom('\\', 'u{', 'a}', "'", '-', ' ', '\n'),
       fc.string({ unit: 'binary' }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part), (parts) => {
         const key = parts.join('');
         expect(escaped(key)).not.toMatch(/^[- ]| $| {2}|['\p{Cc}]/u);

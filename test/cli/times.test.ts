@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { parseDuration, parseTick } from '../../src/cli/arguments/times.ts';
@@ -9,7 +9,7 @@ import { timeText } from '../../src/errors/holder-text.ts';
 const [SECOND, MINUTE, HOUR, DAY] = [1000, 60_000, 3_600_000, 86_400_000];
 
 describe('parseDuration', () => {
-  it('adds up the parts of a duration with several units', () => {
+  it('adds up the parts of a duration with several units', async () => {
     const part = (units: string[], ms: number) =>
       fc.option(
         fc
@@ -23,7 +23,7 @@ describe('parseDuration', () => {
       part(['s', 'sec'], SECOND),
       part(['ms'], 1),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(all, fc.constantFrom('', ' '), (drawn, space) => {
         const parts = drawn.filter((each) => each !== null);
         fc.pre(parts.length > 0);
@@ -34,8 +34,8 @@ describe('parseDuration', () => {
     );
   });
 
-  it('parses the durations that pawl prints', () => {
-    fc.assert(
+  it('parses the durations that pawl prints', async () => {
+    await fc.assert(
       fc.property(fc.nat(2_000_000_000), (ms) => {
         const stepMs = ms < HOUR ? SECOND : ms < DAY ? MINUTE : HOUR;
         expect(parseDuration(shortDuration(ms))).toBe(ms - (ms % stepMs));
@@ -55,8 +55,8 @@ describe('parseDuration', () => {
 describe('parseTick', () => {
   const time = fc.integer({ min: 0, max: 4_000_000_000_000 });
 
-  it('parses the ticks and times that pawl prints', () => {
-    fc.assert(
+  it('parses the ticks and times that pawl prints', async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           time,
@@ -71,9 +71,9 @@ describe('parseTick', () => {
     );
   });
 
-  it('accepts only dates that exist in the calendar', () => {
+  it('accepts only dates that exist in the calendar', async () => {
     const two = (value: number) => String(value).padStart(2, '0');
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1970, max: 2104 }),
         fc.nat(13),
@@ -90,8 +90,8 @@ describe('parseTick', () => {
     );
   });
 
-  it('rejects a time without a time zone', () => {
-    fc.assert(
+  it('rejects a time without a time zone', async () => {
+    await fc.assert(
       fc.property(time, fc.constantFrom(13, 16, 19, 23), (atMs, length) => {
         expect(parseTick(new Date(atMs).toISOString().slice(0, length))).toBeUndefined();
       }),
@@ -106,9 +106,9 @@ describe('parseTick', () => {
   ])('accepts %s', (text) => expect(parseTick(text)).toBe(Date.UTC(2026, 2, 1, 3)));
 });
 
-it('parseDuration and parseTick return a non-negative integer or undefined for any string', () => {
+it('parseDuration and parseTick return a non-negative integer or undefined for any string', async () => {
   const unit = fc.constantFrom(...'0129-:.,+TZ dhms', '2026-02-', '1969-12-31', 'T03:00');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(parseDuration, parseTick),
       fc.string({ unit, maxLength: 6 }),

@@ -8,7 +8,7 @@ import { npmInstall } from '../support/servers/server-tools.ts';
 import { Bench, type Running } from './cli.ts';
 
 const bench = new Bench();
-const PACKAGES = ['@opentelemetry/api@1.9.0', '@opentelemetry/sdk-trace-base@2.12.1'];
+const PACKAGES = ['@opentelemetry/api@1.10.0', '@opentelemetry/sdk-trace-base@2.12.2'];
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const PARENT = 'b7ad6b7169203331';
 

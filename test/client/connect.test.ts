@@ -142,7 +142,7 @@ describe('connect', () => {
     const program = `import('pawl').then(({ connect }) => connect('locks.db')).catch(({ code, message }) => console.log(code, message))`;
     const args = ['--conditions=pawl-source', '--no-experimental-sqlite', '-e', program];
     const { stdout } = spawnSync(process.execPath, args, { cwd: import.meta.dirname, encoding: 'utf8' });
-    expect(stdout).toMatch(/^PAWL_STORE_UNUSABLE .*Use Node 22\.13 or newer/);
+    expect(stdout).toMatch(/^PAWL_STORE_UNUSABLE .*Use Node 26 or newer/);
   });
 
   it('takes the access token from PAWL_SERVER_TOKEN', async () => {

@@ -12,7 +12,7 @@ import { npmInstall } from '../support/servers/server-tools.ts';
 
 const project = mkdtempSync(join(tmpdir(), 'pawl-meter-'));
 beforeAll(
-  () => npmInstall(project, ['@opentelemetry/api@1.10.0', '@opentelemetry/sdk-metrics@3.1.2']),
+  () => npmInstall(project, ['@opentelemetry/api@1.10.0', '@opentelemetry/sdk-metrics@3.2.0']),
   300_000,
 );
 afterAll(() => rmSync(project, { recursive: true, force: true }));

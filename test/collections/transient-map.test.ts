@@ -1,17 +1,17 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TransientMap } from '../../src/collections/transient-map.ts';
 import { minorCollection } from '../support/collections.ts';
 
 describe('a transient map', () => {
-  it('behaves like a Map, including insertion order', () => {
+  it('behaves like a Map, including insertion order', async () => {
     const key = fc.nat(40);
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.record({ do: fc.constant('set' as const), key, value: fc.nat() }) },
       { weight: 4, arbitrary: fc.record({ do: fc.constant('delete' as const), key }) },
       { weight: 1, arbitrary: fc.record({ do: fc.constant('clear' as const) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300, size: 'max' }), (steps) => {
         const [map, expected] = [new TransientMap<number, number>(), new Map<number, number>()];
         for (const one of steps) {

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ConditionalWrite } from '../../src/core/write.ts';
 import { play, playRandomly, run } from './random-play.ts';
 
-it('S1–S6, L1–L3, J1: the core keeps its promises through random commands, races, endings and delays', () => {
-  expect(playRandomly(60)).toBeGreaterThan(10_000);
+it('S1–S6, L1–L3, J1: the core keeps its promises through random commands, races, endings and delays', async () => {
+  expect(await playRandomly(60)).toBeGreaterThan(10_000);
 }, 120_000);
 
 /** Each entry puts a defect into the writes. The random test above must find it. */
@@ -58,12 +58,12 @@ function editLocks(write: ConditionalWrite, edit: (text: string) => string): Con
 }
 
 describe('the randomized test of the core detects an injected bug', () => {
-  it.each(mutations)('%s', (_name, spoil) => {
-    const found = fc.check(
+  it.each(mutations)('%s', async (_name, spoil) => {
+    const search = fc.assert(
       fc.property(run, (drawn) => void play(drawn.steps, { headWindow: drawn.headWindow, spoil })),
       // Only a few random runs find each defect. With a fixed seed, the runs are always the same.
       { numRuns: 150, endOnFailure: true, seed: 1 },
     );
-    expect(found.failed).toBe(true);
+    await expect(search).rejects.toThrow(/^Property failed after/);
   });
 });

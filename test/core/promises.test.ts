@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeName, encodeName, nameProblem, waitKey } from '../../src/core/names.ts';
 import { decodeLock, decodeRequest, decodeWaiter } from '../../src/core/records.ts';
@@ -118,9 +118,9 @@ describe('the core', () => {
 });
 
 describe('names and records', () => {
-  it('encodes lock names as distinct, reversible keys that preserve prefixes', () => {
+  it('encodes lock names as distinct, reversible keys that preserve prefixes', async () => {
     const name = fc.string({ unit: 'binary', minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (a, b) => {
         expect(decodeName(encodeName(a))).toBe(a);
         expect(encodeName(a)).toMatch(/^[A-Za-z0-9_.:%-]+$/);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Watcher } from './invariants.ts';
 import { Player, type Step, step } from './steps.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -20,11 +20,11 @@ export const run = fc.record({
 });
 
 /** Plays random runs. @returns the number of decided commands */
-export function playRandomly(runs: number): number {
+export async function playRandomly(runs: number): Promise<number> {
   let steps = 0;
   const each = fc.property(run, (drawn) => {
     steps += play(drawn.steps, { headWindow: drawn.headWindow });
   });
-  fc.assert(each, { numRuns: runs });
+  await fc.assert(each, { numRuns: runs });
   return steps;
 }

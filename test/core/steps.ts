@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AcquireCommand, AskedLock } from '../../src/core/commands.ts';
 import { LOST_PREFIX } from '../../src/core/names.ts';
 import type { Tick } from '../../src/core/records.ts';

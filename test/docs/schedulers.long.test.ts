@@ -11,12 +11,12 @@ import { documentedPrograms } from '../support/servers/server-tools.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const EVERY_MS = 2000;
-const NEST = 'reflect-metadata@0.2.2 rxjs@7.8.2 @types/node@24.19.4';
+const NEST = 'reflect-metadata@0.2.2 rxjs@7.8.2 @types/node@26.6.13';
 const PACKAGES = {
   'nest-11': `@nestjs/common@11.2.14 @nestjs/core@11.2.14 @nestjs/schedule@6.1.3 ${NEST}`,
-  'nest-12': `@nestjs/common@12.7.2 @nestjs/core@12.7.0 @nestjs/schedule@12.0.2 ${NEST}`,
+  'nest-12': `@nestjs/common@12.9.0 @nestjs/core@12.9.0 @nestjs/schedule@12.0.5 ${NEST}`,
   schedulers:
-    'cron@4.4.2 croner@11.2.0 node-schedule@2.1.2 bullmq@6.9.0 ioredis@6.0.0 @types/node-schedule@2.1.8 @types/node@24.19.4',
+    'cron@5.0.1 croner@11.2.3 node-schedule@2.1.2 bullmq@6.9.14 ioredis@6.2.0 @types/node-schedule@2.1.8 @types/node@26.6.13',
 };
 const SKEWED_CLOCK = `const [Real, skewMs] = [Date, Number(process.env.SKEW_MS)];
 globalThis.Date = new Proxy(Real, {
@@ -83,11 +83,10 @@ async function expectEachTickOnce(cwd: string, count: number): Promise<ChildProc
   let [said, errors] = ['', ''];
   const replicas = [0, 250, 500].map((skewMs) => {
     const env = { ...process.env, SKEW_MS: String(skewMs), PAWL_DB: join(cwd, 'locks.db'), NO_COLOR: '1' };
-    const replica = spawn(
-      process.execPath,
-      ['-r', join(folder, 'skewed-clock.cjs'), '--disable-warning=ExperimentalWarning', 'main.js'],
-      { cwd, env },
-    );
+    const replica = spawn(process.execPath, ['-r', join(folder, 'skewed-clock.cjs'), 'main.js'], {
+      cwd,
+      env,
+    });
     replica.stdout.on('data', (text) => (said += text));
     // The package cron warns if a replica starts just before a tick, or the machine is busy.
     replica.stderr.on('data', (text) => (errors += String(text).replaceAll(/^\[Cron\] Missed .*\n/gm, '')));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { StoreClock, type TimedResponse } from '../../src/engines/store-clock.ts';
 import { sleep } from '../../src/runtime/clock.ts';
@@ -176,7 +176,7 @@ it('S2, L1: under random jumps and delays, renewed sessions survive, and each ju
     maxLength: 20,
   });
   await fc.assert(
-    fc.asyncProperty(steps, async (moments) => {
+    fc.property(steps, async (moments) => {
       const { time, store, clients } = world(3);
       const [one, other, dead] = clients as [Client, Client, Client];
       await finish(time, Promise.all([one.renew('a'), other.renew('b'), dead.renew('dead')]));

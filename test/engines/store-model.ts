@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import type { ConditionalWrite, Engine, Entry } from '../../src/engines/engine.ts';
 import { createPair, newId, put, removePair, write } from '../../src/testing/conformance/subject.ts';
@@ -73,7 +73,7 @@ export async function behavesLikeOneStore(engines: readonly Engine[], calls: num
   }
 
   await engines[0].openSession(sessions.live, 40_000);
-  for (const [which, { batch, read, raiseBy }] of fc.sample(fc.tuple(fc.nat(1), call), calls)) {
+  for (const [which, { batch, read, raiseBy }] of await fc.sample(fc.tuple(fc.nat(1), call), calls)) {
     const engine = engines[which];
     if (batch) await commit(engine, batch.map(build));
     else if (read) {

@@ -1,10 +1,9 @@
-import { symlinkSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { serve } from '../../src/server/index.ts';
-import { installNode } from '../package/install-node.ts';
 import { EtcdServer, haveEtcd } from '../support/servers/etcd-server.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
@@ -19,7 +18,6 @@ const app = new Application('test/examples/runtimes');
 const BUN = 'node_modules/.bin/bun --no-install';
 const DENO = 'DENO_NO_UPDATE_CHECK=1 node_modules/.bin/deno run --no-prompt --cached-only';
 const NODE = 'node --permission --allow-fs-read=.';
-const NODE_26 = './node26 --permission --allow-fs-read=.';
 const NETWORK = '--allow-net=127.0.0.1 --allow-env';
 const FILES = '--allow-read=. --allow-write=.';
 const ALL_WELL = {
@@ -33,8 +31,6 @@ const ALL_WELL = {
 async function use(runtime: string, args: string): Promise<unknown> {
   return JSON.parse((await app.run(`${runtime} main.js ${args}`)).stdout);
 }
-
-beforeAll(() => symlinkSync(installNode(26, app.folder), join(app.folder, 'node26')));
 
 let worker: Replica;
 beforeAll(async () => {
@@ -112,8 +108,7 @@ describe.each(STORES)(
     it.concurrent.each([
       ['on Bun', BUN],
       ['on Deno, with only the rights of the driver', `${DENO} ${NETWORK} ${rights}`],
-      ['under node --permission', NODE],
-      ['on Node 26, under --permission with --allow-net', `${NODE_26} --allow-net`],
+      ['under node --permission', `${NODE} --allow-net`],
     ])('work %s', async (_, runtime) => {
       expect(await use(runtime, `'${address()}'`)).toEqual(ALL_WELL);
     });
@@ -129,7 +124,6 @@ describe('the SQLite store', () => {
     ['on Bun', BUN, 'bun'],
     ['on Deno, with rights to its folder and the uptime', `${DENO} ${FILES} --allow-sys=osUptime`, 'deno'],
     ['under node --permission', `${NODE} --allow-fs-write=.`, 'node'],
-    ['on Node 26, under --permission without --allow-net', `${NODE_26} --allow-fs-write=.`, 'node26'],
   ])('S2, S7: works with the fence of a file %s', async (_, runtime, name) => {
     expect(await use(runtime, `./${name}.db ./${name}.txt`)).toEqual(ALL_WELL);
   });

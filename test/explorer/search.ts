@@ -48,7 +48,7 @@ export async function* enumerate(target: Target, maxFaults: number, share = { in
 export async function* sample(target: Target, maxFaults: number, chance: Chance): AsyncGenerator<Visit> {
   const root = await visit(target, [], maxFaults);
   yield root;
-  for (let shortWalks = 0; root.result.successors.length > 0 && shortWalks < MAX_SHORT_WALKS; ) {
+  for (let shortWalks = 0; root.result.successors.length > 0 && shortWalks < MAX_SHORT_WALKS;) {
     let last = root;
     while (last.result.successors.length > 0) {
       const { schedule, result } = last;

@@ -9,7 +9,7 @@ const bench = new Bench();
 const program = fileURLToPath(new URL('./process-child.ts', import.meta.url));
 
 function start(...args: string[]): Running {
-  const flags = ['--disable-warning=ExperimentalWarning', '--conditions=pawl-source'];
+  const flags = ['--conditions=pawl-source'];
   const child: ChildProcess = spawn(process.execPath, [...flags, program, ...args]);
   onTestFinished(() => void child.kill('SIGKILL'));
   return new Running(child);

@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Bearer, Fence, MAX_TOKEN } from '../../src/fences/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
@@ -102,12 +102,12 @@ describe.each(fences)('the fence %s', (_name, make) => {
     expect(run(true)).toEqual({ refused: true, value: 110 });
   });
 
-  it('S7, S8: rejects every token below the highest accepted one in random sequences of raises and writes', () => {
+  it('S7, S8: rejects every token below the highest accepted one in random sequences of raises and writes', async () => {
     const step = fc.record({
       token: fc.bigInt({ min: 1n, max: 6n }),
       act: fc.constantFrom('raise' as const, 'write' as const),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const account = make();
         let highest = 0n;

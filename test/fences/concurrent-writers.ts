@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** The steps of 2 to 5 writers. Each writer has 1 to 6 steps. */
 export function writersOf<Step>(step: fc.Arbitrary<Step>): fc.Arbitrary<Step[][]> {

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as wait } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -280,7 +280,7 @@ describe('updateIfUnchanged', () => {
 
   it('applies each change exactly once in random interleavings of writers', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.array(fc.boolean(), { maxLength: 5 }), { minLength: 1, maxLength: 5 }),
         async (writers) => {
           let value = 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Bearer } from '../../src/fences/index.ts';
 import { ascending, runConcurrently, writersOf } from './concurrent-writers.ts';
@@ -41,7 +41,7 @@ export function databaseFence(
         act: fc.constantFrom('raise' as const, 'log' as const, 'log' as const, 'undo' as const),
       });
       await fc.assert(
-        fc.asyncProperty(writersOf(step), async (writers) => {
+        fc.property(writersOf(step), async (writers) => {
           const row = await make();
           let accepted = 0;
           await runConcurrently(writers, async ({ token, act }) => {

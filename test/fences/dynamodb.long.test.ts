@@ -6,7 +6,7 @@ import {
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type DynamodbUpdate, dynamodbFence } from '../../src/fences/dynamodb/index.ts';
 import { createTable, DynamodbServer, dynamodbClient } from '../support/servers/dynamodb-server.ts';
@@ -165,7 +165,7 @@ describe('the fence in DynamoDB, tested on dynalite', () => {
       act: fc.constantFrom('raise' as const, 'log' as const, 'log' as const),
     });
     await fc.assert(
-      fc.asyncProperty(writersOf(step), async (writers) => {
+      fc.property(writersOf(step), async (writers) => {
         const id = newId();
         const fence = dynamodbFence(document, options);
         let accepted = 0;

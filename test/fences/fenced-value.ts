@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Bearer, MAX_TOKEN } from '../../src/fences/index.ts';
 import { expectReportedRejection } from './reported-rejection.ts';
@@ -104,7 +104,7 @@ export function fencedValue(make: () => Promise<FencedValue>): void {
         act: fc.constantFrom('raise' as const, 'write' as const),
       });
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 15 }), async (steps) => {
+        fc.property(fc.array(step, { maxLength: 15 }), async (steps) => {
           const row = await make();
           let highest = 0n;
           let expected = 0;

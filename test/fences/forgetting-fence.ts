@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ascending, runConcurrently, writersOf } from './concurrent-writers.ts';
 
@@ -59,7 +59,7 @@ export function forgettingFence(
         act: fc.constantFrom('raise' as const, 'write' as const, 'write' as const, 'forget' as const),
       });
       await fc.assert(
-        fc.asyncProperty(writersOf(step), async (writers) => {
+        fc.property(writersOf(step), async (writers) => {
           const fence = await make();
           let accepted = 0;
           await runConcurrently(writers, async ({ resource, token, act }) => {

@@ -48,7 +48,7 @@ export function pausedHolderTests(database: PausedTask['database'], account: () 
       fileURLToPath(new URL('./paused-worker.ts', import.meta.url)),
       [JSON.stringify(task)],
       {
-        execArgv: ['--disable-warning=ExperimentalWarning', '--conditions=pawl-source'],
+        execArgv: ['--conditions=pawl-source'],
       },
     );
     children.add(child);

@@ -1,5 +1,5 @@
 import { GetObjectCommand, HeadObjectCommand, PutObjectCommand, S3, S3Client } from '@aws-sdk/client-s3';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type S3Like, s3Fence } from '../../src/fences/s3/index.ts';
 import { PREVIOUS } from '../releases/release.ts';
@@ -154,7 +154,7 @@ describe.skipIf(!haveCeph())("the fence in S3, tested on Ceph's gateway", () => 
     const step = fc.record({ token: fc.bigInt({ min: 1n, max: 6n }), writes: fc.boolean() });
     const writers = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 2, maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(writers, async (programs) => {
+      fc.property(writers, async (programs) => {
         const key = newKey();
         const fence = s3Fence(s3, { bucket, attempts: 100 });
         // The highest token that the fence has accepted. After that, the fence must refuse all lower tokens.

@@ -1,5 +1,5 @@
 import { createHmac, createSecretKey, generateKeyPairSync, randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { memoryFence } from '../../src/fences/http/index.ts';
 import type { SequencerRules } from '../../src/fences/index.ts';
@@ -87,7 +87,7 @@ describe('a sequencer', () => {
     }
   };
 
-  it('S7: is valid by default only for the resource named like its lock, and not for other semaphore slots', () => {
+  it('S7: is valid by default only for the resource named like its lock, and not for other semaphore slots', async () => {
     expect(isAccepted('x', {})).toBe(true);
     expect(isAccepted('x', { slot: 2, mode: 'shared' })).toBe(true);
     expect(isAccepted('x', { slot: 2 })).toBe(false);
@@ -99,7 +99,7 @@ describe('a sequencer', () => {
       mode: fc.constantFrom('exclusive' as const, 'shared' as const),
       slot: fc.integer({ min: 0, max: 2 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(holder, name, (part, resource) => {
         if (part.lock !== resource) expect(isAccepted(resource, part)).toBe(false);
       }),

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fileFence } from '../../src/fences/files/index.ts';
 import { memoryFence } from '../../src/fences/http/index.ts';
@@ -39,7 +39,7 @@ const usage = expect.objectContaining({ code: 'PAWL_FENCE_USAGE' });
 describe.each(kinds)('a sequencer signed by %s', (_kind, keys) => {
   const [sign, verify] = keys();
 
-  it('round-trips any fields, using only characters that are safe in a header', () => {
+  it('round-trips any fields, using only characters that are safe in a header', async () => {
     const all = fc.record({
       lock: fc.string({ unit: 'grapheme', minLength: 1, maxLength: 60 }),
       mode: fc.constantFrom('exclusive' as const, 'shared' as const),
@@ -47,7 +47,7 @@ describe.each(kinds)('a sequencer signed by %s', (_kind, keys) => {
       token: fc.bigInt({ min: 1n, max: MAX_TOKEN }),
       expiresAt: fc.option(fc.integer({ min: 1, max: 2 ** 45 }), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(all, (given) => {
         const text = signSequencer(sign, given);
         expect(text).toMatch(/^[\w.-]+$/);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { endsTransaction } from '../../src/fences/statement-kinds.ts';
 
@@ -49,9 +49,9 @@ it.each([
   expect(endsTransaction(text, dialect)).toBe(expected);
 });
 
-it('endsTransaction ignores the contents of any string literal, and still finds a COMMIT after it', () => {
+it('endsTransaction ignores the contents of any string literal, and still finds a COMMIT after it', async () => {
   const piece = fc.constantFrom(';', ' COMMIT', "''", '"', '`', '--', '/*', '*/', '$$', '#', '\n');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), fc.constantFrom(...DIALECTS), (pieces, dialect) => {
       const text = `UPDATE a SET b = '${pieces.join('')}'`;
       expect([text, `${text}; COMMIT`].map((each) => endsTransaction(each, dialect))).toEqual([false, true]);

@@ -76,7 +76,7 @@ it('an unknown major version of the driver mongodb gets a warning', async () => 
   // It never connects.
   const client = new MongoClient('mongodb://127.0.0.1');
   const { driver } = await client.options.metadata;
-  expect(driver.version).toMatch(/^7\./);
+  expect(driver.version).toMatch(/^8\./);
   driver.version = '99.0.0';
   handleOf(client);
   await expect.poll(() => warnings[0]).toMatch(/mongodb up to version 8.*version 99/);

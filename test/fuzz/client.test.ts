@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Pawl } from '../../src/client/pawl.ts';
 import { RemoteService } from '../../src/client/remote/remote-service.ts';
@@ -54,7 +54,7 @@ describe('a client that receives corrupted frames', () => {
   it('C5, C6: settles every call with a result or a Pawl error, and recovers when the corruption stops', async () => {
     let failed = 0;
     await fc.assert(
-      fc.asyncProperty(frameMutations, async (mutations) => {
+      fc.property(frameMutations, async (mutations) => {
         const time = new SimulatedTime();
         const left = new Map(mutations);
         const { pawl, close } = open(left, time);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { UsageError } from '../../src/cli/arguments/usage-error.ts';
@@ -82,8 +82,8 @@ describe('the command line', () => {
     Object.assign(process.env, before);
   });
 
-  it.each(names)('%s either parses random arguments or throws a UsageError', (name) => {
-    fc.assert(
+  it.each(names)('%s either parses random arguments or throws a UsageError', async (name) => {
+    await fc.assert(
       fc.property(args, fc.option(fc.tuple(fc.constantFrom(...variables), value)), (given, variable) => {
         for (const each of variables) delete process.env[each];
         // An environment variable cannot contain a null byte.
@@ -103,7 +103,7 @@ describe('the command line', () => {
     );
   });
 
-  it('parses a random connection string, or rejects it without revealing its password', () => {
+  it('parses a random connection string, or rejects it without revealing its password', async () => {
     const host = fc.constantFrom('a:1', 'a:1,b:2', '[::1]:2181', '', ',', ':', 'a b');
     const account = fc.constantFrom(
       '',
@@ -128,7 +128,7 @@ describe('the command line', () => {
     const address = fc
       .tuple(fc.constantFrom('etcd', 'etcds', 'zookeeper', 'ETCD'), account, host, tail)
       .map(([scheme, who, where, rest]) => `${scheme}://${who}${where}${rest}`);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(address, mutatedBytes(address.map((each) => Buffer.from(each))).map(String)),
         (each) => {
@@ -147,7 +147,7 @@ describe('the command line', () => {
     );
   });
 
-  it('round-trips an exported lease, and throws only InvalidArgumentError for a corrupted one', () => {
+  it('round-trips an exported lease, and throws only InvalidArgumentError for a corrupted one', async () => {
     const lease = fc.record({
       name: fc.string({ minLength: 1 }),
       token: fc.bigInt({ min: 1n, max: 2n ** 63n - 1n }),
@@ -156,14 +156,14 @@ describe('the command line', () => {
       permit: fc.boolean(),
       ttlMs: fc.integer({ min: 1 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(lease, (each) => {
         fc.pre(each.name.isWellFormed() && each.request.isWellFormed());
         expect(readHandover(writeHandover(each))).toEqual(each);
       }),
       { numRuns: 100 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           mutatedBytes(lease.map((each) => Buffer.from(writeHandover(each)))).map(String),

@@ -1,5 +1,5 @@
 import { connect as connectTcp } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { greeted, type RawSocket, running } from '../server/setup.ts';
@@ -56,7 +56,7 @@ describe('a server that receives random input', () => {
       }
     };
     await fc.assert(
-      fc.asyncProperty(fc.array(frame, { minLength: 1, maxLength: 4 }), async (frames) => {
+      fc.property(fc.array(frame, { minLength: 1, maxLength: 4 }), async (frames) => {
         for (const each of frames) raw.socket.send(withSession(each, session));
         const isOpen = await settled(raw);
         judge(raw.messages.splice(0));
@@ -92,7 +92,7 @@ describe('a server that receives random input', () => {
       fc.uint8Array({ maxLength: 60 }).map((each) => Buffer.from(each)),
     );
     await fc.assert(
-      fc.asyncProperty(bytes, async (each) => {
+      fc.property(bytes, async (each) => {
         const socket = connectTcp(server.port, '127.0.0.1');
         let heard = '';
         socket.on('data', (chunk) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Floor as EtcdFloor } from '../../src/engines/etcd/floor.ts';
 import { readMessage } from '../../src/engines/inboxes.ts';
@@ -37,16 +37,16 @@ const multi = fc
   });
 
 describe('decoding inbox messages', () => {
-  it('round-trips a valid message, and ignores a malformed one', () => {
+  it('round-trips a valid message, and ignores a malformed one', async () => {
     const sent = fc.tuple(fc.bigInt(0n, 2n ** 63n), fc.string());
-    fc.assert(
+    await fc.assert(
       fc.property(sent, ([version, text]) => {
         expect(readMessage(`${version} ${text}`)).toEqual({ version, text });
       }),
       { numRuns: RUNS },
     );
     const bytes = mutatedBytes(sent.map(([version, message]) => Buffer.from(`${version} ${message}`)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.string(), bytes.map(String)), (text) => {
         const read = readMessage(text);
         if (read !== undefined) expect(text).toMatch(/^\d+ /);
@@ -57,9 +57,9 @@ describe('decoding inbox messages', () => {
 });
 
 describe('decoding ZooKeeper responses', () => {
-  it('decodes a mutated multi response or throws EngineUnavailableError', () => {
+  it('decodes a mutated multi response or throws EngineUnavailableError', async () => {
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedBytes(multi), (bytes) => {
         const parts = readOr(EngineUnavailableError, () => partsOf(new JuteReader(bytes)));
         if (parts === undefined) refused += 1;
@@ -70,7 +70,7 @@ describe('decoding ZooKeeper responses', () => {
     expect(refused).toBeGreaterThan(RUNS / 20);
   });
 
-  it('decodes a mutated handshake response or throws RangeError', () => {
+  it('decodes a mutated handshake response or throws RangeError', async () => {
     const welcome = new JuteWriter()
       .int(0)
       .int(4000)
@@ -78,7 +78,7 @@ describe('decoding ZooKeeper responses', () => {
       .buffer(Buffer.alloc(16, 1))
       .bool(false)
       .bytes();
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedBytes(fc.constant(Uint8Array.from(welcome))), (bytes) => {
         readOr(RangeError, () => decodeWelcome(bytes));
       }),
@@ -86,7 +86,7 @@ describe('decoding ZooKeeper responses', () => {
     );
   });
 
-  it('finds the same frames however the stream is chunked, and throws only RangeError for a mutated one', () => {
+  it('finds the same frames however the stream is chunked, and throws only RangeError for a mutated one', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 9 }), { minLength: 1, maxLength: 4 });
     const cut = (chunks: readonly Buffer[]) => {
       const found: string[] = [];
@@ -95,7 +95,7 @@ describe('decoding ZooKeeper responses', () => {
       return found;
     };
     const stream = messages.map((all) => Buffer.concat(all.map((each) => frame(each, Buffer.alloc(0)))));
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.nat(40), { maxLength: 5 }), (all, places) => {
         const bytes = Buffer.concat(all.map((each) => frame(each, Buffer.alloc(0))));
         const at = [
@@ -108,7 +108,7 @@ describe('decoding ZooKeeper responses', () => {
       }),
       { numRuns: 300 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedBytes(stream), (bytes) => {
         readOr(RangeError, () => cut([bytes]));
       }),
@@ -116,14 +116,14 @@ describe('decoding ZooKeeper responses', () => {
     );
   });
 
-  it('round-trips keys through znode names, and throws only StoreCorruptError for other names', () => {
+  it('round-trips keys through znode names, and throws only StoreCorruptError for other names', async () => {
     const segment = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 5 }),
       fc.stringMatching(/^\d{14,18}$/),
       text,
     );
     const last = (key: string) => pathOfKey('', key).split('/').at(-1) ?? '';
-    fc.assert(
+    await fc.assert(
       fc.property(segment, (name) => {
         fc.pre(name.isWellFormed() && !name.includes('/'));
         const [child] = inOrder('', [last(name)]);
@@ -132,7 +132,7 @@ describe('decoding ZooKeeper responses', () => {
       }),
       { numRuns: 300 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(fc.string(), mutatedBytes(segment.map((name) => Buffer.from(last(name)))).map(String)),
         (name) => {
@@ -149,9 +149,9 @@ describe('decoding the engines’ stored values', () => {
   const layout = new Layout('/pawl', []);
   const offset = fc.bigInt({ min: 0n, max: 2n ** 63n }).map(String);
 
-  it('decodes a mutated etcd token floor or throws StoreCorruptError', () => {
+  it('decodes a mutated etcd token floor or throws StoreCorruptError', async () => {
     const past = fc.array(fc.record({ since: fc.nat(), offset }), { maxLength: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedText(fc.record({ offset, past })), (value) => {
         const floor = readOr(StoreCorruptError, () => new EtcdFloor({ value, modRevision: 9 }));
         if (floor !== undefined) expect(floor.versionAt(12)).toBeGreaterThanOrEqual(12n);
@@ -160,10 +160,10 @@ describe('decoding the engines’ stored values', () => {
     );
   });
 
-  it('decodes a mutated ZooKeeper token floor or throws StoreCorruptError', () => {
+  it('decodes a mutated ZooKeeper token floor or throws StoreCorruptError', async () => {
     const past = fc.array(fc.record({ since: offset, offset }), { maxLength: 2 });
     const nodeStat = { createdZxid: 1n, modifiedZxid: 2n, dataVersion: 3, ephemeralOwner: 0n, children: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedText(fc.record({ offset, past })), (value) => {
         const part = { code: 0, data: Buffer.from(value), stat: nodeStat };
         const floor = readOr(StoreCorruptError, () => new ZookeeperFloor(layout, part));
@@ -173,13 +173,13 @@ describe('decoding the engines’ stored values', () => {
     );
   });
 
-  it('decodes a mutated ZooKeeper session marker or throws StoreCorruptError', () => {
+  it('decodes a mutated ZooKeeper session marker or throws StoreCorruptError', async () => {
     const marker = fc.record({
       session: offset,
       password: fc.constant('AAAA'),
       ttlMs: fc.integer({ min: 1 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedText(marker), (value) => {
         const read = readOr(StoreCorruptError, () => decodeMarker('s', value));
         if (read !== undefined)
@@ -189,11 +189,11 @@ describe('decoding the engines’ stored values', () => {
     );
   });
 
-  it('decodes a mutated Redis value or throws StoreCorruptError', () => {
+  it('decodes a mutated Redis value or throws StoreCorruptError', async () => {
     const stored = fc
       .tuple(fc.nat(), fc.string())
       .map(([version, value]) => Buffer.from(`${version}:${value}`));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutatedBytes(stored).map(String), fc.string()), (value) => {
         for (const entry of readOr(StoreCorruptError, () => toEntries(['k', value])) ?? [])
           expect(value).toBe(`${value.slice(0, value.indexOf(':'))}:${entry.value}`);

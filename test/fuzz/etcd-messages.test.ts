@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import * as etcd from '../../src/engines/etcd/messages.ts';
 import { WireWriter } from '../../src/engines/etcd/wire.ts';
@@ -102,8 +102,8 @@ const ETCD: Readonly<Record<keyof typeof etcdMessages, (bytes: Buffer) => unknow
 describe('decoding etcd responses', () => {
   const kinds = Object.keys(ETCD) as (keyof typeof ETCD)[];
 
-  it.each(kinds)('decodes a valid %s message with only safe integers', (kind) => {
-    fc.assert(
+  it.each(kinds)('decodes a valid %s message with only safe integers', async (kind) => {
+    await fc.assert(
       fc.property(etcdMessages[kind], (bytes) => {
         expect(exact(ETCD[kind](Buffer.from(bytes)))).toBe(true);
       }),
@@ -111,18 +111,21 @@ describe('decoding etcd responses', () => {
     );
   });
 
-  it.each(kinds)('decodes a mutated %s message with only safe integers, or throws RangeError', (kind) => {
-    let refused = 0;
-    fc.assert(
-      fc.property(mutatedBytes(etcdMessages[kind]), (bytes) => {
-        const read = readOr(RangeError, () => ETCD[kind](bytes));
-        if (read === undefined) refused += 1;
-        else expect(exact(read)).toBe(true);
-      }),
-      { numRuns: RUNS },
-    );
-    expect(refused).toBeGreaterThan(RUNS / 20);
-  });
+  it.each(kinds)(
+    'decodes a mutated %s message with only safe integers, or throws RangeError',
+    async (kind) => {
+      let refused = 0;
+      await fc.assert(
+        fc.property(mutatedBytes(etcdMessages[kind]), (bytes) => {
+          const read = readOr(RangeError, () => ETCD[kind](bytes));
+          if (read === undefined) refused += 1;
+          else expect(exact(read)).toBe(true);
+        }),
+        { numRuns: RUNS },
+      );
+      expect(refused).toBeGreaterThan(RUNS / 20);
+    },
+  );
 
   it('decodes negative integers, and rejects those above 2^53', () => {
     const lease = (...bytes: number[]) => etcd.decodeLeaseGrant(Buffer.from([0x18, ...bytes])).ttlSeconds;
@@ -131,8 +134,8 @@ describe('decoding etcd responses', () => {
     expect(() => lease(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1)).toThrow(RangeError);
   });
 
-  it('decodes random bytes or throws RangeError', () => {
-    fc.assert(
+  it('decodes random bytes or throws RangeError', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...kinds), fc.uint8Array({ maxLength: 40 }), (kind, bytes) => {
         expect(exact(readOr(RangeError, () => ETCD[kind](Buffer.from(bytes))))).toBe(true);
       }),

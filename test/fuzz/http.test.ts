@@ -1,6 +1,6 @@
 import { request as httpRequest, type IncomingMessage, METHODS } from 'node:http';
 import { connect as connectTcp } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ask, running } from '../server/setup.ts';
 import { bystander, CODE } from './bystander.ts';
@@ -56,7 +56,7 @@ describe('a server that receives malformed HTTP', () => {
     const session = String((await ask(server.url, 'POST', '/v1/sessions', { ttlMs: 600_000 })).body.session);
     let [answered, refused] = [0, 0];
     await fc.assert(
-      fc.asyncProperty(fuzzRequest, async (each) => {
+      fc.property(fuzzRequest, async (each) => {
         const { status, type, text } = await responseTo(server.port, {
           ...each,
           path: withSession(each.path, session),

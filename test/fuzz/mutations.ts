@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** A random JSON value. Where it is inserted, its type is often wrong. */
 export const anyJson: fc.Arbitrary<unknown> = fc.oneof(

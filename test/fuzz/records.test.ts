@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { lockKey, nameOfKey, nameProblem, requestOfKey } from '../../src/core/names.ts';
 import { decodeNotification, encodeNotification } from '../../src/core/notifications.ts';
@@ -117,8 +117,8 @@ const isAsked = (each: Pick<records.Waiter, keyof typeof asked>) =>
 describe('stored records', () => {
   const kinds = Object.keys(STORED) as (keyof typeof STORED)[];
 
-  it.each(kinds)('a %s record is decoded to the values that were stored', (kind) => {
-    fc.assert(
+  it.each(kinds)('a %s record is decoded to the values that were stored', async (kind) => {
+    await fc.assert(
       fc.property(STORED[kind], (stored) => {
         const read = READ[kind](JSON.stringify(stored)) as object;
         expect(FITS[kind](read as never)).toBe(true);
@@ -139,9 +139,9 @@ describe('stored records', () => {
 
   it.each(kinds)(
     'a mutated %s record is either decoded to a valid one or throws StoreCorruptError',
-    (kind) => {
+    async (kind) => {
       const refused = { count: 0 };
-      fc.assert(
+      await fc.assert(
         fc.property(mutatedText(STORED[kind]), (stored) => {
           let read: unknown;
           try {
@@ -160,13 +160,13 @@ describe('stored records', () => {
     },
   );
 
-  it('a random key either throws StoreCorruptError or decodes to a name that encodes back to it', () => {
+  it('a random key either throws StoreCorruptError or decodes to a name that encodes back to it', async () => {
     const part = fc.oneof(
       fc.string(),
       fc.stringMatching(/^(%[0-9A-Fa-f]{0,2}|[a-z%])*$/),
       fc.string({ unit: 'binary' }).map((each) => encodeURIComponent(each.toWellFormed())),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(part, (each) => {
         for (const read of [() => nameOfKey(`lock/${each}`), () => requestOfKey(`req/s/${each}`)]) {
           let name: string;
@@ -185,7 +185,7 @@ describe('stored records', () => {
     );
   });
 
-  it('a notification round-trips, and a malformed one is ignored', () => {
+  it('a notification round-trips, and a malformed one is ignored', async () => {
     const to = fc.record({ session: text, request: text });
     const grants = fc.array(fc.record({ name: text, mode, slot: nat, token }), { maxLength: 3 });
     const news = fc.oneof(
@@ -193,14 +193,14 @@ describe('stored records', () => {
       fc.record({ kind: fc.constantFrom('claim', 'cancelled'), to }),
       fc.record({ kind: fc.constant('broken'), to, name: text, reason: text }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(news, (each) => {
         const read = decodeNotification(JSON.stringify(each), 7n);
         expect(read === undefined ? undefined : JSON.parse(encodeNotification(read))).toEqual({ ...each });
       }),
       { numRuns: 100 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutatedText(news), anyText), (message) => {
         const read = decodeNotification(message, 7n);
         if (read === undefined) return;

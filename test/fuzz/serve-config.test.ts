@@ -2,7 +2,7 @@ import { createSecretKey, randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parseCommand } from '../../src/cli/arguments/parse.ts';
 import { COMMANDS, type Parsed } from '../../src/cli/options.ts';
@@ -81,8 +81,8 @@ const config = fc.record(
 );
 
 describe('the configuration of a server', () => {
-  it('is read unchanged from a valid file', () => {
-    fc.assert(
+  it('is read unchanged from a valid file', async () => {
+    await fc.assert(
       fc.property(config, (given) => {
         expect(read({ config: file('config.json', JSON.stringify(given)) })).toMatchObject({
           ...JSON.parse(JSON.stringify(given)),
@@ -94,9 +94,9 @@ describe('the configuration of a server', () => {
     );
   });
 
-  it('is read completely from a mutated file, or rejected with a typed error', () => {
+  it('is read completely from a mutated file, or rejected with a typed error', async () => {
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedText(config), (text) => {
         const found = read({ config: file('config.json', text) });
         if (found === undefined) {
@@ -114,7 +114,7 @@ describe('the configuration of a server', () => {
     expect(refused).toBeGreaterThan(20);
   });
 
-  it('throws only typed errors for arbitrary JSON values', () => {
+  it('throws only typed errors for arbitrary JSON values', async () => {
     const keys = fc.constantFrom(
       'db',
       'host',
@@ -128,7 +128,7 @@ describe('the configuration of a server', () => {
       'sequencerKey',
       'trace',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(anyJson, fc.dictionary(keys, anyJson)), (value) => {
         read({ config: file('config.json', JSON.stringify(value)) });
       }),
@@ -136,8 +136,8 @@ describe('the configuration of a server', () => {
     );
   });
 
-  it('contains exactly the tokens of a mutated auth file, or is rejected with a typed error', () => {
-    fc.assert(
+  it('contains exactly the tokens of a mutated auth file, or is rejected with a typed error', async () => {
+    await fc.assert(
       fc.property(mutatedText(fc.array(token, { maxLength: 2 })), (text) => {
         const found = read({ auth: file('auth.json', text) });
         if (found !== undefined) expect(found.auth).toEqual(JSON.parse(text));
@@ -146,14 +146,14 @@ describe('the configuration of a server', () => {
     );
   });
 
-  it('throws only typed errors for a corrupted sequencer key', () => {
+  it('throws only typed errors for a corrupted sequencer key', async () => {
     const good = readFileSync(join(folder, 'key'));
     expect(read({ 'sequencer-key': join(folder, 'key') })?.sign).toBeTypeOf('function');
     expect(createSecretKey(good).symmetricKeySize).toBeGreaterThanOrEqual(32);
     const pem = Buffer.from(
       '-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIA==\n-----END PRIVATE KEY-----\n',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(mutatedBytes(fc.constantFrom<Uint8Array[]>(pem, Buffer.from('short'))), (bytes) => {
         read({ 'sequencer-key': file('bad-key', bytes) });
       }),
@@ -164,7 +164,7 @@ describe('the configuration of a server', () => {
   it('is rejected with a typed error if its certificate is corrupted', async () => {
     const pem = Buffer.from('-----BEGIN CERTIFICATE-----\nMIIBszCCAVmgAwIBAgIU\n-----END CERTIFICATE-----\n');
     await fc.assert(
-      fc.asyncProperty(mutatedBytes(fc.constantFrom<Uint8Array[]>(pem, Buffer.from(''))), async (bytes) => {
+      fc.property(mutatedBytes(fc.constantFrom<Uint8Array[]>(pem, Buffer.from(''))), async (bytes) => {
         const path = file('cert.pem', bytes);
         expect(read({ 'tls-cert': path, 'tls-key': path })).toBeUndefined();
         const tls = { cert: bytes, key: bytes };

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Few names, so that calls use the same locks. */
 export const name = fc.oneof(

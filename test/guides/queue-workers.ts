@@ -19,10 +19,10 @@ export interface WorkerProgram {
 }
 
 export const BULLMQ_PACKAGES =
-  'bullmq@6.9.0 ioredis@6.0.0 @nestjs/bullmq@12.0.2 @nestjs/common@12.7.2 @nestjs/core@12.7.0 reflect-metadata@0.2.2 rxjs@7.8.2';
+  'bullmq@6.9.14 ioredis@6.2.0 @nestjs/bullmq@12.0.2 @nestjs/common@12.9.0 @nestjs/core@12.9.0 reflect-metadata@0.2.2 rxjs@7.8.2';
 /** This version only closes its workers after the module's drain, whereas 12.0.2 waits for them before it. */
 export const OLDER_NEST_PACKAGES = BULLMQ_PACKAGES.replace('bullmq@12.0.2', 'bullmq@12.0.0');
-export const OTHER_PACKAGES = 'pg-boss@12.40.0 graphile-worker@0.18.0';
+export const OTHER_PACKAGES = 'pg-boss@12.45.0 graphile-worker@0.18.1';
 
 export const printed = (pattern: RegExp) => quote('tasks/queues', pattern);
 /** The same for the reference's advice on other queues. */

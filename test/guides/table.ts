@@ -454,7 +454,7 @@ const conversations: Row = {
   page: 'docs/tasks/conversations.md',
   kind: 'server',
   database: 'redis',
-  install: 'ai@7.1.5',
+  install: 'ai@7.1.25',
   frame: `import { MockLanguageModelV4 } from 'ai/test';
     const { pawl, redis, serve } = openClients();
     async function* parts(name, signal) {

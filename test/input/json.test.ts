@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJson } from '../../src/input/json.ts';
 import { SAVED, SAVED_AS_UTF16 } from './encodings.ts';
@@ -6,9 +6,9 @@ import { SAVED, SAVED_AS_UTF16 } from './encodings.ts';
 class Refused extends Error {}
 const read = (input: string | Buffer) => readJson(Buffer.from(input), (problem) => new Refused(problem));
 
-test('reads the same JSON value with or without a BOM, and with every line ending', () => {
+test('reads the same JSON value with or without a BOM, and with every line ending', async () => {
   const saved = fc.constantFrom(...Object.values(SAVED));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue({ stringUnit: 'binary' }), saved, fc.nat(2), (value, save, indent) => {
       const text = JSON.stringify(value, null, indent);
       expect(read(save(text))).toEqual(JSON.parse(text));
@@ -16,9 +16,9 @@ test('reads the same JSON value with or without a BOM, and with every line endin
   );
 });
 
-test('parses damaged JSON like JSON.parse, or rejects it with a line and column', () => {
+test('parses damaged JSON like JSON.parse, or rejects it with a line and column', async () => {
   const damage = fc.string({ unit: fc.constantFrom(...'{}[]",:\\ \n\t0-.eu/'), maxLength: 2 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), fc.nat(), fc.nat(2), damage, (json, position, cut, put) => {
       const at = position % json.length;
       const text = json.slice(0, at) + put + json.slice(at + cut);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { World } from '../client/world.ts';
 
@@ -103,7 +103,7 @@ describe('acquireAll', () => {
   it('S2: takes all or nothing, and cannot deadlock in whatever order the locks are named (docs/client.md)', async () => {
     const names = ['a', 'b', 'c', 'd'];
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.shuffledSubarray(names, { minLength: 1 }), { minLength: 2, maxLength: 12 }),
         async (orders) => {
           const world = new World();

@@ -23,7 +23,7 @@ registerHooks({
       loader: isPawl ? 'ts' : 'js',
       format: isModule ? 'esm' : 'cjs',
       platform: 'node',
-      target: 'node24',
+      target: 'node26',
       minifyIdentifiers: true,
     });
     return { ...loaded, source: code, ...(isModule && { format: 'module' }) };

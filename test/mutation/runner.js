@@ -7,7 +7,7 @@
 import { registerHooks } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { TestStatus } from '@stryker-mutator/api/test-runner';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SEED } from '../support/seed.ts';
 import { cleanUps, declared, fileHooks } from './test-api.js';
 

@@ -46,7 +46,7 @@ describe('waiters that get no messages, as behind a pooler', () => {
     await world.advance(100);
     link.isPooled = true;
     // Release just after the next regular poll, so that only a quick poll can find the grant in time.
-    for (const { reads } = link; link.reads === reads; ) await world.advance(5);
+    for (const { reads } = link; link.reads === reads;) await world.advance(5);
     await world.advance(5);
     await world.settle(lease.release());
     expect(await world.settle(waiting, 200)).toMatchObject({ held: true });

@@ -16,7 +16,7 @@ it.each([
   const [scene, fire] = [{ db, store: sqliteOnceStore(db), lease: await pawl.acquire('x') }, vi.fn()];
   await step(scene);
   setTimeout(fire, 1);
-  for (const endMs = Date.now() + 2000; Date.now() < endMs && fire.mock.calls.length === 0; )
+  for (const endMs = Date.now() + 2000; Date.now() < endMs && fire.mock.calls.length === 0;)
     await step(scene);
   expect(fire).toHaveBeenCalled();
 });
@@ -26,7 +26,7 @@ async function callAfterSlowStep(store, letTimePass) {
   await using other = await connect(memoryEngine());
   await other.acquire('x');
   await once(store, 'first', () => 1, REFUSE);
-  for (const endMs = performance.now() + 25; performance.now() < endMs; );
+  for (const endMs = performance.now() + 25; performance.now() < endMs;);
   const returned = vi.fn();
   void once(store, 'second', () => 2, REFUSE).then(returned);
   await letTimePass();

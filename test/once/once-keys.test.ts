@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { connect } from '../../src/index.ts';
@@ -47,10 +47,10 @@ it.each([
   expect(await ship(key)).toBe('shipped');
 });
 
-it('U1: once accepts random IDs that end like an empty part', () => {
+it('U1: once accepts random IDs that end like an empty part', async () => {
   const letters = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_';
   const body = fc.noBias(fc.array(fc.constantFrom(...letters), { minLength: 20, maxLength: 20 }));
-  const ids = fc.sample(body, 20_000).map((each) => `${each.join('')}-`);
+  const ids = (await fc.sample(body, 20_000)).map((each) => `${each.join('')}-`);
   expect(ids.filter((id) => missingPartOf(id) ?? missingPartOf(`order-${id}`))).toEqual([]);
 });
 

@@ -1,5 +1,5 @@
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../support/servers/server-tools.ts';
@@ -11,8 +11,7 @@ export class Newcomer {
   readonly project: string;
   readonly #options;
 
-  /** @param node the path of the user's Node */
-  constructor(project: string, node: string) {
+  constructor(project: string) {
     this.project = project;
     // The user has nothing of this repository on the PATH, and none of the settings that `npm run` passes on.
     const others = process.env.PATH.split(delimiter).filter((folder) => !folder.includes('node_modules'));
@@ -21,9 +20,7 @@ export class Newcomer {
     );
     const env = {
       ...Object.fromEntries(variables),
-      PATH: [dirname(node), ...others].join(delimiter),
-      // Addons are compiled against the headers beside this Node.
-      npm_config_nodedir: dirname(dirname(node)),
+      PATH: [dirname(process.execPath), ...others].join(delimiter),
     };
     this.#options = { cwd: project, env };
   }
@@ -43,15 +40,6 @@ export class Newcomer {
     // npm 12 rejects a git URL without this flag, which the README only has if it installs from git too.
     const allowGit = source.startsWith('git+') && !documented.startsWith('git+') ? '--allow-git=root ' : '';
     await this.run(`npm install --prefer-offline ${allowGit}${flags}${source}${drivers}`);
-  }
-
-  /** Installs `better-sqlite3`. It takes minutes to compile, so the first call keeps the addon in the file `kept`. */
-  async installBetterSqlite(kept: string): Promise<void> {
-    const addon = join(this.project, 'node_modules/better-sqlite3/build/Release/better_sqlite3.node');
-    const isKept = existsSync(kept);
-    // Where npm has to compile SQLite, the optimizer alone would take several minutes.
-    await this.run(`CFLAGS=-O0 npm install better-sqlite3@12 ${isKept ? '--ignore-scripts' : ''}`);
-    cpSync(...(isKept ? [kept, addon] : [addon, kept]));
   }
 
   /** Saves the README's programs, and runs them. @returns what each printed */

@@ -5,6 +5,6 @@ export default defineConfig({
   test: {
     include: ['test/platforms/any-platform.long.test.ts'],
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    execArgv: ['--conditions=pawl-source', '--disable-warning=ExperimentalWarning'],
+    execArgv: ['--conditions=pawl-source'],
   },
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Outbox } from '../../src/protocol/outbox.ts';
 import { loopback } from '../support/loopback.ts';
@@ -11,7 +11,7 @@ it('the outbox delivers messages in order, and exceeds the frame size only for a
     messagesPerFrame: fc.integer({ min: 1, max: 80 }),
   });
   await fc.assert(
-    fc.asyncProperty(messages, limits, async (posted, { frameBytes, messagesPerFrame }) => {
+    fc.property(messages, limits, async (posted, { frameBytes, messagesPerFrame }) => {
       const [near, far] = loopback();
       const frames: string[] = [];
       far.start({ onFrame: (frame) => frames.push(frame), onClose: () => {} });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { open } from '../../src/client/open.ts';
 import { MemoryStore, memoryEngine, SimulatedTime } from '../../src/testing/index.ts';
@@ -60,7 +60,7 @@ describe.each(Object.entries(cronLibraries()))(
         '*/15 * * * *',
       ];
       const startsAt = fc.oneof(minutes(-180, 180), minutes(-8 * 1440, 1440));
-      const property = fc.asyncProperty(
+      const property = fc.property(
         fc.constantFrom(...CHANGES),
         fc.nat(59),
         fc.nat(3),
@@ -78,7 +78,7 @@ describe.each(Object.entries(cronLibraries()))(
     });
 
     it("J3, J4, J7: runs each of the library's ticks once, whenever its only instance restarts in that night", async () => {
-      const property = fc.asyncProperty(
+      const property = fc.property(
         fc.constantFrom(...CHANGES),
         fc.nat(59),
         fc.constantFrom({ onCrash: 'skip' }, { onCrash: 'repeat' }, { onCrash: 'repeat', catchUpMs: DAY }),

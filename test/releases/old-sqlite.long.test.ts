@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { copyFileSync, rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { newPath } from '../engines/sqlite/sqlite-fixture.ts';
@@ -44,7 +44,7 @@ it('U2, S1, S9: an upgrade of an SQLite store that is killed at a random moment 
   expect(after.alive).toEqual(new Set(live));
 
   let inside = 0;
-  for (const percent of fc.sample(fc.noBias(fc.nat(100)), { seed: SEED, numRuns: 10 * KILLS })) {
+  for (const percent of await fc.sample(fc.noBias(fc.nat(100)), { seed: SEED, numRuns: 10 * KILLS })) {
     if (inside === KILLS) break;
     startAnew();
     await upgradeInChild(path, (spanMs * percent) / 100);

@@ -14,7 +14,7 @@ function replica({ name }, store, ...serverUrl: string[]) {
     [name, JSON.stringify(store), ...serverUrl],
     {
       serialization: 'advanced',
-      execArgv: ['--conditions=pawl-source', '--disable-warning=ExperimentalWarning'],
+      execArgv: ['--conditions=pawl-source'],
     },
   );
   const died = once(child, 'exit').then(() => [{ error: `The process of ${name} died.` }]);

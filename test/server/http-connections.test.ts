@@ -14,26 +14,20 @@ function connected(port: number): { socket: Socket; text: () => string } {
   return { socket, text: () => text };
 }
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-
-// Before version 24.9, Node treats every request with an `Upgrade` header as an upgrade.
-it.runIf(major > 24 || (major === 24 && minor >= 9))(
-  'responds in HTTP/1.1 to a request that offers an HTTP/2 upgrade',
-  async () => {
-    const { server } = await running();
-    const { socket, text } = connected(server.port);
-    const head = (line: string) =>
-      `${line} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n`;
-    socket.write(`${head('GET /v1/locks')}\r\n`);
-    await until(() => text().includes('"locks":[]'));
-    expect(text()).toMatch(/^HTTP\/1\.1 200 OK/);
-    const body = '{"ttlMs": 5000}';
-    socket.write(
-      `${head('POST /v1/sessions')}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
-    );
-    await until(() => text().includes('"session"'));
-  },
-);
+it('responds in HTTP/1.1 to a request that offers an HTTP/2 upgrade', async () => {
+  const { server } = await running();
+  const { socket, text } = connected(server.port);
+  const head = (line: string) =>
+    `${line} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n`;
+  socket.write(`${head('GET /v1/locks')}\r\n`);
+  await until(() => text().includes('"locks":[]'));
+  expect(text()).toMatch(/^HTTP\/1\.1 200 OK/);
+  const body = '{"ttlMs": 5000}';
+  socket.write(
+    `${head('POST /v1/sessions')}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+  await until(() => text().includes('"session"'));
+});
 
 it('frees the connection of a rejected WebSocket handshake, even if the client keeps its side open', async () => {
   const { server } = await running({ limits: { connections: 1 } });

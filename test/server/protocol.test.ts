@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import * as errors from '../../src/errors/index.ts';
@@ -80,8 +80,8 @@ const calls = fc
   .map(([call, trace]): Call => ({ ...call, ...trace }));
 
 describe('the protocol', () => {
-  it('round-trips requests through JSON', () => {
-    fc.assert(
+  it('round-trips requests through JSON', async () => {
+    await fc.assert(
       fc.property(calls, (call) => {
         const message = JSON.parse(writeCall(7, call));
         expect(message.id).toBe(7);
@@ -186,7 +186,7 @@ describe('the protocol', () => {
       fc.string(),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(text, { maxLength: 5 }), async (frames) => {
+      fc.property(fc.array(text, { maxLength: 5 }), async (frames) => {
         const [near, far] = loopback();
         new ClientConnection(parts, far, ANYBODY);
         near.start({ onFrame: (frame) => void JSON.parse(frame), onClose: () => {} });

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { installedOnce } from './servers/installed-once.ts';
 
-const PACKAGES = 'cron@4.4.2 cron-parser@5.12.2 croner@11.2.0';
+const PACKAGES = 'cron@5.0.1 cron-parser@5.12.2 croner@11.2.3';
 
 /** For each cron library, turns an expression and a time zone into the function that `every` takes. Installs them on first use. */
 export function cronLibraries(): Record<

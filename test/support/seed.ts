@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /**
  * The seed of every test that draws random numbers. It is fixed in `npm test`, so that a run fails only because of a change.

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkLinearizable, type Operation } from '../../src/testing/index.ts';
 import { isLinearizableByForce } from './brute-force.ts';
@@ -56,9 +56,9 @@ const SHAPES: [string, fc.Arbitrary<Operation>][] = [
 ];
 
 describe('checkLinearizable and a brute-force search', () => {
-  it.each(SHAPES)('agree on random histories of %s', (_name, operation) => {
+  it.each(SHAPES)('agree on random histories of %s', async (_name, operation) => {
     const verdicts = new Map<boolean, number>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { minLength: 2, maxLength: 5 }), (history) => {
         const expected = isLinearizableByForce(history);
         verdicts.set(expected, (verdicts.get(expected) ?? 0) + 1);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkLinearizable, type Operation } from '../../src/testing/index.ts';
 import { CoreRun, type Shape } from './core-run.ts';
@@ -15,11 +15,11 @@ function answer(operation: Operation): string {
 }
 
 /** Fixed seeds, so that the same cases occur in each run. */
-const SAMPLE = fc.sample(steps, { numRuns: 40, seed: 1 });
+const SAMPLE = await fc.sample(steps, { numRuns: 40, seed: 1 });
 
 describe('checkLinearizable on histories from the real lock algorithm', () => {
-  it.each(SHAPES)('accepts them with delayed and lost responses: %s', (shape) => {
-    fc.assert(
+  it.each(SHAPES)('accepts them with delayed and lost responses: %s', async (shape) => {
+    await fc.assert(
       fc.property(steps, fc.constantFrom(3, 25), (all, delayMs) => {
         const { operations } = new CoreRun({ shape, delayMs, losses: true }, all);
         expect(checkLinearizable(operations).map(({ message }) => message)).toEqual([]);
@@ -46,9 +46,9 @@ describe('checkLinearizable on histories from the real lock algorithm', () => {
     );
   });
 
-  it.each(SHAPES)('S1–S4, S6: rejects a history with one corrupted response: %s', (shape) => {
+  it.each(SHAPES)('S1–S4, S6: rejects a history with one corrupted response: %s', async (shape) => {
     const fitting = CORRUPTIONS.filter(({ shapes }) => shapes.includes(shape));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const run = new CoreRun({ shape, delayMs: 3, losses: false }, all);
         for (const { promise, what, corrupt } of fitting) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Operation } from '../../src/testing/index.ts';
 
 /** One random call to a lock or to a resource behind a fence. */

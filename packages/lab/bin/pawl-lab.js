@@ -3,13 +3,10 @@
 import { existsSync } from 'node:fs';
 import module from 'node:module';
 
-const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 22 || (major === 22 && minor < 13)) {
-  console.error(`pawl-lab needs Node 22.13 or newer, but this is Node ${process.versions.node}.`);
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error(`pawl-lab needs Node 26 or newer, but this is Node ${process.versions.node}.`);
   process.exit(69);
 }
-// Node warns that its SQLite module is experimental. A user of the lab cannot change that, so hide the warning.
-process.removeAllListeners('warning');
 
 const source = new URL('../src/main.ts', import.meta.url);
 const inWorkspace = existsSync(source);

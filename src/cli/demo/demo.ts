@@ -130,9 +130,7 @@ class Worker {
   constructor(name: string, task: Task, logStep: (who: string, what: string) => void) {
     const ending = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
     const file = fileURLToPath(new URL(`./worker.${ending}`, import.meta.url));
-    this.#child = fork(file, [JSON.stringify(task)], {
-      execArgv: ['--disable-warning=ExperimentalWarning'],
-    });
+    this.#child = fork(file, [JSON.stringify(task)], { execArgv: [] });
     this.#child.on('message', (report: Report) => {
       this.reported.add(report.kind);
       logStep(name, textOf(report));

@@ -1,7 +1,6 @@
 import type { Pawl } from '../../client/pawl.ts';
 import { AcquireTimeoutError, EngineUnavailableError } from '../../errors/index.ts';
 import { OVERTIME_MS } from '../../leases/retries.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { systemClock, type Timer } from '../../runtime/clock.ts';
 import { type Place, storeName, withPawl } from '../stores/store.ts';
 import { LazyClient } from './lazy-client.ts';
@@ -34,7 +33,7 @@ export async function withinWait<T>(
   callback: (pawl: Pawl, wait: Wait) => Promise<T>,
 ): Promise<T> {
   const fromMs = systemClock.monotonicMs();
-  const { promise: givenUp, resolve, reject } = withResolvers<T>();
+  const { promise: givenUp, resolve, reject } = Promise.withResolvers<T>();
   const tooLate = new AbortController();
   const timers: Timer[] = [];
   /** The callback's promise, set once it has settled or the store has queued the acquire, which then enforces its own timeout. */

@@ -23,7 +23,6 @@ import {
 } from '../../protocol/messages.ts';
 import type { LockService } from '../../protocol/service.ts';
 import { CLOSE_CODES, type Closing, type Transport } from '../../protocol/transport.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import { Requests } from './requests.ts';
 
@@ -85,7 +84,7 @@ interface Listener {
 export class RemoteService implements LockService {
   readonly #options: RemoteServiceOptions;
   readonly #requests: Requests;
-  readonly #firstHello = withResolvers<void>();
+  readonly #firstHello = Promise.withResolvers<void>();
   readonly #listeners = new Map<string, Listener>();
   /** The retry timer of each session whose `listen` call the server hasn't confirmed yet. */
   readonly #subscribing = new Map<string, Timer>();
@@ -205,7 +204,7 @@ export class RemoteService implements LockService {
     const { urls, dialer } = this.#options;
     let mismatches = 0;
     let tooLarge = 0;
-    for (let failures = 0; this.#needsConnection; ) {
+    for (let failures = 0; this.#needsConnection;) {
       const url = urls[this.#attempts++ % urls.length] ?? '';
       let transport: Transport | undefined;
       try {
@@ -264,7 +263,7 @@ export class RemoteService implements LockService {
 
   /** Waits for the server's first message, then uses this connection. */
   #awaitHello(url: string, transport: Transport): Promise<void> {
-    const { promise, resolve, reject } = withResolvers<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     const onTimeout = () => {
       transport.cut();
       reject(

@@ -8,7 +8,6 @@ import { readCertificates, readKeyOf } from '../../input/keys.ts';
 import { loadWs } from '../../protocol/load-ws.ts';
 import { SocketTransport } from '../../protocol/socket-transport.ts';
 import { SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { HANDSHAKE_TIMEOUT_MS, rejection, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 
@@ -44,7 +43,7 @@ export class SocketDialer implements Dialer {
   async dial(url: string, signal?: AbortSignal): Promise<Transport> {
     const { WebSocket } = await loadWs();
     signal?.throwIfAborted();
-    const { promise, resolve, reject } = withResolvers<Transport>();
+    const { promise, resolve, reject } = Promise.withResolvers<Transport>();
     const options: ClientOptions & { closeTimeout: number } = {
       ...this.#tls,
       ...(this.#token === undefined ? {} : { headers: { authorization: `Bearer ${this.#token}` } }),

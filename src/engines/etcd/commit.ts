@@ -110,7 +110,7 @@ async function commitPart(
   leases: ShortLeases,
   part: readonly ConditionalWrite[],
 ): Promise<CommitResult[]> {
-  for (let isRetry = false; ; ) {
+  for (let isRetry = false; ;) {
     const floor = await floors.forWrite();
     const messageKeys = new MessageKeys(
       layout,

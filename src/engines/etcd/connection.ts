@@ -7,7 +7,6 @@ import type {
   Metadata,
 } from '@grpc/grpc-js';
 import { ClosedError } from '../../errors/index.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, within } from '../../runtime/clock.ts';
 import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
@@ -178,7 +177,7 @@ export class EtcdConnection {
     this.#closed = true;
     for (const client of this.#clients.values()) client.close();
     if (this.#inFlight.size === 0) return;
-    const { promise: idle, resolve } = withResolvers<void>();
+    const { promise: idle, resolve } = Promise.withResolvers<void>();
     this.#onIdle = resolve;
     await within(this.clock, CLOSE_GRACE_MS, idle);
     // A closed client of gRPC lets the requests that it has sent run until their deadline.

@@ -1,7 +1,6 @@
 import { createHash, randomInt } from 'node:crypto';
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { EngineUnavailableError } from '../../errors/index.ts';
-import { type Resolvers, withResolvers } from '../../runtime/builtins.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { MAX_SILENCE_MS } from '../last-response.ts';
@@ -83,7 +82,7 @@ class RenewalStream {
   readonly #clock: Clock;
   readonly #silenceMs: number;
   readonly #onEnd: () => void;
-  readonly #waiting: Resolvers<boolean>[] = [];
+  readonly #waiting: PromiseWithResolvers<boolean>[] = [];
   #timer: Timer | undefined;
   #failure: EngineUnavailableError | undefined;
 
@@ -102,7 +101,7 @@ class RenewalStream {
 
   renew(id: number): Promise<boolean> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    const renewal = withResolvers<boolean>();
+    const renewal = Promise.withResolvers<boolean>();
     this.#waiting.push(renewal);
     this.#stream.write(id);
     if (this.#waiting.length === 1) this.#watch();

@@ -23,10 +23,7 @@ export interface PutOp {
 }
 
 export type Op =
-  | { readonly range: RangeOp }
-  | { readonly put: PutOp }
-  | { readonly remove: string }
-  | { readonly txn: Txn };
+  { readonly range: RangeOp } | { readonly put: PutOp } | { readonly remove: string } | { readonly txn: Txn };
 
 /**
  * A condition of a transaction. Either the key was last written at the revision `modRevision`, or the key exists. With

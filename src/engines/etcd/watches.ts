@@ -1,5 +1,4 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { type Resolvers, withResolvers } from '../../runtime/builtins.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import { endOf } from '../key-ranges.ts';
 import { leaveToReconnection, Reconnection } from '../reconnection.ts';
@@ -37,7 +36,7 @@ interface Watch extends Watched {
   /** The next revision whose changes are reported. 0 means: only changes from now on. */
   next: number;
   /** Resolves when the watch is active, or when it is clear that etcd cannot be reached. */
-  readonly ready: Resolvers<void>;
+  readonly ready: PromiseWithResolvers<void>;
 }
 
 /**
@@ -68,7 +67,7 @@ export class Watches {
    */
   watch(watched: Watched): { ready: Promise<void>; stop: () => void } {
     this.#lastId += 1;
-    const watch: Watch = { ...watched, id: this.#lastId, next: 0, ready: withResolvers<void>() };
+    const watch: Watch = { ...watched, id: this.#lastId, next: 0, ready: Promise.withResolvers<void>() };
     this.#watches.set(watch.id, watch);
     if (this.#stream === undefined) this.#reconnection.get().catch(leaveToReconnection);
     else this.#create(this.#stream, watch);

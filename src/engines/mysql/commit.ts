@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { groupBy } from '../../runtime/builtins.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRejected } from '../engine.ts';
 import { type Database, failIf, transaction } from './database.ts';
 import { isMarked } from './schema.ts';
@@ -137,7 +136,7 @@ function statementsOf(
   }
   for (const id of all) if (!locked.has(id)) locked.set(id, "''");
 
-  const differs = [...groupBy(expected, ({ version }) => version)].map(([version, group]) =>
+  const differs = [...Map.groupBy(expected, ({ version }) => version)].map(([version, group]) =>
     whereIds(
       `version <> ${version}`,
       group.map(({ id }) => id),

@@ -1,4 +1,3 @@
-import { groupBy } from '../../runtime/builtins.ts';
 import type { Entry } from '../engine.ts';
 import type { Bounds } from '../key-ranges.ts';
 import type { Database } from './database.ts';
@@ -21,7 +20,7 @@ export async function readEntries(
       `(SELECT ${part}, id, version, value FROM ${database.tables.entry} ${BY_ID} WHERE ${where})`,
   );
   const [rows = []] = await database.run([selects.join(' UNION ALL ')]);
-  const byPart = groupBy(rows, ([part]) => Number(part));
+  const byPart = Map.groupBy(rows, ([part]) => Number(part));
   // A union need not keep the order of its parts.
   return parts.map((_, part) =>
     (byPart.get(part) ?? [])

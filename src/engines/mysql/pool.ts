@@ -1,4 +1,3 @@
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, within } from '../../runtime/clock.ts';
 import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import type { Connection } from './connection.ts';
@@ -49,7 +48,7 @@ export class Pool {
       this.#free -= 1;
       return;
     }
-    const { promise: admitted, resolve: admit } = withResolvers<void>();
+    const { promise: admitted, resolve: admit } = Promise.withResolvers<void>();
     this.#waitingForSlot.add(admit);
     await within(this.#clock, RESPONSE_TIMEOUT_MS, admitted);
     if (this.#waitingForSlot.delete(admit))
@@ -115,7 +114,7 @@ export class Pool {
    */
   async nextReleased(timeoutMs: number, until?: Promise<unknown>): Promise<Connection | undefined> {
     if (!this.hasOpen || timeoutMs === 0) return undefined;
-    const { promise, resolve } = withResolvers<Connection | undefined>();
+    const { promise, resolve } = Promise.withResolvers<Connection | undefined>();
     const end = (connection: Connection | undefined) => {
       this.#waitingForConnection.delete(end);
       resolve(connection);

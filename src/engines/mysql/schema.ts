@@ -104,7 +104,7 @@ export function schemaSql(prefix?: string): string {
 export async function prepareTables(connections: Connections, tables: Tables, clock: Clock): Promise<void> {
   try {
     let found = await inspect(connections, tables, true);
-    for (let unchangedMs = 0; mayBeRestoring(found, tables) && unchangedMs < SETTLE_MS; ) {
+    for (let unchangedMs = 0; mayBeRestoring(found, tables) && unchangedMs < SETTLE_MS;) {
       await sleep(clock, POLL_INTERVAL_MS);
       const before = JSON.stringify(found);
       found = await inspect(connections, tables, true);

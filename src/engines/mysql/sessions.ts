@@ -66,7 +66,7 @@ export class Sessions {
 
   async keepAlive(ids: readonly string[]): Promise<ReadonlySet<string>> {
     const alive = new Set(ids);
-    for (let left = ids; left.length > 0; ) {
+    for (let left = ids; left.length > 0;) {
       const renewed = new Set(await this.#renew(left));
       const due = left.filter((id) => !renewed.has(id));
       if (due.length === 0) break;

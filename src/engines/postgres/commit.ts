@@ -1,4 +1,3 @@
-import { groupBy } from '../../runtime/builtins.ts';
 import type { CommitResult, ConditionalWrite, Version } from '../engine.ts';
 
 /**
@@ -68,7 +67,7 @@ export class Batch {
 
   /** The result of each write, in the order of the batch. */
   results({ differing, versions }: Committed): CommitResult[] {
-    const conflicts = groupBy(differing, (row) => this.#writes[row - 1]);
+    const conflicts = Map.groupBy(differing, (row) => this.#writes[row - 1]);
     return this.#roundOfWrite.map((round, write) => {
       const keys = conflicts.get(write)?.map((row) => this.#keys[row - 1] ?? '');
       if (keys !== undefined) return { kind: 'conflict', keys };

@@ -28,7 +28,7 @@ function versionFindings(version: string): Finding[] {
   if (major > 3 || minor > 51 || patch >= fixedPatch) return [];
   const warning =
     'in rare cases, processes that write at the same time can corrupt the file. ' +
-    'Upgrade to a runtime with SQLite 3.51.3 or newer, such as Node 22.22.3 or 24.15.0. Before Node 22.13, upgrade better-sqlite3 to 12.8.0';
+    'Upgrade to a runtime with SQLite 3.51.3 or newer, such as the latest Node 26';
   return [{ setting: `SQLite ${version}`, warning }];
 }
 

@@ -1,6 +1,5 @@
 import { randomInt } from 'node:crypto';
 import { InvalidArgumentError } from '../../errors/index.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { sleep } from '../../runtime/clock.ts';
 import { type CommitResult, type ConditionalWrite, changesNothing, whyRejected } from '../engine.ts';
 import { allOrError } from '../failures.ts';
@@ -77,7 +76,7 @@ export class Commits {
   async commit(batch: readonly ConditionalWrite[]): Promise<CommitResult[]> {
     for (const write of batch) checkSize(this.#options.layout, write);
     const responses = batch.map((write) => {
-      const { promise, resolve, reject } = withResolvers<CommitResult>();
+      const { promise, resolve, reject } = Promise.withResolvers<CommitResult>();
       this.#queue.push({ write, missingInboxes: undefined, attempts: 0, settled: false, resolve, reject });
       return promise;
     });

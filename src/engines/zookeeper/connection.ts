@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
 import type { EngineUnavailableError } from '../../errors/index.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, soon, type Timer } from '../../runtime/clock.ts';
 import { RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
@@ -159,7 +158,7 @@ export class ZooKeeperConnection {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#outbox.length === 0) soon(() => this.#flush());
     this.#outbox.push(frame(new JuteWriter().int(xid).int(type).bytes(), body));
-    const { promise, resolve, reject } = withResolvers<Reply>();
+    const { promise, resolve, reject } = Promise.withResolvers<Reply>();
     const isPing = xid === XID.ping;
     const dueMs =
       this.#options.clock.monotonicMs() + (isPing ? this.#pingTimeoutMs : this.#responseTimeoutMs);

@@ -2,7 +2,6 @@ import { connect as connectPlain } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { EngineUnavailableError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { pause, within } from '../../runtime/clock.ts';
 import { type ConnectionOptions, ZooKeeperConnection } from './connection.ts';
 import { unavailable } from './failures.ts';
@@ -154,7 +153,7 @@ async function dialOne(server: Server, options: DialOptions): Promise<ZooKeeperC
 function handshake(server: Server, options: DialOptions): Promise<ZooKeeperConnection | 'expired'> {
   const { access, clock, session, timeoutMs, lastZxid, welcomeTimeoutMs } = options;
   if (access.closed?.aborted) return Promise.reject(unavailable('the engine was closed', 'definite'));
-  const { promise, resolve, reject } = withResolvers<ZooKeeperConnection | 'expired'>();
+  const { promise, resolve, reject } = Promise.withResolvers<ZooKeeperConnection | 'expired'>();
   const target = socketOptionsFor(server);
   const socket = access.tls === undefined ? connectPlain(target) : connectTls({ ...access.tls, ...target });
   socket.setNoDelay(true);

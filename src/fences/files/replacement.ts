@@ -8,10 +8,7 @@ import { hasPermissionModel, hostName } from '../../runtime/machine.ts';
 
 /** The new content of a file. */
 export type FileData =
-  | string
-  | Uint8Array
-  | Iterable<string | Uint8Array>
-  | AsyncIterable<string | Uint8Array>;
+  string | Uint8Array | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>;
 
 const TEMP_SUFFIX = '.pawl-new';
 let cachedHostId: string | undefined;

@@ -14,8 +14,8 @@ export interface FetchLease {
 }
 
 /**
- * Keeps the sources of a combined signal alive for as long as that signal. On Node 20, `AbortSignal.any` only holds them weakly, so
- * an `AbortSignal.timeout` could be garbage collected and never fire: https://github.com/nodejs/node/issues/54614
+ * Keeps the sources of a combined signal alive for as long as that signal. A request's signal only follows the one that it was
+ * created with while the request itself is alive, so its timeout could otherwise be garbage collected and never fire.
  */
 const signalSources = new WeakMap<AbortSignal, unknown>();
 
@@ -38,7 +38,6 @@ export function fencedFetch(
     headers.set(FENCING_TOKEN, carried);
     const signals = [lease.signal, init.signal ?? request?.signal].filter((signal) => signal != null);
     const signal = signals.length > 0 ? AbortSignal.any(signals) : undefined;
-    // A request's signal only follows the one that it was created with while the request itself is alive.
     if (signal !== undefined) signalSources.set(signal, [signals, request]);
     const response = await fetch(input, { ...init, headers, ...(signal && { signal }) });
     if (ON_REJECTED in lease && response.status === 409) await reportRejection(lease, response);

@@ -1,7 +1,6 @@
 import { checkResource } from '../../database/resource-name.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { checkFenceOptions } from '../../errors/unknown-option.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import type { Bearer } from '../bearer.ts';
 import { bearerOf } from './header.ts';
 import { type Problem, problemOf } from './problem.ts';
@@ -11,8 +10,7 @@ import { type Problem, problemOf } from './problem.ts';
  * handler has finished.
  */
 export type Entry =
-  | { readonly problem: Problem }
-  | { readonly problem: undefined; readonly done: () => void };
+  { readonly problem: Problem } | { readonly problem: undefined; readonly done: () => void };
 
 const LET_THROUGH = { problem: undefined, done: () => {} } satisfies Entry;
 
@@ -71,7 +69,7 @@ export class KeyedMutex {
   /** Waits until all earlier requests with this `name` have finished. @returns a function that lets the next request start */
   async take(name: string): Promise<() => void> {
     const before = this.#last.get(name);
-    const { promise: released, resolve } = withResolvers<void>();
+    const { promise: released, resolve } = Promise.withResolvers<void>();
     this.#last.set(name, released);
     void released.then(() => {
       if (this.#last.get(name) === released) this.#last.delete(name);

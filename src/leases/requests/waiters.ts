@@ -1,5 +1,3 @@
-import { withResolvers } from '../../runtime/builtins.ts';
-
 /** One call's wait for something to happen. */
 export interface Wait {
   readonly promise: Promise<void>;
@@ -20,7 +18,7 @@ export class Waiters {
 
   /** Waits until any of these is woken. */
   static waitForAny(...all: readonly Waiters[]): Wait {
-    const { promise, resolve: wake } = withResolvers<void>();
+    const { promise, resolve: wake } = Promise.withResolvers<void>();
     for (const each of all) each.#wakes.add(wake);
     const stop = () => {
       for (const each of all) each.#wakes.delete(wake);

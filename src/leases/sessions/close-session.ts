@@ -1,6 +1,5 @@
 import { EngineUnavailableError } from '../../errors/index.ts';
 import type { CallOf } from '../../protocol/calls.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, within } from '../../runtime/clock.ts';
 import type { ClientContext } from '../context.ts';
 import { isOutage, retry, whileUnknown } from '../retries.ts';
@@ -73,7 +72,7 @@ async function cancelAll(
 }
 
 async function retryWithin(clock: Clock, timeoutMs: number, attempt: () => Promise<unknown>): Promise<void> {
-  const { promise, resolve, reject } = withResolvers<unknown>();
+  const { promise, resolve, reject } = Promise.withResolvers<unknown>();
   const retries = retry(clock, attempt, whileUnknown(clock), { answered: resolve, failed: reject });
   await withTimeout(clock, timeoutMs, promise).finally(() => retries.cancel());
 }

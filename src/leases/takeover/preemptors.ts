@@ -1,5 +1,3 @@
-import { withResolvers } from '../../runtime/builtins.ts';
-
 /** One client's waiters that would preempt the same holders at the same time, in the order in which they joined. */
 interface Line {
   polling: number;
@@ -19,7 +17,7 @@ export class Preemptors {
   async run(key: string, limit: number, signal: AbortSignal, poll: () => Promise<void>): Promise<void> {
     const line = this.#lines.get(key) ?? { polling: 0, waiting: new Set() };
     this.#lines.set(key, line);
-    const turn = withResolvers<void>();
+    const turn = Promise.withResolvers<void>();
     const start = () => turn.resolve();
     const leave = () => {
       if (line.waiting.delete(start)) return start();

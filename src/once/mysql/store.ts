@@ -175,7 +175,7 @@ export function mysqlStoreOn(table: string, client: SqlHandle, own?: MysqlSender
    */
   const writeInBatches = async (statement: string, where: string): Promise<number> => {
     let changed = 0;
-    for (let after = "X''"; ; ) {
+    for (let after = "X''"; ;) {
       const batch = `(SELECT id FROM ${table} WHERE id > ${after} AND ${where} ORDER BY id LIMIT ${BATCH}) AS batch`;
       const ids = (await select(['HEX(id)'], 'TRUE', batch)).map(([digits]) => `X'${digits}'`);
       const last = ids.at(-1);

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EngineUnavailableError } from '../../errors/index.ts';
-import { disableStorage, withResolvers } from '../../runtime/builtins.ts';
 import { systemClock, type Timer, turn } from '../../runtime/clock.ts';
 
 /** How long `close` waits for an operation without `runMs`, which may hang forever. */
@@ -17,7 +16,7 @@ export class OpenCalls {
   readonly #awaited = new Set<Promise<void>>();
   /** Each of these starts the time limit of an operation that has no `runMs`. */
   readonly #onClose = new Set<() => void>();
-  /** Only used during the drain, because it slows down every `await` before Node 24. */
+  /** Marks the operations that start during the drain, whose nested calls are still admitted. */
   readonly #operation = new AsyncLocalStorage<{ isAwaited: boolean }>();
   #count = 0;
   #state: 'open' | 'closing' | 'rejecting' = 'open';
@@ -89,12 +88,11 @@ export class OpenCalls {
     await turn();
     this.#state = 'rejecting';
     while (this.#awaited.size > 0) await Promise.all(this.#awaited);
-    disableStorage(this.#operation);
   }
 
   /** @returns a function that ends the wait for this call */
   #add(): () => void {
-    const { promise, resolve } = withResolvers<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     this.#awaited.add(promise);
     return () => {
       this.#awaited.delete(promise);

@@ -215,7 +215,7 @@ export function postgresStoreOn(
     const next = `SELECT key, run, done FROM ${table} WHERE key > ? ORDER BY key LIMIT ${BATCH_SIZE}`;
     const summary = `json_build_array(count(*), max(key), bool_or(${LACKS_FINISH_TIME}))`;
     let total = 0;
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const [[count, last, needsBackfill]] = await query<[number, string, boolean]>(next, [after], summary);
       if (count === 0) return total;
       total += await clean({

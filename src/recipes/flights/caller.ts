@@ -2,7 +2,6 @@ import { AcquireAbortedError, AcquireTimeoutError, HeldError } from '../../error
 import { mentionHeldLocks } from '../../errors/timeout-errors.ts';
 import type { CallerContext, Locks } from '../../leases/locks.ts';
 import type { CheckedSettings } from '../../leases/options.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { AnyFlightSettings } from './settings.ts';
 import type { SingleUseGuard } from './single-use.ts';
@@ -36,7 +35,7 @@ export class Caller {
   readonly #locks: Locks;
   readonly #flight: CallerFlight;
   readonly #heldNames: (() => string[]) | undefined;
-  readonly #result = withResolvers<unknown>();
+  readonly #result = Promise.withResolvers<unknown>();
   /** Set when a read has found nothing. Only then does `waitMs` begin. */
   #untilMs: number | undefined;
   #timer: Timer | undefined;

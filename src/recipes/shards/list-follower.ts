@@ -1,6 +1,5 @@
 import { EngineUnavailableError, InvalidArgumentError } from '../../errors/index.ts';
 import { NEVER_MS } from '../../leases/retries.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, pause, within } from '../../runtime/clock.ts';
 import { readShardList, type ShardList } from './shard-list.ts';
 
@@ -27,7 +26,7 @@ export interface FollowListOptions {
  */
 export function followList(following: FollowListOptions): Promise<void> {
   const { clock, group, shards, listEveryMs, signal, onList, report } = following;
-  const ended = withResolvers<void>();
+  const ended = Promise.withResolvers<void>();
   let last: { readonly list: ShardList; readonly call: number } | undefined;
   const read = async (call: number) => {
     let hasReturned = false;

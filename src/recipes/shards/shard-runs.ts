@@ -4,7 +4,6 @@ import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
 import type { HeldLock } from '../../leases/locks.ts';
 import { OVERTIME_MS } from '../../leases/retries.ts';
-import { withResolvers } from '../../runtime/builtins.ts';
 import { type Clock, pause, within } from '../../runtime/clock.ts';
 
 /** The first delay before a shard's callback restarts, in ms. It doubles each time, and gets up to 25% of jitter. */
@@ -63,7 +62,7 @@ export class ShardRuns {
    */
   take(shard: string): Promise<void> {
     const run: Run = { isGivenUp: false, isRunning: false, held: undefined };
-    const acquireSettled = withResolvers<void>();
+    const acquireSettled = Promise.withResolvers<void>();
     this.#kept.set(shard, run);
     const ended = this.#supervise(shard, run, acquireSettled.resolve)
       .catch(acquireSettled.reject)
@@ -102,7 +101,7 @@ export class ShardRuns {
 
   async #supervise(shard: string, run: Run, onResponse: () => void): Promise<void> {
     const { clock } = this.#settings;
-    for (let backoffMs = 0; !run.isGivenUp; ) {
+    for (let backoffMs = 0; !run.isGivenUp;) {
       const held = await this.#acquire(shard, run, false);
       if (held === undefined) return;
       onResponse();
@@ -157,7 +156,7 @@ export class ShardRuns {
     const { clock, finishMs, callback, report } = this.#settings;
     const { name, token, finishRequested } = held.lease;
     const reason = `its callback did not return within finishMs (${finishMs} ms). Make it return when lease.finishRequested aborts`;
-    const asked = withResolvers<unknown>();
+    const asked = Promise.withResolvers<unknown>();
     held.limitFinish(finishMs, reason);
     finishRequested.addEventListener('abort', asked.resolve);
     if (finishRequested.aborted) asked.resolve(undefined);

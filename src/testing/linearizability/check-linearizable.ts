@@ -1,6 +1,5 @@
 import { InvalidArgumentError, PawlError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
-import { groupBy } from '../../runtime/builtins.ts';
 import type { Token } from '../../tokens/token.ts';
 import { LockModel, type LockStep } from './lock-model.ts';
 import type { Model } from './model.ts';
@@ -133,12 +132,12 @@ export function checkLinearizable(
 
 function byLock(operations: readonly Operation[]): Map<string, LockStep[]> {
   const asked = operations.filter((each) => each.kind === 'acquire' || each.kind === 'release');
-  const ends = groupBy(
+  const ends = Map.groupBy(
     operations.filter((each) => each.kind === 'end'),
     ({ session }) => session,
   );
   const locks = new Map<string, LockStep[]>();
-  for (const [lock, own] of groupBy(asked, (each) => each.lock)) {
+  for (const [lock, own] of Map.groupBy(asked, (each) => each.lock)) {
     const shapes = new Set(own.flatMap((each) => (each.kind === 'acquire' ? [each.permits] : [])));
     if (shapes.size > 1) {
       throw new InvalidArgumentError(
@@ -176,7 +175,7 @@ function byResource(operations: readonly Operation[]): Map<string, FencedOperati
   const fenced = operations.filter(
     (each): each is FencedOperation => each.kind === 'write' || each.kind === 'raise',
   );
-  return groupBy(fenced, ({ resource }) => resource);
+  return Map.groupBy(fenced, ({ resource }) => resource);
 }
 
 /** Whether the step is an operation that the caller recorded. This module adds the other steps. */

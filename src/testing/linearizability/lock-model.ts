@@ -1,6 +1,5 @@
 import { MAX_HOLDERS } from '../../core/holders.ts';
 import type { Mode } from '../../core/records.ts';
-import { groupBy } from '../../runtime/builtins.ts';
 import {
   describeState,
   type LockState,
@@ -78,7 +77,7 @@ export class LockModel implements Model<LockStep, LockState> {
     const left = acquires.filter(({ reply, leftAtMs }) => reply === 'refused' && leftAtMs !== undefined);
     this.#leftovers = new Map(left.map((each) => [each, { ...each }]));
     this.#ids = new Map([...acquires, ...this.#leftovers.values()].map((each, i) => [each, i]));
-    const bySession = groupBy(acquires, ({ session }) => session);
+    const bySession = Map.groupBy(acquires, ({ session }) => session);
     this.#singleAcquireSessions = new Set(
       [...bySession].filter(([, own]) => own.length === 1).map(([session]) => session),
     );

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ConditionalWrite, Entry } from '../../../src/engines/engine.ts';
 import { Batch } from '../../../src/engines/postgres/commit.ts';
@@ -46,7 +46,7 @@ describe.skipIf(!havePostgres())('a commit in Postgres', () => {
     await engine.openSession('live', 600_000);
     const stored = async () =>
       new Map<string, Entry>((await engine.list('', 10)).map((entry) => [entry.key, entry]));
-    const holds = fc.asyncProperty(fc.array(randomWrite, { maxLength: 5 }), async (drawn) => {
+    const holds = fc.property(fc.array(randomWrite, { maxLength: 5 }), async (drawn) => {
       const model = await stored();
       const writes = drawn.map(({ rows, alive }) => ({
         ...aliveCheck(...alive),

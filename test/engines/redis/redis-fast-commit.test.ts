@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { pairOf } from '../../../src/engines/pair.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
@@ -44,7 +44,7 @@ describe.skipIf(!haveRedis())('the fast-path commit in Redis', () => {
       return [result, stored.map((entry) => ({ ...entry, version: entry.version === version }))];
     };
     await fc.assert(
-      fc.asyncProperty(step, async (drawn) => {
+      fc.property(step, async (drawn) => {
         expect(await play(short, drawn, [])).toEqual(await play(general, drawn, [write({})]));
       }),
       { numRuns: 300 },

@@ -14,7 +14,7 @@ const commands: Record<string, (path: string, ...args: string[]) => Promise<void
   /** Adds 1 to the value of "counter", `times` times. If another process has changed the value meanwhile, it tries again. */
   async increment(path, times) {
     const engine = await sqliteEngine({ path });
-    for (let done = 0; done < Number(times); ) {
+    for (let done = 0; done < Number(times);) {
       const { entries } = await engine.read({ keys: ['counter'], ranges: [] });
       const entry = entries.get('counter');
       const conditions = [{ key: 'counter', version: entry?.version ?? null }];

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as delay } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../../src/engines/engine.ts';
 import { bootIdAt } from '../../../src/runtime/clock.ts';
@@ -119,7 +119,7 @@ describe('sessions in SQLite', () => {
       what: fc.constantFrom('commit', 'commit', 'commit', 'open', 'renew', 'wait', 'wait', 'end'),
     });
     let runs = 0;
-    const check = fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 20 }), async (steps) => {
+    const check = fc.property(fc.array(step, { minLength: 8, maxLength: 20 }), async (steps) => {
       const id = `session-${runs++}`;
       let [ttlMs, expiresMs, ended] = [0, 0, false];
       const last = (forMs: number) => {

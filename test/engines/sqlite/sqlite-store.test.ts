@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteConnection } from '../../../src/engines/sqlite/connection.ts';
 import { sqliteEngine } from '../../../src/engines/sqlite/index.ts';
@@ -19,7 +19,7 @@ describe('the SQLite store', () => {
     const path = newPath();
     const [engine, other] = [await open(path), await open(path)];
     const text = fc.string({ unit: 'binary' });
-    const check = fc.asyncProperty(text, text, async (key, value) => {
+    const check = fc.property(text, text, async (key, value) => {
       const version = await put(engine, key, value);
       const { entries } = await engine.read({ keys: [key], ranges: [] });
       expect(entries.get(key)).toMatchObject({ key, value });

@@ -23,7 +23,7 @@ it.each(['3.7.0', '3.44.5', '3.45.9', '3.50.4', '3.50.6', '3.51.0', '3.51.2'])(
     expect(await warningsIn(version)).toEqual([
       {
         setting: `SQLite ${version}`,
-        warning: expect.stringMatching(/corrupt.*3\.51\.3.*Node.*better-sqlite3/),
+        warning: expect.stringMatching(/corrupt.*3\.51\.3.*Node 26/),
       },
     ]);
   },

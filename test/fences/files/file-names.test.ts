@@ -101,7 +101,6 @@ describe('fileFence', () => {
           process.execPath,
           [
             '--conditions=pawl-source',
-            '--disable-warning=ExperimentalWarning',
             '--input-type=module',
             '--eval',
             `import { fileFence } from 'pawl/fences/files';

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Bearer } from '../../../src/fences/bearer.ts';
 import { fileFence } from '../../../src/fences/files/index.ts';
@@ -215,7 +215,7 @@ describe('fileFence with random concurrent writers', () => {
     });
     let made = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 8 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 8 }), async (steps) => {
         made += 1;
         const own = join(folder, `${made}`);
         const landed: number[] = [];

@@ -28,7 +28,7 @@ describe.skipIf(!havePostgres())('fenced transactions in Postgres that end early
     async (form) => {
       const address = database.url;
       const child = fork(join(import.meta.dirname, 'stopped-in-transaction.ts'), [address, form, form], {
-        execArgv: ['--disable-warning=ExperimentalWarning', '--conditions=pawl-source'],
+        execArgv: ['--conditions=pawl-source'],
       });
       onTestFinished(() => {
         child.kill('SIGKILL');

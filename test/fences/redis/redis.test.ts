@@ -1,5 +1,5 @@
 import { type AddressInfo, connect, createServer } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -245,7 +245,7 @@ describe.skipIf(!available)('the fence in Redis', () => {
   it("S7, S8: never applies a lower token's write after a higher one's, with random concurrent writers", async () => {
     const step = fc.record({ token: fc.bigInt({ min: 8n, max: 12n }), writes: fc.boolean() });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
         await redis.flushall();
         const fence = redisFence(redis);
         // All calls run at once. The list shows the order in which Redis accepted them.

@@ -43,7 +43,7 @@ async function untilNothing(
   poll: (engine: Engine) => Promise<string[]>,
   passedMs = 0,
 ): Promise<WaitResult> {
-  for (let tookMs = passedMs; ; ) {
+  for (let tookMs = passedMs; ;) {
     const fromMs = performance.now();
     const left = await poll(engine);
     if (left.length === 0 || tookMs > limitMs(engine)) return { left, tookMs: Math.round(tookMs) };

@@ -46,8 +46,7 @@ export type Report =
 
 /** A command to a client. */
 export type Command =
-  | { readonly do: 'work' | 'rest' | 'close' }
-  | { readonly do: 'resume'; readonly text: string };
+  { readonly do: 'work' | 'rest' | 'close' } | { readonly do: 'resume'; readonly text: string };
 
 /** Errors that are normal while something fails. */
 export const EXPECTED = [

@@ -62,7 +62,7 @@ async function hurtWire(fleet: Fleet): Promise<void> {
   fleet.note(`the wire of ${wire.of} is ${what} for ${forMs} ms`);
   if (what === 'slow') {
     // The network delivers data only now and then, so the data arrives late.
-    for (const endMs = performance.now() + forMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + forMs; performance.now() < endMs;) {
       wire.set('stall');
       await pause(randomInt(10, 300));
       wire.set('pass');

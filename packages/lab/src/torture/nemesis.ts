@@ -80,7 +80,7 @@ async function throttleHolder(run: Run): Promise<void> {
   const stopped = await seize(run);
   if (stopped === undefined) return;
   run.injuries.throttles += 1;
-  for (const untilMs = nowMs() + THROTTLED_MS; nowMs() < untilMs; ) {
+  for (const untilMs = nowMs() + THROTTLED_MS; nowMs() < untilMs;) {
     stopped.holder.signal('SIGSTOP');
     await sleep(PERIOD_MS - QUOTA_MS);
     stopped.holder.signal('SIGCONT');
