@@ -16,7 +16,7 @@ export function entryPointsOf(manifest: string, typesAt: (types: string) => stri
   const compilerOptions = {
     module: ts.ModuleKind.NodeNext,
     types: [],
-    lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
+    lib: ['lib.es2025.d.ts', 'lib.esnext.disposable.d.ts'],
     customConditions: ['pawl-source'],
   };
   const project = new Project({ compilerOptions });

@@ -12,7 +12,7 @@ const client = new OAuthClient({
     scope: 'atproto',
     token_endpoint_auth_method: 'none',
   },
-  fetch: () => Promise.reject(new Error('This program needs no network.')),
+  safeFetch: () => Promise.reject(new Error('This program needs no network.')),
   stateStore: { ...store, get: async () => undefined },
   sessionStore: {
     ...store,
