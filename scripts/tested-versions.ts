@@ -16,14 +16,14 @@ export function manifestOf(folder: string): Manifest {
 
 /** Packages that the library tests only install as tools, or to check that Pawl rejects their clients. */
 const NOT_SUPPORTED =
-  /^(@types\/.*|@upstash\/redis|@libsql\/client|cls-hooked|drizzle-orm-1|mikro-orm-oldest|prisma)$/;
+  /^(@types\/.*|@upstash\/redis|@libsql\/client|cls-hooked|drizzle-orm-1|mikro-orm-.*|prisma)$/;
 /** The libraries of the fences that `npm ci` installs. */
 const IN_ROOT = /^(@aws-sdk\/.*|express|fastify|hono)$/;
 
 /** Lists the supported libraries, each with the versions that the tests install, from oldest to newest. */
 export function testedVersions(): Map<string, string[]> {
   const { peerDependencies, devDependencies } = manifestOf('.');
-  const libraries = ['test/libraries', 'test/libraries/mikro-orm-oldest']
+  const libraries = ['test/libraries', 'test/libraries/mikro-orm-oldest', 'test/libraries/mikro-orm-leaking']
     .flatMap((folder) => Object.entries(manifestOf(folder).dependencies))
     .filter(([name]) => !NOT_SUPPORTED.test(name))
     .map(withoutAlias);

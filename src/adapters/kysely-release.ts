@@ -18,7 +18,7 @@ const ALREADY_ENDED =
 /**
  * Gives the connection of a failed transaction back to its pool, if Kysely hasn't done so.
  *
- * Kysely 0.29.6, which MikroORM pins, only releases a connection after a successful `ROLLBACK`. That statement fails if the
+ * Kysely 0.29.6, which MikroORM 7.2.5 pins, only releases a connection after a successful `ROLLBACK`. That statement fails if the
  * database has already ended the transaction, for example because Pawl terminated the connection at `maxHoldMs`. The pool
  * would then be one connection short forever, and closing it would hang.
  *
@@ -26,7 +26,7 @@ const ALREADY_ENDED =
  * next statement. After any other error the transaction may still be open, and nobody else may get its connection.
  *
  * Relies on this test in `kysely-assumptions.test.ts`:
- * - "MikroORM's Kysely keeps a connection until a ROLLBACK succeeds"
+ * - "the Kysely of MikroORM 7.2.5 keeps a connection until a ROLLBACK succeeds"
  */
 export async function releaseConnection(tx: ControlledTransaction): Promise<void> {
   if (tx.isCommitted || tx.isRolledBack) return;

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -8,7 +7,7 @@ import { mysql2, pgClient, pgPool, postgresJs } from './clients/drivers.ts';
 import { drizzle } from './clients/drizzle.ts';
 import { knex, knexOnPool } from './clients/knex.ts';
 import { kysely } from './clients/kysely.ts';
-import { mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
+import { loadLeaking, mikroOrm, mikroOrmOnDialect, oldestMikroOrm } from './clients/mikro-orm.ts';
 import { prisma, prismaOnPool } from './clients/prisma.ts';
 import { prisma8 } from './clients/prisma-8.ts';
 import { sequelize, sequelizeOnMariadb } from './clients/sequelize.ts';
@@ -28,6 +27,7 @@ const oldestKyselyOnOneClient = async (address) => {
   const pool = { connect: async () => Object.assign(db, { release() {} }), end: close };
   return kysely({ ...address, options: { pool } }, 'kysely-oldest');
 };
+const leakingMikroOrm = (address) => mikroOrm(address, loadLeaking);
 const knexWithTimeout = perQuery(knex, (tx, text) => tx.raw(text).timeout(TIMEOUT_MS));
 const transactionOptions = { timeout: TIMEOUT_MS, maxWait: TIMEOUT_MS };
 
@@ -49,6 +49,7 @@ const ON_POSTGRES = {
   TypeORM: inOptions(typeorm, { extra: limit }),
   Sequelize: inUrl(sequelize),
   MikroORM: inOptions(mikroOrm, { driverOptions: limit }),
+  'MikroORM 7.2.5': inOptions(leakingMikroOrm, { driverOptions: limit }),
   'the oldest MikroORM': inOptions(oldestMikroOrm, { driverOptions: { connection: limit } }),
   'Prisma 7 on a pg Pool': inUrl(prismaOnPool),
   'Prisma 7 with a transaction timeout': inOptions(prisma, { transactionOptions }),
@@ -153,7 +154,7 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
     'Kysely',
     'the oldest Kysely',
     'Sequelize',
-    'MikroORM',
+    'MikroORM 7.2.5',
     'the oldest MikroORM',
     'Prisma 7 on a pg Pool',
   ])(
@@ -181,7 +182,7 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
     },
   );
 
-  it.for(['TypeORM', 'Prisma 8'])(
+  it.for(['TypeORM', 'MikroORM', 'Prisma 8'])(
     'S11: %s commits nothing if it could not roll back to a savepoint',
     async (library, context) => {
       const { client, proxy, transaction, expectNothingOpen } = await behindProxy(
@@ -246,13 +247,19 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
     await expectNothingOpen([0]).finally(() => connection.release());
   });
 
-  it("S11: MikroORM gets its own pool's only connection back while a statement is still running", async (context) => {
-    const open = inOptions(mikroOrm, { driverOptions: { ...limit, max: 1 } });
-    const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, open);
-    proxy.holdFrom(/total = 50/);
-    await expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow('timeout');
-    await expectNothingOpen([0]);
-  });
+  it.for([
+    ['MikroORM', mikroOrm],
+    ['MikroORM 7.2.5', leakingMikroOrm],
+  ])(
+    "S11: %s gets its own pool's only connection back while a statement is still running",
+    async ([, library], context) => {
+      const open = inOptions(library, { driverOptions: { ...limit, max: 1 } });
+      const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, open);
+      proxy.holdFrom(/total = 50/);
+      await expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow('timeout');
+      await expectNothingOpen([0]);
+    },
+  );
 
   it.for(['pg', 'Knex', 'Kysely', 'TypeORM'])(
     'U1: %s commits if the callback repeats a rollback to a savepoint that timed out',
@@ -275,10 +282,11 @@ describe.skipIf(!postgres.have())("with pg's query_timeout", () => {
   );
 
   it.concurrent.for([
-    ['its own Kysely', createRequire(import.meta.resolve('@mikro-orm/sql'))],
-    ['the latest Kysely', undefined],
-  ])('S11: MikroORM gets its only connection back with a dialect from %s', async ([, load], context) => {
-    const open = (address) => mikroOrmOnDialect({ ...address, options: { ...limit, max: 1 } }, load);
+    ['MikroORM', 'the latest Kysely', undefined, undefined],
+    ['MikroORM 7.2.5', 'its own Kysely', loadLeaking, loadLeaking],
+    ['MikroORM 7.2.5', 'the latest Kysely', undefined, loadLeaking],
+  ])('S11: %s gets its only connection back with a dialect from %s', async ([, , ...loaders], context) => {
+    const open = (address) => mikroOrmOnDialect({ ...address, options: { ...limit, max: 1 } }, ...loaders);
     const { client, proxy, transaction, expectNothingOpen } = await behindProxy(context, postgres, open);
     const held = proxy.holdFrom(/total = 50/);
     await context.expect(transaction((tx) => client.run(tx, writing(50)))).rejects.toThrow('timeout');

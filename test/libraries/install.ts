@@ -8,7 +8,7 @@ const here = fileURLToPath(new URL('./', import.meta.url));
 
 // Prisma generates its client without its schema engine, but would download that program unless it is given one.
 const INSTALL = `
-  (cd "$1" && cp -r .npmrc package.json package-lock.json mikro-orm-oldest prisma "$OLDPWD")
+  (cd "$1" && cp -r .npmrc package.json package-lock.json mikro-orm-* prisma "$OLDPWD")
   npm ci --ignore-scripts
   for schema in prisma/*.prisma; do
     PRISMA_SCHEMA_ENGINE_BINARY=/usr/bin/true CHECKPOINT_DISABLE=1 node_modules/.bin/prisma generate --schema "$schema"

@@ -1,9 +1,9 @@
-import { createRequire } from 'node:module';
 import * as newest from 'kysely';
 import * as oldest from 'kysely-oldest';
 import { PostgresJSDialect } from 'kysely-postgres-js';
 import postgresJs from 'postgres';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { loadLeaking } from './clients/mikro-orm.ts';
 import { wrapped } from './clients/pool-wrappers.ts';
 import { plainPostgres } from './databases/plain-postgres.ts';
 
@@ -13,7 +13,7 @@ import { plainPostgres } from './databases/plain-postgres.ts';
  */
 
 const server = plainPostgres();
-const ofMikroOrm = createRequire(import.meta.resolve('@mikro-orm/sql'))('kysely');
+const ofMikroOrm = loadLeaking('kysely');
 
 const open = ({ Kysely, PostgresDialect }, pool = server.pool(), options = {}) =>
   new Kysely({ dialect: new PostgresDialect({ pool }), ...options });
@@ -32,7 +32,7 @@ function failingOn(pattern: RegExp, pool = server.pool()) {
   return { texts, pool: wrapped(pool, query) };
 }
 
-const VERSIONS = { Kysely: newest, "MikroORM's Kysely": ofMikroOrm, 'the oldest Kysely': oldest };
+const VERSIONS = { Kysely: newest, 'the Kysely of MikroORM 7.2.5': ofMikroOrm, 'the oldest Kysely': oldest };
 
 describe.skipIf(!server.have).each(Object.entries(VERSIONS))('%s', (_, kysely) => {
   it('marks a pg connection with a symbol that has no description', async () => {
@@ -119,7 +119,7 @@ describe.skipIf(!server.have)('one version of Kysely', () => {
     expect((await oldest.sql`SELECT 1 AS one`.execute(tx)).rows).toEqual([{ one: 1 }]);
   });
 
-  it("MikroORM's Kysely keeps a connection until a ROLLBACK succeeds", async () => {
+  it('the Kysely of MikroORM 7.2.5 keeps a connection until a ROLLBACK succeeds', async () => {
     const real = server.pool();
     // A global pattern matches only every other time.
     const tx = await open(ofMikroOrm, failingOn(/rollback/g, real).pool)

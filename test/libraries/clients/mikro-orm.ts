@@ -6,12 +6,17 @@ export function oldestMikroOrm(address) {
   return mikroOrm(address, createRequire(import.meta.resolve('mikro-orm-oldest/package.json')));
 }
 
+const requireLeaking = createRequire(import.meta.resolve('mikro-orm-leaking/package.json'));
+
+/** Loads a package as MikroORM 7.2.5 sees it, whose Kysely keeps a connection after a failed `ROLLBACK`. */
+export const loadLeaking = createRequire(requireLeaking.resolve('@mikro-orm/postgresql'));
+
 /** With a dialect from the application, MikroORM neither reveals the pool nor handles its connections' errors. */
-export async function mikroOrmOnDialect(address, load = (name) => import(name)) {
-  const { PostgresDialect } = await load('kysely');
+export async function mikroOrmOnDialect(address, loadKysely = (name) => import(name), load = undefined) {
+  const { PostgresDialect } = await loadKysely('kysely');
   const { Pool } = await import('pg');
   const pool = new Pool({ connectionString: address.url, ...address.options }).on('error', () => {});
-  return mikroOrm({ ...address, options: { driverOptions: new PostgresDialect({ pool }) } });
+  return mikroOrm({ ...address, options: { driverOptions: new PostgresDialect({ pool }) } }, load);
 }
 
 export async function mikroOrm({ dialect, url, options }, load = (name) => import(name)) {
