@@ -29,6 +29,7 @@ for (const [database, deployment] of Object.entries({
         const order = JSON.stringify({ library, database, address: await subject.address(), rounds: ROUNDS });
         const { stdout } = await promisify(execFile)(process.execPath, [
           '--conditions=pawl-source',
+          '--expose-gc',
           PROGRAM,
           order,
         ]);

@@ -41,6 +41,10 @@ async function round() {
 
 async function objectsAfter(total: number): Promise<number> {
   while (count < total) await round();
+  // Native statements need two collections: the first makes their finalizers due, and the count removes what those let go of.
+  await setImmediate();
+  globalThis.gc();
+  await setImmediate();
   await setImmediate();
   return queryObjects(Object);
 }
