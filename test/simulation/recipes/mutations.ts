@@ -99,7 +99,7 @@ export const OF_THE_RECIPES = [
   {
     defect: 'a drain refuses the calls of the listeners of a lease',
     file: 'leases/requests/request.ts',
-    from: 'holds.runListeners(abort, () => this.#isInUse)',
+    from: 'this.context.holds.runListeners(abort, () => this.#isInUse)',
     to: 'abort()',
   },
   {
