@@ -11,6 +11,8 @@ if (Number.parseInt(process.versions.node, 10) < 26) {
 const source = new URL('../src/main.ts', import.meta.url);
 const inWorkspace = existsSync(source);
 if (inWorkspace) {
+  // The page strips the types of these sources, which Node calls experimental. A user can't change that, so hide the warning.
+  process.removeAllListeners('warning');
   // With this condition, Node also loads the package `pawl` from its TypeScript sources.
   module.registerHooks({
     resolve: (name, context, next) =>
