@@ -1,15 +1,9 @@
-import type {
-  CallOptions,
-  ChannelCredentials,
-  Client,
-  ClientDuplexStream,
-  ClientUnaryCall,
-  Metadata,
-} from '@grpc/grpc-js';
+import type { CallOptions, Client, ClientDuplexStream, ClientUnaryCall, Metadata } from '@grpc/grpc-js';
 import { ClosedError } from '../../errors/index.ts';
 import { type Clock, within } from '../../runtime/clock.ts';
 import { CLOSE_GRACE_MS, RESPONSE_TIMEOUT_MS } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
+import { createClient, type Grpc } from './channel.ts';
 import { type Endpoint, type EtcdAddress, parseEndpoints, tlsFiles } from './endpoints.ts';
 import {
   codeOf,
@@ -48,15 +42,6 @@ const CONNECT_TIMEOUT_MS = 1500;
 const REASON_TIMEOUT_MS = 250;
 /** Longest time to wait for one etcd member before the request is sent to the next member, in ms. */
 const MEMBER_TIMEOUT_MS = 1500;
-const CHANNEL_OPTIONS = {
-  'grpc.initial_reconnect_backoff_ms': 100,
-  'grpc.max_reconnect_backoff_ms': 1000,
-  'grpc.max_receive_message_length': -1,
-  // Without this, a new client would reuse the connection of the client that it replaces.
-  'grpc.use_local_subchannel_pool': 1,
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 3000,
-};
 /** After these errors, another etcd member may be able to respond. */
 const FAILOVER_CODES: ReadonlySet<number> = new Set([
   STATUS.UNAVAILABLE,
@@ -64,15 +49,12 @@ const FAILOVER_CODES: ReadonlySet<number> = new Set([
   STATUS.CANCELLED,
 ]);
 
-/** The package `@grpc/grpc-js`. Users install it only if they need it. So Pawl loads it only when it creates an etcd engine. */
-export type Grpc = typeof import('@grpc/grpc-js');
-
 /** Sends requests to one member of an etcd cluster. If this member does not respond, the next member is used. */
 export class EtcdConnection {
   readonly clock: Clock;
   readonly #grpc: Grpc;
   readonly #endpoints: readonly Endpoint[];
-  readonly #credentials: ChannelCredentials;
+  readonly #tlsFiles: ReturnType<typeof tlsFiles>;
   readonly #address: EtcdAddress;
   readonly #clients = new Map<Endpoint, Client>();
   readonly #lastResponses = new WeakMap<Client, LastResponse>();
@@ -91,11 +73,7 @@ export class EtcdConnection {
     this.#grpc = grpc;
     this.#address = address;
     this.#endpoints = parseEndpoints(address);
-    const files = tlsFiles(address.tls ?? {});
-    // Only call `createSsl` when needed, because it may read a file, which a sandboxed runtime denies.
-    this.#credentials = this.#endpoints.some(({ secure }) => secure)
-      ? grpc.credentials.createSsl(...files)
-      : grpc.credentials.createInsecure();
+    this.#tlsFiles = tlsFiles(address.tls ?? {});
   }
 
   /**
@@ -224,8 +202,7 @@ export class EtcdConnection {
     if (endpoint === undefined) throw new RangeError('There is no etcd member to call.');
     let client = this.#clients.get(endpoint);
     if (client === undefined) {
-      const credentials = endpoint.secure ? this.#credentials : this.#grpc.credentials.createInsecure();
-      client = new this.#grpc.Client(endpoint.target, credentials, CHANNEL_OPTIONS);
+      client = createClient(this.#grpc, endpoint, this.#tlsFiles);
       this.#clients.set(endpoint, client);
       this.#lastResponses.set(client, new LastResponse(this.clock));
     }

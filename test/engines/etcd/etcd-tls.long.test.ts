@@ -38,6 +38,11 @@ describe.skipIf(!haveEtcd())('etcd over TLS, where clients have to show a certif
     await seeEachOther(await engineOn('two'), await engineOn('two'));
   }, 30_000);
 
+  it('connects to a member by an IP address that its certificate lists', async () => {
+    const endpoints = [`https://127.0.0.1:${server.securePort(0)}`];
+    await seeEachOther(await engineOn('by-address', { endpoints }), await engineOn('by-address'));
+  }, 30_000);
+
   it('L1, S3: a session that is not renewed expires, and its lock goes to the waiter', async () => {
     const [lost, other] = [await engineOn('lost'), await engineOn('lost')];
     expect(await lost.openSession('s', 2000)).toBe(true);
