@@ -8,7 +8,7 @@ import { npmInstall } from '../support/servers/server-tools.ts';
 import { Bench, type Running } from './cli.ts';
 
 const bench = new Bench();
-const PACKAGES = ['@opentelemetry/api@1.10.0', '@opentelemetry/sdk-trace-base@2.12.2'];
+const PACKAGES = ['@opentelemetry/api@1.10.0', '@opentelemetry/sdk-trace@3.2.0'];
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const PARENT = 'b7ad6b7169203331';
 
@@ -16,7 +16,7 @@ const PARENT = 'b7ad6b7169203331';
 const SDK = `
 import { appendFileSync } from 'node:fs';
 import { trace } from '@opentelemetry/api';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 const exporter = {
   export(spans, done) {
     for (const span of spans) {
@@ -29,8 +29,8 @@ const exporter = {
   },
   shutdown: async () => {},
 };
-const spanProcessors = [new BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 })];
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors }));
+const spanProcessors = [new BatchSpanProcessor({ exporter, scheduledDelayMillis: 3_600_000 })];
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }));
 `;
 
 /** The project of a user who has installed OpenTelemetry. */
