@@ -1,9 +1,11 @@
 /** The processes of one run. A scenario adds its users to a world, and `play` then runs them to the end. */
+
 import type { Engine } from '../../src/engines/engine.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { isPawlError } from '../../src/errors/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import type { PawlServer } from '../../src/server/index.ts';
+import type { Release } from '../releases/release.ts';
 import { Violation } from '../simulation/timeline.ts';
 import { Actor } from './actor.ts';
 import { Checks, TTL_MS } from './checks.ts';
@@ -55,10 +57,15 @@ export class World {
     );
   }
 
+  /** The earlier release that this user's client comes from, or `undefined` for the current source. */
+  releaseOf(name: string): Release | undefined {
+    return name === 'A' ? this.#setup.clientA : undefined;
+  }
+
   /** Adds a process with a Pawl client. */
   user(name: string, options: UserOptions, program: (user: User) => Promise<unknown>): void {
     this.#add(name, options, program, async (process, listeners) => {
-      const { connect } = await pawlOf(name === 'A' ? this.#setup.clientA : undefined);
+      const { connect } = await pawlOf(this.releaseOf(name));
       const settings = { clock: process.clock, defaults: { ttlMs: TTL_MS }, log: options.log ?? (() => {}) };
       const urls = listeners.map((listener) => urlOf(listener, process));
       const pawl = await connect(urls.length === 0 ? this.#newEngine(process) : urls, settings);
