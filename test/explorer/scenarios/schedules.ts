@@ -109,7 +109,10 @@ function schedule(story: Story): Scenario['create'] {
           const times = message.match(/\d{4}-\S+?Z/g)?.map(Date.parse) ?? [];
           return Math.min(...times) <= tickMs && tickMs <= Math.max(...times);
         });
-        if (done.includes(tickMs)) continue;
+        // If a pause has kept the old instance alive, the job can still be running on the old schedule's ticks.
+        const oldTickMs = tickMs - shiftMs;
+        const isBetweenOldRuns = done.includes(oldTickMs) && done.includes(oldTickMs + PERIOD_MS);
+        if (done.includes(tickMs) || isBetweenOldRuns) continue;
         if (catchUpMs !== undefined) checks.fail('J7: a tick is lost');
         if (!isReported) checks.fail('J5: a tick is lost without a log entry');
       }
