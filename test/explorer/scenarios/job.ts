@@ -146,7 +146,7 @@ function exceptionFor({ call, outcome, laterTickMs }: Told, grant: TickGrant): E
   if (outcome === 'PAWL_REQUEST_FINISHED') return 'a force-release can use up a tick before it runs';
   if (grant.isUndone) return 'an instance can skip a tick before it reopens';
   // A client that is still running once the fault is over has time to find the late request, and to reopen its tick.
-  if (call.hasArrivedLate && (grant.wasDuringFault || outcome === 'PAWL_CLOSED'))
+  if (call.hasArrivedLate && grant.wasDuringFault && outcome !== 'PAWL_CLOSED')
     return 'a late acquire can use up a tick while its session closes';
   if (call.hasExpired) return 'a fault that outlasts the TTL can lose a tick';
   return undefined;
