@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { text as textOf } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { havePackage, works } from '../support/servers/server-tools.ts';
@@ -22,6 +23,8 @@ export function haveDrivers(): boolean {
 export class Holder {
   readonly process: ChildProcess;
   readonly #lines: AsyncIterator<string>;
+  /** How the process has ended, and what it has printed to stderr. */
+  readonly #ending: Promise<string>;
 
   /** @param library the name of a Python module, or `node` */
   constructor(library: string, database: string, server: string) {
@@ -31,15 +34,21 @@ export class Holder {
         : [PYTHON, '-m', 'tests.fence_holder', library];
     this.process = spawn(program, [...args, database, server], {
       env: PYTHON_ENV,
-      stdio: ['pipe', 'pipe', 'inherit'],
+      stdio: 'pipe',
     });
     this.#lines = createInterface(this.process.stdout)[Symbol.asyncIterator]();
+    const exit = new Promise((resolve) => this.process.on('exit', (code, signal) => resolve(signal ?? code)));
+    this.#ending = textOf(this.process.stderr).then(
+      async (stderr) => `The holder for ${library} has ended with ${await exit}. ${stderr}`,
+    );
     onTestFinished(() => void this.process.kill('SIGKILL'));
   }
 
   async run(command: string, args: object = {}): Promise<unknown> {
     this.process.stdin.write(`${JSON.stringify([command, args])}\n`);
-    const { value, error } = JSON.parse((await this.#lines.next()).value);
+    const line = await this.#lines.next();
+    if (line.done) throw new Error(await this.#ending);
+    const { value, error } = JSON.parse(line.value);
     if (error !== undefined) throw Object.assign(new Error(), error);
     return value;
   }
