@@ -48,9 +48,10 @@ const CONFLICTS = new Set(['23505', '42710', '42P06', '42P07', '40001', '40P01']
 
 /** At a higher isolation level, a read before the start could be stale, or make the starts of different keys conflict. */
 const IS_READ_COMMITTED = "current_setting('transaction_isolation') = 'read committed'";
-/** How many runs the key has had if this one has begun, and otherwise the current record, if the read has found one. */
-type Begun = [runs: number | null, earlier: OnceRow | null];
-const BEGUN = 'json_build_array(max(runs), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0))';
+/** How many runs the key has had if this one has begun, the current record if the read has found one, and the marker's id. */
+type Begun = [runs: number | null, earlier: OnceRow | null, marker: string | null];
+/** The first two of {@link Begun}. They use no aggregate, because Postgres would have to set that up for every start. */
+const BEGUN = '(SELECT runs FROM found), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0)';
 
 /** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
@@ -141,30 +142,31 @@ export function postgresStoreOn(
   });
 
   /**
-   * Wraps a statement in a query that always returns one row, with the `summary` of the statement's rows and the marker's id.
+   * Wraps a statement in a query that always returns one row, with a JSON array that begins with `outputs`.
    *
+   * @param outputs SQL expressions, which can read the statement's rows from `found`
    * @param before the query's earlier `WITH` items, each followed by a comma
    */
-  const wrap = (text: string, summary: string, before = '') => `WITH ${before} found AS (${text})
-    SELECT concat('${RESULT_PREFIX}', json_build_array((SELECT ${summary} FROM found), ${sql.marker}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
+  const wrap = (text: string, outputs: string, before = '') => `WITH ${before} found AS (${text})
+    SELECT concat('${RESULT_PREFIX}', json_build_array(${outputs}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
   const wrapRun = ({ begin, look, finish }: OnceStatements['plain']) => ({
-    begin: wrap(begin, BEGUN, `earlier AS (${look} AND ${IS_READ_COMMITTED}),`),
-    finish: wrap(finish, 'value'),
+    begin: wrap(begin, `${BEGUN}, ${sql.marker}`, `earlier AS (${look} AND ${IS_READ_COMMITTED}),`),
+    finish: wrap(finish, '(SELECT value FROM found)'),
     look,
   });
   const [plain, hashed] = [wrapRun(sql.plain), wrapRun(sql.hashed)];
   /** Sends a wrapped statement, and repairs what it lacks. */
-  const sendWrapped = async <T>(
+  const sendWrapped = async <Outputs>(
     send: PostgresSender['send'],
     lane: Lane,
     text: string,
     values: unknown[],
-  ): Promise<[T, string | null]> => {
+  ): Promise<Outputs> => {
     for (let tries = 1; ; tries += 1) {
       const prepared = prepare;
       try {
         await prepared();
-        if (text === plain.begin || text === hashed.begin) await closeToApi();
+        if (!isClosedToApi && (text === plain.begin || text === hashed.begin)) await closeToApi();
         return JSON.parse(resultIn(table, await send(lane, text, values)));
       } catch (error) {
         const { code, message } = databaseError(error);
@@ -177,7 +179,7 @@ export function postgresStoreOn(
     }
   };
   const query = <T>(text: string, values: unknown[], summary: string, lane: Lane = 'results') =>
-    sendWrapped<T>(sender.send, lane, wrap(text, summary), values);
+    sendWrapped<[T]>(sender.send, lane, wrap(text, `(SELECT ${summary} FROM found)`), values);
   const rows = async <Row>(lane: Lane, text: string, ...values: unknown[]) =>
     (await query<Row[]>(text, values, "coalesce(json_agg(found), '[]')", lane))[0];
   const change = async (text: string, ...values: unknown[]) =>
@@ -192,7 +194,7 @@ export function postgresStoreOn(
     for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
       const { finish } = hasHashes ? hashed : plain;
       const values = [key, json, keepMs ?? null];
-      const [finished] = await sendWrapped<string | null>(sender.write, 'results', finish, values);
+      const [finished] = await sendWrapped<[string | null]>(sender.write, 'results', finish, values);
       if (finished !== null) return finished;
       const row = await readRecord(sql.plain.look, key);
       if (row?.done === 1) return row.value ?? '';
@@ -242,15 +244,12 @@ export function postgresStoreOn(
       const { begin, look } = isHashed ? hashed : plain;
       const values = [key, key, run, noteText(options.note), options.runMs, options.takeOver ? 1 : 0];
       for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
-        const [[runs, earlier], marker] = await sendWrapped<Begun>(
-          sender.write,
-          'starts',
-          begin,
-          values,
-        ).catch((error) => {
-          if (isUnstorable(key, error)) throw unstorableKey(key, error);
-          throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
-        });
+        const [runs, earlier, marker] = await sendWrapped<Begun>(sender.write, 'starts', begin, values).catch(
+          (error) => {
+            if (isUnstorable(key, error)) throw unstorableKey(key, error);
+            throw isTooLong(key, error) ? keyTooLong(key, KEY_LIMIT, { cause: error }) : error;
+          },
+        );
         if (marker === null) {
           const loss = markers.lossError(marker);
           if (loss !== undefined && tries > 0) throw loss;
@@ -277,7 +276,7 @@ export function postgresStoreOn(
     },
     async finish(key, value, keepMs) {
       checkResult(key, value, keepMs);
-      return writeInAnyEncoding(value, async (json) => {
+      return await writeInAnyEncoding(value, async (json) => {
         const stored = await storeResult(key, json, keepMs);
         // If the database's encoding lacks a character of `value`, then `json` has a `\u` escape in its place. Return the original,
         // because `once` would take a different string for the result of another run.
