@@ -23,15 +23,20 @@ export function firstText(resource: string, rows: readonly Row[]): string | unde
 
 /** Like {@link firstText}, for all columns of a row that must exist. */
 export function textsOf(resource: string, rows: readonly Row[]): string[] {
-  const textsIn = (value: unknown): string[] => {
-    if (typeof value === 'string') return [value];
-    if (value instanceof Uint8Array) return [Buffer.from(value).toString()];
-    // Some clients put the columns into one object for each table.
-    const inner = typeof value === 'object' && value !== null ? Object.values(value) : [];
-    if (inner.length === 0) throw unreadable(resource, 'the client did not return rows of strings');
-    return inner.flatMap(textsIn);
+  const texts: string[] = [];
+  // Every response passes through here, and `Object.values` with `flatMap` takes several times as long as this loop.
+  const collect = (value: unknown): void => {
+    if (typeof value === 'string') texts.push(value);
+    else if (value instanceof Uint8Array) texts.push(Buffer.from(value).toString());
+    else {
+      // Some clients put the columns into one object for each table.
+      const names = typeof value === 'object' && value !== null ? Object.keys(value) : [];
+      if (names.length === 0) throw unreadable(resource, 'the client did not return rows of strings');
+      for (const name of names) collect((value as Row)[name]);
+    }
   };
-  return textsIn(rows?.[0]);
+  collect(rows?.[0]);
+  return texts;
 }
 
 export function unreadable(resource: string, why: string): FenceUsageError {

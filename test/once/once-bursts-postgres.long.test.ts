@@ -157,7 +157,7 @@ describe.skipIf(!havePostgres())('once on Postgres, in a burst', { timeout: 120_
     const { write } = ownSender(() => admin.connect(), queue, true);
     const echo = (key) => write('starts', "SELECT key FROM concat(?::text) AS key WHERE key <> 'a'", [key]);
     expect(await Promise.all(['b', 'c'].map(echo))).toEqual([[{ answer: 'b' }], [{ answer: 'c' }]]);
-    expect(await Promise.all(['a', 'b'].map(echo))).toEqual([[undefined], [undefined]]);
+    expect(await Promise.all(['a', 'b'].map(echo))).toEqual([[], []]);
   });
 
   describe.skipIf(!havePgBouncer())('behind PgBouncer', () => {

@@ -46,10 +46,8 @@ export function sharingCommits<W extends Write, Result>(
       await new Promise<void>(beforeNextEvent);
       close();
       // With one order of keys, two batches can't deadlock.
-      return send(
-        writes.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key)),
-        lane,
-      );
+      if (writes.length > 1) writes.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key));
+      return await send(writes, lane);
     });
     // The batch may time out in the queue.
     results.catch(close);

@@ -75,7 +75,7 @@ export function ownSender(
   if (!canPipeline) return { send, write: send };
 
   const numbered = new Map<string, string>();
-  const share = sharingCommits<Write & { readonly values: (string | null)[] }, Row>(queue, {
+  const share = sharingCommits<Write & { readonly values: (string | null)[] }, readonly Row[]>(queue, {
     async send(writes) {
       const [first] = writes;
       const text = numbered.get(first.statement) ?? numberPlaceholders(first.statement, first.values);
@@ -84,13 +84,13 @@ export function ownSender(
       const statements = [settings, ...writes.map(({ values }) => ({ text, values }))];
       const rows = await borrow((client) => named.pipeline(client, statements));
       // Only its position says which key a row is about. Without rows, the callers report that nothing was confirmed.
-      return rows.length === statements.length ? rows.slice(1) : [];
+      return writes.map((_, at) => (rows.length === statements.length ? rows.slice(at + 1, at + 2) : []));
     },
     mayBeOneWrite: (error) => OF_ONE_WRITE.test(databaseError(error).code),
   });
-  const write: Send = async (lane, statement, values = []) => {
+  const write: Send = (lane, statement, values = []) => {
     const texts = values.map((value) => (value === null ? null : String(value)));
-    return [await share(lane, { key: String(values[0]), statement, values: texts })];
+    return share(lane, { key: String(values[0]), statement, values: texts });
   };
   return { send, write };
 }

@@ -23,8 +23,9 @@ export function hashInNote(column: string): string {
   return `substr(${column}, 2, ${HASH_LENGTH})`;
 }
 
-export function noteText({ hash, ...rest }: RunNote = {}): string {
-  return `${hash === undefined ? '' : `#${hash}`}${inAscii(JSON.stringify(rest))}`;
+export function noteText(note: RunNote = {}): string {
+  if (note.hash === undefined) return inAscii(JSON.stringify(note));
+  return `#${note.hash}${inAscii(JSON.stringify({ ...note, hash: undefined }))}`;
 }
 
 /** Reads the column `value` of a row without a result, which is empty if its run has left no note. */
