@@ -7,6 +7,8 @@ export class Gateway {
   connections = 0;
   /** How many pieces of data clients have sent. */
   messages = 0;
+  /** How many bytes the server has sent. */
+  responseBytes = 0;
   /** Called with each piece of data that a client sends. */
   onMessage = (_data: Buffer) => {};
   /** Whether new connections are accepted, but never get a response. */
@@ -82,6 +84,7 @@ export class Gateway {
       });
     });
     far.on('data', (data) => {
+      this.responseBytes += data.length;
       const hops = asked + 1;
       later(() => {
         this.#hops = Math.max(this.#hops, hops);

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { once } from '../../src/once/index.ts';
 import { ownSender } from '../../src/once/postgres/sender.ts';
 import { StatementQueue } from '../../src/once/statement-queue.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
@@ -11,7 +12,7 @@ import { Gateway } from '../engines/gateway.ts';
 import { requireAbsentStandby } from '../support/servers/absent-standby.ts';
 import { havePgBouncer, havePgpool, PgBouncer, Pgpool } from '../support/servers/postgres-poolers.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
-import { burstContract, keysOf, payments } from './bursts.ts';
+import { burstContract, keysOf, payments, REFUSE } from './bursts.ts';
 
 const urlAt = ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`;
 const PATIENT = { timeout: 30_000 };
@@ -50,6 +51,15 @@ describe.skipIf(!havePostgres())('once on Postgres, in a burst', { timeout: 120_
     expect(await counting.roundTripsOf(() => pay('third'))).toBe(2);
     expect(sent).toContain('third');
     expect(sent).not.toContain('INSERT');
+  });
+
+  it("O3: doesn't send a result back to the call that has recorded it, but to one that comes too late", async () => {
+    const counting = await gateway();
+    const { store } = await payments(urlAt(counting));
+    const [receipt, before] = [randomBytes(50_000).toString('hex'), counting.responseBytes];
+    expect(await once(store, 'large', () => receipt, REFUSE)).toBe(receipt);
+    expect(counting.responseBytes - before).toBeLessThan(1000);
+    expect(await store.finish('large', 'true', undefined)).toBe(`"${receipt}"`);
   });
 
   it('O13: only fails the call whose key is too long', async () => {

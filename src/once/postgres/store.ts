@@ -52,6 +52,12 @@ const IS_READ_COMMITTED = "current_setting('transaction_isolation') = 'read comm
 type Begun = [runs: number | null, earlier: OnceRow | null, marker: string | null];
 /** The first two of {@link Begun}. They use no aggregate, because Postgres would have to set that up for every start. */
 const BEGUN = '(SELECT runs FROM found), (SELECT row_to_json(earlier) FROM earlier WHERE over = 0)';
+/**
+ * Says that the result has been stored. In UTF8 that is just `true`, because sending a large result back takes about as long as
+ * storing it. Other encodings return the result, so that the statement fails if a replay couldn't read one of its characters.
+ */
+const FINISHED =
+  "(SELECT CASE WHEN getdatabaseencoding() = 'UTF8' THEN 'true' ELSE to_json(value) END FROM found)";
 
 /** How many keys one statement of a cleanup covers under a `statement_timeout`. */
 const BATCH_SIZE = 5000;
@@ -151,7 +157,7 @@ export function postgresStoreOn(
     SELECT concat('${RESULT_PREFIX}', json_build_array(${outputs}, ${DURABLY}, ${SHOWS_WARNINGS})) AS state`;
   const wrapRun = ({ begin, look, finish }: OnceStatements['plain']) => ({
     begin: wrap(begin, `${BEGUN}, ${sql.marker}`, `earlier AS (${look} AND ${IS_READ_COMMITTED}),`),
-    finish: wrap(finish, '(SELECT value FROM found)'),
+    finish: wrap(finish, FINISHED),
     look,
   });
   const [plain, hashed] = [wrapRun(sql.plain), wrapRun(sql.hashed)];
@@ -194,8 +200,8 @@ export function postgresStoreOn(
     for (let tries = 0; tries < MAX_ATTEMPTS; tries += 1) {
       const { finish } = hasHashes ? hashed : plain;
       const values = [key, json, keepMs ?? null];
-      const [finished] = await sendWrapped<[string | null]>(sender.write, 'results', finish, values);
-      if (finished !== null) return finished;
+      const [finished] = await sendWrapped<[true | string | null]>(sender.write, 'results', finish, values);
+      if (finished !== null) return finished === true ? json : finished;
       const row = await readRecord(sql.plain.look, key);
       if (row?.done === 1) return row.value ?? '';
       hasHashes ||= readNote(row?.value ?? null).hash !== undefined;
