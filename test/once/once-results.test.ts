@@ -17,6 +17,11 @@ describe('a result that JSON cannot represent', () => {
   it.each([
     ['ok of a Response', new Response(), (response) => response.ok],
     ['the size of a nested Set', { failed: new Set([1]) }, ({ failed }) => failed.size],
+    [
+      'the size of a Set that is 30 levels deep',
+      Array.from({ length: 30 }).reduce((inner) => [inner], new Set([1])),
+      (nested) => nested.flat(30)[0].size,
+    ],
     ['the items of a Set', new Set([1]), Array.from],
     ['the stack of an error', new Error('declined'), ({ stack }) => stack],
     ['a stream as a body', new Blob(['pdf']).stream(), (body) => new Response(body)],
@@ -65,6 +70,20 @@ describe('a result that JSON cannot represent', () => {
     expect(first.rates).toBe(rates);
   });
 
+  it('O3: a replay throws for a Set that only toJSON reveals', async () => {
+    allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+    class Report {
+      id = 1;
+      toJSON() {
+        return new Set([this.id]);
+      }
+    }
+    const store = memoryOnceStore();
+    await once(store, 'k', () => new Report(), REPEAT);
+    const replay = await once(store, 'k', expect.unreachable, REPEAT);
+    expect(() => replay.size).toThrow(USAGE);
+  });
+
   it('O5: names the cycle between entities that have a getter', async () => {
     class Entity {
       get label() {
@@ -73,6 +92,12 @@ describe('a result that JSON cannot represent', () => {
     }
     const order = new Entity();
     order.payment = Object.assign(new Entity(), { order });
+    await expect(once(memoryOnceStore(), 'k', () => order, REPEAT)).rejects.toThrow('circular');
+  });
+
+  it('O5: names the cycle between plain objects', async () => {
+    const order = {};
+    order.payments = [{ order }, { order }];
     await expect(once(memoryOnceStore(), 'k', () => order, REPEAT)).rejects.toThrow('circular');
   });
 

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import * as fc from 'fast-check';
 import { createPool } from 'mysql2/promise';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -173,6 +174,32 @@ describe.each(SERVERS)('the column for input on %s', (_, __, setUp, layout) => {
     await backup.query('COMMIT').finally(() => backup.release());
     expect([blocked, await pay(store, 5, () => 'paid')]).toEqual(['PAWL_ENGINE_UNAVAILABLE', 'paid']);
   });
+});
+
+it('O8, U3: gives every input the same hash as the previous release', async () => {
+  const hashBy = async ({ once, memoryOnceStore }, input) => {
+    const store = memoryOnceStore();
+    await once(store, 'k', () => 'paid', { onCrash: 'refuse', input });
+    return (await store.begin('k', 'retry', { runMs: 1, takeOver: false })).hash;
+  };
+  // JavaScript treats some of these names specially, or doesn't keep them in the order in which they were added.
+  const field = fc.oneof(
+    fc.constantFrom('__proto__', 'toJSON', '2', '10', '-1', ''),
+    fc.string({ unit: 'binary' }),
+  );
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.oneof(fc.jsonValue({ maxDepth: 0 }), fc.date()),
+      fc.array(tie('value'), { maxLength: 3 }),
+      fc.dictionary(field, tie('value'), { maxKeys: 6 }),
+    ),
+  }));
+  const agrees = async (input) => {
+    const hash = await hashBy(today, input);
+    expect([hash, hash.length]).toEqual([await hashBy(previous, input), 32]);
+  };
+  await fc.assert(fc.asyncProperty(value, agrees), { numRuns: 500 });
 });
 
 it.skipIf(!havePostgres())("U4: adding the column keeps the options of Postgres's view", async () => {
