@@ -12,6 +12,8 @@ import { compareTasks } from '../turns.ts';
 const RUN_MS = 60_000;
 /** Concurrent replays of one key would only measure its row lock. */
 const REPLAYED_KEYS = 256;
+/** How many lines the larger results have, by the size of their JSON. */
+const INVOICE_LINES = { '4 KB': 20, '100 KB': 500 };
 
 /** What a program without Pawl would send. `claim` returns whether the key was new. */
 interface Bare {
@@ -22,6 +24,19 @@ interface Bare {
 
 const note = () => ({ host: hostname(), pid: process.pid, startedAtMs: Date.now() });
 const ended = <Pool extends { end(): Promise<void> }>(pool: Pool) => resources.adopt(pool, () => pool.end());
+
+function invoiceOf(length: number): object {
+  const lines = Array.from({ length }, (_, i) => ({
+    id: randomUUID(),
+    amount: i * 137,
+    currency: 'eur',
+    description: `Item number ${i}`,
+    metadata: { sku: `sku-${i}`, gift: false },
+    tax: null,
+    period: { start: 1_700_000_000 + i, end: 1_800_000_000 },
+  }));
+  return { id: randomUUID(), status: 'paid', lines };
+}
 
 function barePostgres(url: string): Bare {
   const pool = ended(new pg.Pool({ connectionString: url, max: 5 }));
@@ -72,26 +87,27 @@ async function measure(database: string, url: string, bare: Bare): Promise<void>
   const payers = await perRelease(async (release) => {
     const { once, onceStore } = await release.load('pawl/fences/once');
     const store = resources.adopt(onceStore(url), (each) => each.close());
-    return (key: string, options?: object) =>
-      once(store, key, () => 'paid', { onCrash: 'refuse', ...options });
+    return (key: string, result: unknown, options?: object) =>
+      once(store, key, () => result, { onCrash: 'refuse', ...options });
   });
   const calls = {
     ...payers,
-    'with input': (key: string) => payers[TODAY.name](key, { input: { amount: 5 } }),
-    'bare statements': async (key: string) =>
-      (await bare.claim(key)) ? bare.finish(key, '"paid"') : JSON.parse(await bare.read(key)),
+    'with input': (key: string, result: unknown) => payers[TODAY.name](key, result, { input: { amount: 5 } }),
+    'bare statements': async (key: string, result: unknown) =>
+      (await bare.claim(key)) ? bare.finish(key, JSON.stringify(result)) : JSON.parse(await bare.read(key)),
   };
-  const tasks = (keyOf: (id: number) => string) =>
-    Object.fromEntries(Object.entries(calls).map(([name, call]) => [name, (id: number) => call(keyOf(id))]));
-  for (let id = 0; id < REPLAYED_KEYS; id += 1) await calls['with input'](`paid-${id}`);
-  await compareTasks(
-    `${database}: a first call of once`,
-    tasks((id) => `order-${id}`),
-  );
-  await compareTasks(
-    `${database}: a replay of once`,
-    tasks((id) => `paid-${id % REPLAYED_KEYS}`),
-  );
+  const compareWith = async (result: unknown, label: string, names: string[], counts?: number[]) => {
+    const tasks = (keyOf: (id: number) => string) =>
+      Object.fromEntries(names.map((name) => [name, (id: number) => calls[name](keyOf(id), result)]));
+    const newKey = (id: number) => `order-${id}`;
+    const paidKey = (id: number) => `paid${label}-${id % REPLAYED_KEYS}`;
+    for (let id = 0; id < REPLAYED_KEYS; id += 1) await calls['with input'](paidKey(id), result);
+    await compareTasks(`${database}: a first call of once${label}`, tasks(newKey), counts);
+    await compareTasks(`${database}: a replay of once${label}`, tasks(paidKey), counts);
+  };
+  await compareWith('paid', '', Object.keys(calls));
+  for (const [size, lines] of Object.entries(INVOICE_LINES))
+    await compareWith(invoiceOf(lines), ` with a result of ${size}`, [TODAY.name, 'bare statements'], [1]);
 }
 
 const BARE = { Postgres: barePostgres, MySQL: bareMysql, MariaDB: bareMysql, MongoDB: bareMongodb };
