@@ -5,7 +5,7 @@ import {
   StoreUnusableError,
 } from '../errors/index.ts';
 import { messageOf } from '../errors/message-of.ts';
-import { type Clock, within } from '../runtime/clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { CommitResult } from './engine.ts';
 
 /* How engines handle a store that returns an error or doesn't respond. */
@@ -23,15 +23,26 @@ export const CLOSE_GRACE_MS = 1000;
  * @param errorFor makes the error for a timeout.
  * @throws the error of `response`, or the error for a timeout.
  */
-export async function withResponseTimeout<T>(
+export function withResponseTimeout<T>(
   clock: Clock,
   response: Promise<T>,
   errorFor = (why: string) => new Error(why),
   timeoutMs = RESPONSE_TIMEOUT_MS,
 ): Promise<T> {
-  const result = await within(clock, timeoutMs, response);
-  if (result === undefined) throw errorFor(`no response within ${timeoutMs} ms`);
-  return result.value;
+  // Every command passes through here, so this avoids the second promise that `within` would need.
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(timeoutMs, () => reject(errorFor(`no response within ${timeoutMs} ms`)));
+    response.then(
+      (value) => {
+        timer.cancel();
+        resolve(value);
+      },
+      (error) => {
+        timer.cancel();
+        reject(error);
+      },
+    );
+  });
 }
 
 /**
