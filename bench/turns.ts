@@ -11,6 +11,8 @@ const TURN_MS = 125;
 /** With longer turns, two copies of one build differed by up to 15 %. Many tasks at once need the time to reach their pace. */
 const SINGLE_TURN_MS = 10;
 const WARM_UP_MS = 1500;
+/** The contestants warm up in turns too. On Redis, a release that warmed up first stayed about 4 % slower than one that came second. */
+const WARM_UP_TURN_MS = 30;
 const SPEEDUP_MS = 20_000;
 
 /** One operation to measure. `id` increases with each call, so it can serve as a new lock name or token. */
@@ -106,7 +108,8 @@ export async function compare(
   { turnMs = TURN_MS, warmUpMs = WARM_UP_MS } = {},
 ): Promise<void> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
-  for (const turn of turns) await turn(scaled(warmUpMs));
+  for (let spentMs = 0; spentMs < scaled(warmUpMs); spentMs += WARM_UP_TURN_MS)
+    for (const turn of turns) await turn(WARM_UP_TURN_MS);
   const runs: Awaited<ReturnType<typeof run>>[] = [];
   while (runs.length < RUNS) runs.push(await run(turns, scaled(turnMs)));
   const ratios = names.map((_, i) => median(runs.map((all) => all[0].perSecond / all[i].perSecond)));
