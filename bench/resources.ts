@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Release } from '../test/releases/release.ts';
-import { printGains } from './turns.ts';
+import { reportSpeedups } from './speedups.ts';
 
 /** The servers, clients and folders of the running suite. */
 export const resources = new AsyncDisposableStack();
@@ -10,9 +10,8 @@ export const resources = new AsyncDisposableStack();
 /** Runs a suite, and then frees its {@link resources}. Skips it if its server is missing. */
 export async function suite(hasServer: boolean, measure: () => Promise<void>): Promise<void> {
   if (!hasServer) return console.log(`\nSkipped ${process.argv[1]}: its server is not installed.`);
-  await using _ = resources;
-  await measure();
-  printGains();
+  await measure().finally(() => resources.disposeAsync());
+  await reportSpeedups();
 }
 
 /** Starts a server for the running suite. */

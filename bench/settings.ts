@@ -5,11 +5,14 @@ const { values, positionals } = parseArgs({
   options: {
     previous: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
+    repeat: { type: 'boolean', default: false },
     database: { type: 'string' },
   },
 });
 
 export const { previous, quick } = values;
+/** Whether this process only repeats the comparisons with the previous release, for `speedups.ts`. */
+export const isRepeat = values.repeat;
 export const names = positionals;
 export const flags = Object.entries(values)
   .filter(([, value]) => value !== false)

@@ -1,7 +1,8 @@
 import { cpus } from 'node:os';
 import { PREVIOUS } from '../test/releases/release.ts';
 import { PACKAGES } from './packages.ts';
-import { quick, scaled } from './settings.ts';
+import { isRepeat, quick, scaled } from './settings.ts';
+import { speedups } from './speedups.ts';
 import { median, quantile, sum } from './statistics.ts';
 import { printTable } from './table.ts';
 
@@ -13,7 +14,7 @@ const SINGLE_TURN_MS = 10;
 const WARM_UP_MS = 1500;
 /** The contestants warm up in turns too. On Redis, a release that warmed up first stayed about 4 % slower than one that came second. */
 const WARM_UP_TURN_MS = 30;
-const SPEEDUP_MS = 20_000;
+const SPEEDUP_MS = 2500;
 
 /** One operation to measure. `id` increases with each call, so it can serve as a new lock name or token. */
 export type Task = (id: number) => unknown;
@@ -29,7 +30,6 @@ export interface Turn {
 type TakeTurn = (forMs: number) => Promise<Turn>;
 
 let lastId = 0;
-const speedups: [string, number][] = [];
 
 /** Repeats a task for `forMs` in this process, `concurrency` at a time. */
 export async function repeat(task: Task, concurrency: number, forMs: number): Promise<Turn> {
@@ -56,21 +56,28 @@ export async function compareTasks(
   counts: readonly number[] = [64, 1],
 ): Promise<void> {
   for (const concurrency of counts) {
-    const contestants = Object.entries(tasks).map(([name, task]) => [
-      name,
-      (forMs: number) => repeat(task, concurrency, forMs),
-    ]);
-    const isFirst = concurrency === counts[0];
-    // Pawl takes a different code path for one task than for many, so it warms up again. The other libraries are already warm.
-    if (!isFirst)
-      for (const { name } of PACKAGES)
-        if (name in tasks) await repeat(tasks[name], concurrency, scaled(2 * WARM_UP_MS));
+    const turns = Object.fromEntries(
+      Object.entries(tasks).map(([name, task]) => [
+        name,
+        (forMs: number) => repeat(task, concurrency, forMs),
+      ]),
+    );
+    const releases = [Object.values(turns)[0], turns[PREVIOUS.name]] as const;
     const turnMs = concurrency === 1 ? SINGLE_TURN_MS : TURN_MS;
     const heading = `${title}, ${concurrency} at once`;
-    const turns = Object.fromEntries(contestants);
-    await compare(heading, turns, { turnMs, warmUpMs: isFirst ? WARM_UP_MS : TURN_MS });
-    if (PREVIOUS.name in turns)
-      speedups.push([heading, await speedup(contestants[0][1], turns[PREVIOUS.name], scaled(turnMs) / 2)]);
+    if (!isRepeat) {
+      const isFirst = concurrency === counts[0];
+      // Pawl takes a different code path for one task than for many, so it warms up again. The other libraries are already warm.
+      if (!isFirst)
+        await warmUp(
+          PACKAGES.flatMap(({ name }) => turns[name] ?? []),
+          2 * WARM_UP_MS,
+        );
+      await compare(heading, turns, { turnMs, warmUpMs: isFirst ? WARM_UP_MS : TURN_MS });
+    }
+    if (!(PREVIOUS.name in turns)) continue;
+    if (isRepeat) await warmUp(releases, WARM_UP_MS);
+    speedups.set(heading, await speedup(...releases, scaled(turnMs) / 2));
   }
 }
 
@@ -92,10 +99,9 @@ async function speedup(today: TakeTurn, previous: TakeTurn, turnMs: number): Pro
   return median(ratios);
 }
 
-/** With `--previous`, prints a summary of the speedups over that release. */
-export function printGains(): void {
-  if (speedups.length > 0)
-    printTable(`Beside the release ${PREVIOUS.name}`, [['', 'speed, of its'], ...speedups]);
+async function warmUp(turns: readonly TakeTurn[], forMs: number): Promise<void> {
+  for (const endMs = performance.now() + turns.length * scaled(forMs); performance.now() < endMs;)
+    for (const turn of turns) await turn(WARM_UP_TURN_MS);
 }
 
 /**
@@ -108,8 +114,7 @@ export async function compare(
   { turnMs = TURN_MS, warmUpMs = WARM_UP_MS } = {},
 ): Promise<void> {
   const [names, turns] = [Object.keys(contestants), Object.values(contestants)];
-  for (let spentMs = 0; spentMs < scaled(warmUpMs); spentMs += WARM_UP_TURN_MS)
-    for (const turn of turns) await turn(WARM_UP_TURN_MS);
+  await warmUp(turns, warmUpMs);
   const runs: Awaited<ReturnType<typeof run>>[] = [];
   while (runs.length < RUNS) runs.push(await run(turns, scaled(turnMs)));
   const ratios = names.map((_, i) => median(runs.map((all) => all[0].perSecond / all[i].perSecond)));
