@@ -104,7 +104,7 @@ describe.skipIf(!havePostgres())('the job that must not miss a tick', () => {
     await expectPaid();
   });
 
-  it("doesn't repeat what a scheduler has paid for the same tick (CHANGELOG.md)", async () => {
+  it("doesn't repeat what a scheduler has paid for the same tick", async () => {
     const { pool, tick, newClient, start, expectPaid } = await bank();
     const payOne = async () => {
       await pool.query('INSERT INTO interest_paid VALUES ($1, 1)', [tick]);

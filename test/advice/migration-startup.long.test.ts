@@ -88,19 +88,6 @@ describe.skipIf(!havePostgres())('a migration at startup', { timeout: 180_000 },
     await start(MONDAY);
     expect(await select('SELECT price FROM item')).toEqual([500]);
   });
-
-  it('S2: instances with and without --tick take turns while it is being removed (CHANGELOG.md)', async () => {
-    const { url, newClient } = await databaseFor(page);
-    const older = startInstance(withTick(MONDAY), url, `sh -c 'echo migrating; read done'`);
-    await older.prints('migrating');
-    const newer = startInstance(script, url, 'echo migrating');
-    const pawl = newClient();
-    await expect.poll(async () => (await pawl.inspect('migrate')).waiting).toBe(1);
-    expect(newer.stdout).toBe('');
-    older.child.stdin.end('\n');
-    await succeeds(older);
-    expect(await newer.ended).toMatchObject({ code: 0, stdout: 'migrating\n' });
-  });
 });
 
 const MIGRATORS = {

@@ -80,7 +80,7 @@ describe('keys and certificates', () => {
   );
 
   it.skipIf(!havePackage('openssl', () => works('openssl', ['version'])))(
-    'DER is rejected, and openssl converts it to the same key (CHANGELOG.md)',
+    'DER is rejected, and openssl converts it to the same key',
     async () => {
       const convert = async (command: string, der: Uint8Array) =>
         (await promisify(execFile)('openssl', [command, '-inform', 'der', '-in', file('der', der)])).stdout;

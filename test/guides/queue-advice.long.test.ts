@@ -8,10 +8,10 @@ import {
   BULLMQ_PACKAGES,
   bullmqWorker,
   changed,
+  naiveWorker,
   nestWorker,
   OLDER_NEST_PACKAGES,
   printed,
-  workerOfOldManual,
 } from './queue-workers.ts';
 import { installed } from './scene.ts';
 
@@ -193,7 +193,7 @@ describe('the advice for BullMQ (docs/tasks/queues.md)', OPTIONS, () => {
 });
 
 // These show that the faults of queues.long.test.ts are hard enough.
-describe('a worker from the manual of 0.9.7 (CHANGELOG.md)', OPTIONS, () => {
+describe("a worker without the guide's retries and shutdown", OPTIONS, () => {
   const inNest = () =>
     changed(nestWorker(OLDER_NEST_PACKAGES), {
       ', defaultJobOptions })': ' })',
@@ -202,10 +202,10 @@ describe('a worker from the manual of 0.9.7 (CHANGELOG.md)', OPTIONS, () => {
     });
 
   it.for([
-    ['in a deployment', workerOfOldManual, deployment],
+    ['in a deployment', naiveWorker, deployment],
     ['in a deployment in Nest', inNest, deployment],
-    ['after kill -9 inside once', workerOfOldManual, crash],
-    ["when the locks' database restarts", workerOfOldManual, restart],
+    ['after kill -9 inside once', naiveWorker, crash],
+    ["when the locks' database restarts", naiveWorker, restart],
   ])('fails jobs and leaves receipts unsent %s', async ([, program, fault], test) => {
     const scene = await new QueueScene(program(), test).start({ separateLocks: fault === restart });
     await fault(scene);

@@ -55,8 +55,8 @@ export function bullmqWorker(): WorkerProgram {
   return changed(withHandle(frame), SHORTER_TIMES);
 }
 
-/** The sample of 0.9.7 with the same `handle` and concurrency, and with the shutdown of that release's checklist. */
-export function workerOfOldManual(): WorkerProgram {
+/** A worker with the guide's `handle` and concurrency, which doesn't retry its jobs, and only closes Pawl at a shutdown. */
+export function naiveWorker(): WorkerProgram {
   return withHandle(`import { Queue, Worker } from 'bullmq';
     const pawl = createPawl(process.env.LOCKS_URL);
     const limits = { waitMs: 660_000, maxHoldMs: 600_000 };
