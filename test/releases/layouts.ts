@@ -11,6 +11,7 @@ export const COMMITS = {
   '0.9.2': '0e5bfee9',
   '0.9.10': '4eff49df',
   '0.10.0': '019ebfce',
+  '0.11.0': 'c8cc3238',
 };
 
 export type Layout = keyof typeof COMMITS;

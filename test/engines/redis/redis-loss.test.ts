@@ -118,7 +118,7 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
       if (isSaved) await redis.admin.save();
       await old.acquire('invoice', LONG);
       await redis.restart();
-      await old.withLock('other', LONG, () => {});
+      await expect(old.withLock('other', LONG, () => {})).rejects.toThrow('Try again in');
       await expect(rival.acquire('invoice', { ttlMs: 20_000 })).rejects.toThrow(
         /Try again in (2[1-9]|[34]\d) s/,
       );

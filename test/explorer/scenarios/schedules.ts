@@ -51,13 +51,11 @@ function schedule(story: Story): Scenario['create'] {
       // An instance that leaves only passes its ticks on if it has reached the store.
       if (!isLeaving) firstMs ??= ownFirstMs;
       else if (shiftMs === 0) user.pawl.on('acquired', () => (firstMs ??= ownFirstMs));
-      // 0.10.0 didn't promise this part of J4, and starts a tick however late its grant arrives.
-      const skipsOutdated = catchUpMs === undefined && world.releaseOf(user.name) === undefined;
       const job = async (lease, tick: Date) => {
         const run = { tickMs: tick.getTime(), atMs: scheduler.nowMs, hasReturned: false };
         if (onCrash === 'skip' && runs.some(({ tickMs }) => tickMs === run.tickMs))
           checks.fail(`J3: ${user.name} runs a tick again`);
-        if (skipsOutdated && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
+        if (catchUpMs === undefined && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
           checks.fail(`J4: ${user.name} starts a run for an outdated tick`);
         if (ownShiftMs > 0 && run.tickMs < ownFirstMs)
           checks.fail(`J4: ${user.name} runs a tick from before its schedule was deployed`);

@@ -19,15 +19,17 @@ export async function schedulesAndInputs(release, store) {
   let nowMs = START_MS;
   const { connect } = await release.load('pawl');
   const pawl = await connect(engine, { clock: clockAt(() => nowMs) });
-  const start = async (name: string, untilMs: number) => {
+  const start = async (name: string, isReady: (state) => boolean) => {
     const stop = new AbortController();
     pawl.every(name, HOUR_MS, () => {}, { onCrash: 'repeat', signal: stop.signal });
-    while ((await pawl.inspect(name)).doneTickMs !== untilMs) await sleep(20);
+    while (!isReady(await pawl.inspect(name))) await sleep(20);
     stop.abort();
   };
   const [markMs, tickMs] = [START_MS - HOUR_MS / 2, START_MS + HOUR_MS / 2];
-  for (const name of ['waiting', 'hourly']) await start(name, markMs);
+  // A job that hasn't run has a registration, or in the older layout, a done tick that marks its start.
+  for (const name of ['waiting', 'hourly'])
+    await start(name, ({ job, doneTickMs }) => job?.ticksAfterMs !== undefined || doneTickMs === markMs);
   nowMs += HOUR_MS;
-  await start('hourly', tickMs);
+  await start('hourly', ({ doneTickMs }) => doneTickMs === tickMs);
   return { input, markMs, tickMs };
 }

@@ -5,7 +5,7 @@ const pool = new Pool({ connectionString: process.env.DATABASE_URL });
 const pawl = await connect(pool);
 await pool.query('CREATE TABLE invoice AS SELECT 42 AS id, 0 AS total');
 
-await pawl.withLock('invoice:42', { fenced: true }, async (lease) => {
+await pawl.withLock('invoice:42', async (lease) => {
   await lease.transaction(pool, (tx) =>
     tx.query('UPDATE invoice SET total = total + 100 WHERE id = 42'),
   );

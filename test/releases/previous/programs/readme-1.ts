@@ -11,7 +11,7 @@ const saveTax = (tx: PoolClient, id: number, tax: number) =>
 const syncPrices = async (_lease: unknown) => {};
 const charge = async ({ idempotencyKey }: { idempotencyKey: string }) => console.log(idempotencyKey);
 
-await pawl.withLock('invoice:42', { fenced: true }, async (lease) => {
+await pawl.withLock('invoice:42', async (lease) => {
   const tax = await taxService.quote(42); // Slow work.
   // Rejected if this process stalled and a newer holder has since run such a transaction.
   await lease.transaction(pool, (tx) => saveTax(tx, 42, tax));

@@ -6,7 +6,7 @@ await pool.query('CREATE TABLE IF NOT EXISTS invoice (id int PRIMARY KEY, total 
 await pool.query('INSERT INTO invoice VALUES (42, 0) ON CONFLICT DO NOTHING');
 const pawl = await connect(pool);
 
-await pawl.withLock('invoice:42', { fenced: true }, async (lease) => {
+await pawl.withLock('invoice:42', async (lease) => {
   const amount = 100; // The result of your slow work.
   const { rows } = await lease.transaction(pool, (tx) =>
     tx.query('UPDATE invoice SET total = total + $1 WHERE id = 42 RETURNING *', [amount]),

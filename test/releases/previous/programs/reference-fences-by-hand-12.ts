@@ -1,20 +1,18 @@
-import { generateKeyPairSync } from 'node:crypto';
-import { Fence } from 'pawl/fences';
-import { signSequencer } from 'pawl/fences/sequencer';
+import { DatabaseSync } from 'node:sqlite';
+import { setTimeout as wait } from 'node:timers/promises';
+import { sqlRow, updateIfUnchanged } from 'pawl/fences/conditional';
 
-const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+const db = new DatabaseSync(':memory:');
+db.exec('CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER, version INTEGER NOT NULL)');
+db.exec('INSERT INTO account VALUES (1, 100, 1)');
 
 
-// In the service that grants locks:
-const grant = { lock: 'account:1', mode: 'exclusive', slot: 0, token: 42n } as const;
-const signed = signSequencer(privateKey, grant);
+// The table has a "version" column, which every writer must increase.
+const account = sqlRow<{ balance: number }>(db, { table: 'account', key: { id: 1 } });
 
-// In the service that has the data:
-const fence = new Fence('account:1', { sequencer: { keys: publicKey, required: true } });
-fence.write(signed, () => console.log('written')); // prints: written
+await updateIfUnchanged(account, ({ balance }) => ({ balance: balance + 50 }), {
+  attempts: 20,
+  wait,
+});
 
-try {
-  fence.raise(9223372036854775807n);
-} catch (error) {
-  console.log(String(error)); // prints: InvalidSequencerError: …
-}
+db.close();

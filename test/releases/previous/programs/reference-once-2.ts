@@ -1,23 +1,33 @@
 import { once, onceStore } from 'pawl/fences/once';
 
-const store = onceStore(process.env.DATABASE_URL);
+type Order = { id: number };
+let charges = 0;
 const payments = {
-  findByReference: async (key: string) => (key === 'charge-order-7' ? { id: 'ch_1' } : undefined),
+  charge: async (_order: Order, _options: { idempotencyKey?: string; timeoutMs: number }) =>
+    `ch_${++charges}`,
+  findCharge: async (_order: Order, _options: { timeoutMs: number }): Promise<string | undefined> =>
+    undefined,
 };
-const attempt = (key: string, operation: () => Promise<{ id: string }>) =>
-  once(store, key, operation, { onCrash: 'refuse' }).then(
-    ({ id }) => id,
-    (error) => error.code,
-  );
-const keys = ['charge-order-7', 'charge-order-8', 'mail-7'];
-for (const key of keys) await attempt(key, () => Promise.reject(new Error('The request timed out.')));
+const store = onceStore(process.env.DATABASE_URL);
 
-for (const { key, run, state } of await store.list()) {
-  if (state === 'running' || !key.startsWith('charge-order-')) continue;
-  const charge = await payments.findByReference(key);
-  if (charge) await store.settle(key, { run, happened: true, value: { id: charge.id } });
+function chargeUnlessPaid(order: Order) {
+  return once(
+    store,
+    `charge-order-${order.id}`,
+    async ({ key, repeat }) => {
+      const earlier = repeat && (await payments.findCharge(order, { timeoutMs: 10_000 }));
+      return earlier || payments.charge(order, { idempotencyKey: key, timeoutMs: 20_000 });
+    },
+    { onCrash: 'repeat' },
+  );
+}
+function chargeAtMostOnce(order: Order) {
+  return once(store, `charge-order-${order.id}`, () => payments.charge(order, { timeoutMs: 20_000 }), {
+    onCrash: 'refuse',
+    onUnrecorded: (key, json) => console.error(`The result of ${key} is not recorded yet: ${json}`),
+  });
 }
 
-const retries = keys.map((key) => attempt(key, async () => ({ id: 'ch_2' })));
-console.log(...(await Promise.all(retries))); // prints: ch_1 PAWL_ONCE_UNFINISHED PAWL_ONCE_UNFINISHED
+console.log(await chargeUnlessPaid({ id: 20 }), await chargeUnlessPaid({ id: 20 })); // prints: ch_1 ch_1
+console.log(await chargeAtMostOnce({ id: 21 }), await chargeAtMostOnce({ id: 21 })); // prints: ch_2 ch_2
 await store.close();

@@ -10,5 +10,4 @@ export const store = onceStore(connectionString);
 export async function close() {
   await pawl.close();
   await pool.end();
-  await store.close();
 }
