@@ -218,22 +218,8 @@ function waiterOf(
   sinceMs: number,
 ): Waiter {
   const { session, request, owner, inbox, delaySession, barging } = command;
-  const isRun = tick !== undefined && command.locks.length === 1 ? true : undefined;
   const several = command.locks.length > 1;
-  return {
-    ticket,
-    session,
-    request,
-    mode,
-    owner,
-    inbox,
-    delaySession,
-    barging,
-    several,
-    isRun,
-    tick,
-    sinceMs,
-  };
+  return { ticket, session, request, mode, owner, inbox, delaySession, barging, several, tick, sinceMs };
 }
 
 function asksForSameLocks(command: AcquireCommand, stored: RequestRecord): boolean {

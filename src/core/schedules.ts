@@ -1,6 +1,6 @@
 /**
  * What a job's record says about the schedule of `every`. An instance states its schedule in the owner labels of its request,
- * because a lock server of 0.10.0 rejects a call with a new field, but stores a run's labels. Each label is a time in ms since 1970.
+ * which the store keeps with the run. Each label is a time in ms since 1970.
  */
 
 import type { DraftLock } from './draft.ts';
@@ -23,7 +23,7 @@ export interface LatestRun {
   readonly outcome: EndedRun['outcome'] | 'running';
   /** Whether its tick isn't done. */
   readonly isOpen: boolean;
-  /** Unknown for a run of `oncePer` or of 0.10.0, and for the last tick of a schedule. */
+  /** Unknown for a run without {@link NEXT_LABEL}, such as one of `oncePer`, or the last tick of a schedule. */
   readonly nextMs: number | undefined;
   readonly missedFromMs: number | undefined;
 }
@@ -87,8 +87,8 @@ export function lastStartOf({ running, lastRun }: JobRecord): number | undefined
 }
 
 /**
- * A run replaces what was noted before it. This is derived when reading, because a node of 0.10.0 leaves the field as it is, and
- * because the run may be undone. A note that was delayed until its tick was done never counts.
+ * A run replaces what was noted before it. This is derived when reading, because the run may be undone. A note that
+ * was delayed until its tick was done never counts.
  */
 function ifCurrent<Note extends OwedTick>(
   note: Note | undefined,

@@ -15,8 +15,6 @@ const HELLO = JSON.stringify([
     protocol: 2,
     guarantees: memoryGuarantees,
     limits: { frameBytes: 65_536, messagesPerFrame: 1000, requestsInFlight: 1000 },
-    supportsMaxWaiters: true,
-    supportsKeepGrant: true,
   },
 ]);
 

@@ -48,8 +48,6 @@ describe('messages from the server', () => {
         protocol: 2,
         guarantees: memoryGuarantees,
         limits,
-        supportsMaxWaiters: true,
-        supportsKeepGrant: true,
       } as const;
       const written = JSON.parse(hello.write(greeting));
       expect(readHello(written)).toEqual(greeting);

@@ -113,8 +113,6 @@ it('a process exits after close(), even if the server never completes the close 
           protocol: 2,
           guarantees: memoryGuarantees,
           limits,
-          supportsMaxWaiters: true,
-          supportsKeepGrant: true,
         },
       ]),
     );

@@ -63,26 +63,21 @@ local function suspended_ms()
 end
 `;
 
-/**
- * `life` returns a {@link LifeResponse}, given the `born` that the engine knows. It takes the TTL from the sessions that expire last,
- * so that those of 0.10.0 count too. In a cluster, the very last is a placeholder.
- */
+/** `life` returns a {@link LifeResponse}, given the `born` that the engine knows. It notes the TTL of a new session, if there is one. */
 export const LIFE = `${SUSPENSION}
 local function flushes()
   local count = 0
   for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + calls end
   return count
 end
-local function life(known)
+local function life(known, ttl)
   suspended_ms()
   local found = call('HMGET', STATE, 'born', 'longest')
   local longest = tonumber(found[2] or 0)
-  for _, id in ipairs(call('ZRANGE', EXPIRY, -2, -1)) do
-    local ttl = id == '\\255' and 0 or math.min(tonumber(call('HGET', TTLS, id) or 0), ${MAX_SUSPENSION_MS})
-    if ttl > longest then
-      longest = ttl
-      call('HSET', STATE, 'longest', longest)
-    end
+  ttl = math.min(tonumber(ttl or 0), ${MAX_SUSPENSION_MS})
+  if ttl > longest then
+    longest = ttl
+    call('HSET', STATE, 'longest', longest)
   end
   return { found[1] or '', state[3], longest, found[1] == known and 0 or flushes() }
 end

@@ -187,7 +187,7 @@ if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, corr
 call('HSET', TTLS, ARGV[2], ARGV[3])
 renew(ARGV[2], ARGV[3])
 if tonumber(ARGV[3]) < ${EXPIRY_POLL_MS} then redis.pcall('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
-return { now, correction, { 1, next_due(), life(ARGV[5]) } }
+return { now, correction, { 1, next_due(), life(ARGV[5], ARGV[3]) } }
 `;
 
 /**

@@ -8,21 +8,10 @@ import { linkedTo } from './ask-for-tick.ts';
 import type { Plan } from './schedule-settings.ts';
 import { backOff, MAX_RETRY_MS, sleep } from './schedule-waits.ts';
 
-/** @returns whether the store has recorded the schedule @throws the errors of an acquire */
-export async function register(
-  locks: Locks,
-  plan: Plan,
-  { afterMs, nextMs }: Registration,
-): Promise<boolean> {
+/** Records a new or changed schedule, which the store does together with the grant. @throws the errors of an acquire */
+export async function register(locks: Locks, plan: Plan, { afterMs, nextMs }: Registration): Promise<void> {
   const held = await acquire(locks, plan, { [AFTER_LABEL]: String(afterMs), [NEXT_LABEL]: String(nextMs) });
-  // A node of 0.10.0 stores no registration. There, mark the period that has begun as done, as its own clients do.
-  let doneTickMs: number | undefined;
-  const ending = await held.run({ demand: 'whole', report: () => ({ doneTickMs }) }, async () => {
-    const { job } = await locks.inspect(plan.name);
-    if (job?.ticksAfterMs === undefined) doneTickMs = plan.timetable.latest(afterMs);
-  });
-  if (ending.gives === 'error') throw ending.error;
-  return ending.gives === 'value';
+  await held.run({ demand: 'alone' }, () => {});
 }
 
 /** Records that the job has stopped at this tick, so that a lock server can raise an alert. @throws the errors of an acquire */
