@@ -62,6 +62,18 @@ describe('pawl once', () => {
     expect(JSON.parse((await pawlOnce('ls', '--json')).stdout)).toMatchObject([{ error: 'no\nmail' }]);
   });
 
+  it('finds the database in PAWL_DB, as pawl fence clean does', async () => {
+    await bench.run('migrate');
+    leave(['a', 'r1', 1]);
+    const run = (line) => bench.runWith({ PAWL_DB: bench.db }, ...line.split(' '));
+    expect(await run('once finish a --run r1 --no-value')).toMatchObject({ code: 0 });
+    expect((await run('fence clean --once-older-than 0')).stdout).toContain('Deleted 1 record of once');
+    expect(await bench.runWith({ PAWL_DB: 'redis://127.0.0.1:1' }, 'once', 'ls')).toMatchObject({
+      code: 64,
+      stderr: expect.stringContaining('the records of once'),
+    });
+  });
+
   it('reports what it has settled as JSON', async () => {
     leave(['a', 'r1', 1], ['b', 'r2', 1]);
     const finished = await pawlOnce('finish', 'a', '--run', 'r1', '--no-value', '--keep', '1h', '--json');

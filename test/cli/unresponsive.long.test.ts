@@ -4,7 +4,7 @@ import { createConnection } from 'mysql2/promise';
 import pg from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { TcpProxy } from '../../packages/lab/src/torture/tcp-proxy.ts';
-import { MAX_SILENCE_MS } from '../../src/cli/fence/responsive.ts';
+import { TIMEOUT_MS } from '../../src/once/statement-queue.ts';
 import { Gateway } from '../engines/gateway.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
@@ -13,7 +13,7 @@ import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
-const SLOW_QUERY_MS = MAX_SILENCE_MS + 5000;
+const SLOW_QUERY_MS = TIMEOUT_MS + 5000;
 const haveServers = havePostgres() && haveMysql() && haveMongodb() && haveRedis();
 
 /** Runs a command, and stalls all of its connections, old and new, once it has sent `trigger`. */
@@ -42,7 +42,7 @@ async function expectToWaitForSlowQuery(url: string, unblock?: () => Promise<unk
   await gateway.stop();
 }
 
-// Each case takes half a minute of real time, so they all run concurrently in one test.
+// Each case takes up to a minute of real time, so they all run concurrently in one test.
 it.skipIf(!haveServers)(
   'commands that only read give up on an unresponsive database, but wait for a slow query',
   async () => {
@@ -55,7 +55,8 @@ it.skipIf(!haveServers)(
     for (const server of servers) onTestFinished(() => server.stop());
     await Promise.all(servers.map((server) => server.start()));
     const postgres = `postgres://postgres@127.0.0.1:${servers[0].port}/postgres`;
-    const mysql = servers[1].address;
+    // The gateway has to read the statements.
+    const mysql = `${servers[1].address}?ssl=false`;
     const mongodb = servers[2].members[0].address;
     const redis = `redis://127.0.0.1:${servers[3].port}`;
     for (const url of [postgres, mysql, mongodb]) await bench.run('migrate', '--db', url);

@@ -71,6 +71,7 @@ export function keepsTheCallContract(make): void {
     const payment = await startPayment(store);
     const [listed] = await store.list();
     expect(listed).toMatchObject({ key: 'k', state: 'running', host: hostname(), pid: process.pid });
+    expect(listed).toMatchObject({ overdueSinceMs: null, keepMs: null, isRenewed: true });
     expect(listed.startedAtMs).toBeGreaterThanOrEqual(fromMs);
     expect(await store.list({ key: 'other' })).toEqual([]);
     await expect(store.settle('k', { run: listed.run, happened: false })).rejects.toMatchObject({
@@ -109,6 +110,21 @@ export function keepsTheCallContract(make): void {
     await store.settle('k', { run: await crashedRun(store, { keepMs: 10 }), happened: true });
     await sleep(50);
     expect(await pay(store, 6)).toBe('again');
+  });
+
+  it.each([60_000, null])("O9: lets settle replace the run's keepMs with %s", async (keepMs) => {
+    const store = await make();
+    const run = await crashedRun(store, { keepMs: 10, runMs: 60_000 });
+    expect(await store.list()).toMatchObject([{ keepMs: 10, isRenewed: false }]);
+    for (const wrong of [
+      { happened: true, keepMs: 0 },
+      { happened: true, keepMs: '1h' },
+      { happened: false, keepMs: 5 },
+    ])
+      await expect(store.settle('k', { run, ...wrong })).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+    await store.settle('k', { run, happened: true, value: 'paid', keepMs });
+    await sleep(50);
+    expect(await pay(store, 5)).toBe('paid');
   });
 
   it('O9: lets one of several operators free the key', async () => {

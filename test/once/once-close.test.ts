@@ -15,6 +15,15 @@ async function twoStores() {
 }
 
 describe.skipIf(!havePostgres())('the close of onceStore', () => {
+  it('O10: happens at the end of a block with await using', async () => {
+    const [store, other] = await twoStores();
+    {
+      await using disposed = store;
+      void pay(disposed, 5, () => sleep(100, 'paid'));
+    }
+    expect([await pay(other, 5), await pay(store, 5)]).toEqual(['paid', 'PAWL_ENGINE_UNAVAILABLE']);
+  });
+
   it('O10: waits for a payment and its nested call, but not for a double click, and then rejects calls', async () => {
     const [store, other] = await twoStores();
     const payment = await startPayment(store);

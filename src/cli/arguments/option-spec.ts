@@ -31,6 +31,8 @@ export interface OptionSpec {
   readonly meaning: string;
   /** The environment variable to read if the option is not given. */
   readonly env?: string;
+  /** The only action that reads the environment variable, if the others must not. */
+  readonly envFor?: string;
   /** The value if the user sets neither the option nor its environment variable. It is written as on the command line. */
   readonly default?: string;
   /** Describes the default in the help, if the default is not a fixed value. */

@@ -11,10 +11,10 @@ import { withDatabase } from './with-database.ts';
 type Options = Parsed<'fence'>['options'];
 
 /**
- * The actions of `pawl fence`, such as `install`. An action first checks its options. Then it returns a function that works on
- * the database, and returns what to print.
+ * The actions of `pawl fence`, such as `install`. An action first checks its options. Then it opens the database, and returns what to
+ * print.
  */
-const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
+const ACTIONS: Readonly<Record<string, (options: Options) => Promise<Output>>> = {
   install: (options) => {
     const [table, mode] = [tableOf('install', options), modeOf(options)];
     const resources = [...new Set(options.resource)];
@@ -22,7 +22,7 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
     const inserts = options['allow-insert'] && { allowInsert: true };
     const guard = { table, mode, ...(resource !== undefined && { resource }), ...inserts };
     const data = { table, mode, resource: resource ?? null, ...inserts };
-    return async (database) => {
+    return onDatabase(options, options.sql, async (database) => {
       const former = await database.guardOf(table);
       const notes =
         former === undefined
@@ -40,11 +40,11 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
         database.caution ?? [],
       ];
       return { data, text: `${lines.flat().join('\n')}\n`, notes };
-    };
+    });
   },
   report: (options) => {
     rejectUnusedOptions('report', options, []);
-    return async (database) => {
+    return onDatabase(options, true, async (database) => {
       const { report, problems } = await database.report();
       const notes = problems.map(printable);
       return {
@@ -52,28 +52,42 @@ const ACTIONS: Readonly<Record<string, (options: Options) => Action>> = {
         text: [reportText(report), ...notes.map((note) => `${note}\n`)].join('\n'),
         notes,
       };
-    };
+    });
   },
   remove: (options) => {
     rejectUnusedOptions('remove', options, ['table']);
     const table = tableOf('remove', options);
-    return async (database) => {
+    return onDatabase(options, false, async (database) => {
       await database.remove(table);
       return { data: { table, removed: true }, text: `${printable(table)} has no guard any more.\n` };
-    };
+    });
   },
   clean: (options) => {
-    rejectUnusedOptions('clean', options, ['once-older-than']);
+    rejectUnusedOptions('clean', options, ['once-older-than', 'table']);
+    if (options.table !== undefined && options['once-older-than'] === undefined)
+      throw new UsageError(
+        'pawl fence clean does not use --table, except for the table of once with --once-older-than. Leave it out.',
+      );
     if ((options.locks ?? options.server ?? options['once-older-than']) === undefined)
       throw new UsageError('--locks is missing. Write: pawl fence clean --db DATABASE --locks STORE');
-    return (database) => clean(database, options);
+    return clean(options);
   },
 };
 
 /** `notes` are the lines of `text` that have no equivalent in `data`. With `--json`, they go to standard error. */
-type Action = (
-  database: GuardedDatabase,
-) => Promise<{ data: unknown; text: string; notes?: readonly string[] }>;
+interface Output {
+  readonly data: unknown;
+  readonly text: string;
+  readonly notes?: readonly string[];
+}
+
+function onDatabase(
+  { db, fence }: Options,
+  onlyReads: boolean,
+  action: (database: GuardedDatabase) => Promise<Output>,
+): Promise<Output> {
+  return withDatabase(db, fence, action, { onlyReads });
+}
 
 const EFFECT: Readonly<Record<GuardMode, string>> = {
   audit:
@@ -89,15 +103,13 @@ const EFFECT: Readonly<Record<GuardMode, string>> = {
  */
 export async function fence({ options, positionals }: Parsed<'fence'>): Promise<number> {
   const [name = ''] = positionals;
-  const make = Object.hasOwn(ACTIONS, name) ? ACTIONS[name] : undefined;
-  if (make === undefined) {
+  const action = Object.hasOwn(ACTIONS, name) ? ACTIONS[name] : undefined;
+  if (action === undefined) {
     throw new UsageError(
       `There is no action "${name}". The actions are: ${Object.keys(ACTIONS).join(', ')}.`,
     );
   }
-  const action = make(options);
-  const onlyReads = name === 'report' || options.sql;
-  const { data, text, notes = [] } = await withDatabase(options.db, options.fence, action, { onlyReads });
+  const { data, text, notes = [] } = await action(options);
   if (options.json) for (const note of notes) print(`${note}\n`, process.stderr);
   if (options.json) process.stdout.write(toJson(data));
   // `print` would wrap long lines, even inside SQL string literals.

@@ -21,11 +21,11 @@ export interface Ping {
  *
  * @throws StoreUnusableError if a ping gets no response; and the error of `read`
  */
-export async function whileResponsive<T>(read: Promise<T>, sendPing: () => Ping): Promise<T> {
+export async function whileResponsive<T>(read: Promise<T>, sendPing: () => Ping | Promise<Ping>): Promise<T> {
   for (;;) {
     const result = await within(systemClock, PING_INTERVAL_MS, read);
     if (result !== undefined) return result.value;
-    const ping = sendPing();
+    const ping = await sendPing();
     // An error, such as "too many connections", is a response too.
     const activity = Promise.race([read, ping.response]).catch(() => {});
     const isSilent = (await within(systemClock, PING_TIMEOUT_MS, activity)) === undefined;

@@ -1,0 +1,107 @@
+import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { isPawlError, StoreUnusableError } from '../../errors/index.ts';
+import { messageOf } from '../../errors/message-of.ts';
+import { type Address, readAddress, wrongAddress } from '../../input/address.ts';
+import { systemClock, within } from '../../runtime/clock.ts';
+import { mongodbAt } from '../mongodb/connections.ts';
+import { sharedDatabaseIn } from '../mongodb/which-database.ts';
+import { mysqlAt } from '../mysql/connections.ts';
+import { type Database, END_TIMEOUT_MS } from '../own/connections.ts';
+import { postgresAt } from '../postgres/connections.ts';
+import { DEFAULT_TABLE } from '../sql/table.ts';
+import { existingSqliteFile } from '../sqlite/existing.ts';
+import { StatementQueue } from '../statement-queue.ts';
+import type { DatabaseOnceStore } from '../store.ts';
+import type { ExistingRecords } from './records.ts';
+
+/** An operator's view of the records of `once`. A database's error becomes a StoreUnusableError. */
+export interface ExistingOnceStore
+  extends Pick<DatabaseOnceStore, 'list' | 'settle' | 'deleteOlderThan'>,
+    AsyncDisposable {
+  /** Why the list of runs may be incomplete. */
+  readonly caution: string | undefined;
+}
+
+/** An open database, in which the records may or may not exist. */
+interface Opened {
+  findExisting(table: string | undefined): Promise<ExistingRecords | undefined>;
+  end(): Promise<void>;
+}
+
+/**
+ * Opens the records of `once` as an application's store would, but creates and repairs nothing. So a user who may only read can
+ * list them, and a wrong address leaves no table behind. Its statements have no timeout, because a scan of a large table can take long.
+ *
+ * @param address a connection string, or the path of an SQLite file
+ * @param options `table` is the name of the table or collection. `onlyReads` promises that the caller won't settle or delete anything.
+ * @returns `undefined` if the database has no such table
+ * @throws FenceUsageError if the arguments leave open where the records are; InvalidArgumentError; FenceVersionError; StoreUnusableError
+ */
+export async function existingOnceStore(
+  address: string,
+  { table, onlyReads = false }: { readonly table?: string | undefined; readonly onlyReads?: boolean } = {},
+): Promise<ExistingOnceStore | undefined> {
+  const { findExisting, end } = await explained(() => open(readAddress('db', address), table, onlyReads));
+  const close = async () =>
+    void (await within(
+      systemClock,
+      END_TIMEOUT_MS,
+      end().catch(() => {}),
+    ));
+  let found: ExistingRecords | undefined;
+  try {
+    found = await explained(() => findExisting(table));
+  } finally {
+    if (found === undefined) await close();
+  }
+  if (found === undefined) return undefined;
+  const { store, caution } = found;
+  return {
+    caution,
+    list: (...args) => explained(() => store.list(...args)),
+    settle: (...args) => explained(() => store.settle(...args)),
+    deleteOlderThan: (ageMs) => explained(() => store.deleteOlderThan(ageMs)),
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+function open(address: Address, table: string | undefined, onlyReads: boolean): Opened | Promise<Opened> {
+  const connect = ({ open, limits }: Database) =>
+    open(new StatementQueue(systemClock, { ...limits, abandons: false }), true);
+  switch (address.scheme) {
+    case undefined:
+      return existingSqliteFile(address.path, onlyReads);
+    case 'postgres':
+    case 'postgresql':
+      // Only `findExisting` gets the table, because it also accepts quoted names.
+      return connect(postgresAt(address, undefined));
+    case 'mysql':
+    case 'mariadb':
+      return connect(mysqlAt(address, table));
+    case 'mongodb':
+    case 'mongodb+srv': {
+      const database = mongodbAt(address, table);
+      const shared = sharedDatabaseIn(address);
+      if (shared === undefined || (shared !== '' && table !== undefined)) return connect(database);
+      throw new FenceUsageError(
+        'once',
+        "Pawl can't tell which database has your records of once. Name your application's database in the connection string's path, as in mongodb://HOST/shop?authSource=admin." +
+          (shared && ` If they really are in ${shared}, add --table ${DEFAULT_TABLE}.`),
+      );
+    }
+    default:
+      throw wrongAddress(
+        'db',
+        'the database that has the records of once: an existing SQLite file, postgres://…, mysql://… or mongodb://…',
+        address.url,
+      );
+  }
+}
+
+async function explained<T>(act: () => T | Promise<T>): Promise<T> {
+  try {
+    return await act();
+  } catch (cause) {
+    throw isPawlError(cause) ? cause : new StoreUnusableError('The database', messageOf(cause), { cause });
+  }
+}
