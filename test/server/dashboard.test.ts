@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const folder = fileURLToPath(new URL('../../dashboard/', import.meta.url));
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const tsc = join(root, 'node_modules/.bin/tsc');
-const files = readdirSync(folder).filter((file) => file !== 'tsconfig.json');
+const files = readdirSync(folder).filter((file) => file !== 'tsconfig.json' && file !== 'uplot');
 
 describe('the files of the dashboard', () => {
   it.each(['', ...files.filter((file) => file !== 'index.html').map((file) => `dashboard/${file}`)])(

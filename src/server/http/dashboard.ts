@@ -29,17 +29,14 @@ const SCRIPTS = [
   'warnings.js',
 ];
 
-/**
- * The files of the dashboard, by the path in the URL, without the first slash. Files that begin with `uplot/` come from the npm
- * package `uplot`.
- */
+/** The files of the dashboard, by the path in the URL, without the first slash. The build copies uPlot's files there. */
 const FILES: ReadonlyMap<string, readonly [file: string, type: string]> = new Map([
   ['', ['index.html', TYPES.html]],
   ['dashboard/late-writes.html', ['late-writes.html', TYPES.html]],
   ['dashboard/style.css', ['style.css', TYPES.css]],
   ['dashboard/icon.svg', ['icon.svg', TYPES.svg]],
-  ['dashboard/uplot.css', ['uplot/dist/uPlot.min.css', TYPES.css]],
-  ['dashboard/uplot.js', ['uplot/dist/uPlot.iife.min.js', TYPES.js]],
+  ['dashboard/uplot.css', ['uplot/uPlot.min.css', TYPES.css]],
+  ['dashboard/uplot.js', ['uplot/uPlot.iife.min.js', TYPES.js]],
   ...SCRIPTS.map((file) => [`dashboard/${file}`, [file, TYPES.js]] as const),
 ]);
 
@@ -88,7 +85,5 @@ export async function dashboardFile(path: string): Promise<{ type: string; text:
 
 /** The path of a file of the dashboard. The relative path is correct for this source file and for the built files. */
 function pathOf(file: string): string {
-  return requireFrom(import.meta.url).resolve(
-    file.startsWith('uplot/') ? file : `../../../dashboard/${file}`,
-  );
+  return requireFrom(import.meta.url).resolve(`../../../dashboard/${file}`);
 }
