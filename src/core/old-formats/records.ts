@@ -1,9 +1,9 @@
-/** Reads the records of 0.1.0 (4c317ed). They have no format number, so we recognize them by their fields. */
+/** Reads records in the first layout. They have no format number, so we recognize them by their fields. */
 
 import { encodeName } from '../names.ts';
 import { type Fields, isObject } from '../record-shapes.ts';
 
-/** 0.1.0 (4c317ed) stored no timestamps. */
+/** The first layout has no timestamps. */
 const UNKNOWN_SINCE_MS = 0;
 
 /** Converts a lock's holders to the current format. They keep their lock-delay, see `Holder.lockDelayMs`. */
@@ -38,7 +38,7 @@ function isOld(record: Fields): boolean {
   return 'lockDelayMs' in record && !('delaySession' in record);
 }
 
-/** The key under which 0.1.0 (4c317ed) kept the last forced release of a lock. */
+/** The key under which the first layout keeps the last forced release of a lock. */
 export function lastBreakKey(name: string): string {
   return `broken/${encodeName(name)}`;
 }

@@ -11,7 +11,7 @@ import {
 } from '../records.ts';
 
 /**
- * Rewrites a record of 0.1.0 (4c317ed) in the current format. The result has explicit tokens, so it can be stored under a
+ * Rewrites a record of the first layout in the current format. The result has explicit tokens, so it can be stored under a
  * different version. A corrupt record is left alone, and only fails the commands that need it.
  */
 export function rewriteRecord(key: string, text: string, version: Version): string {

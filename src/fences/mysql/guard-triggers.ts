@@ -132,8 +132,8 @@ export function readMark(body: string): Mark | undefined {
 }
 
 /**
- * Whether an installed trigger accepts a token from an earlier transaction on the same connection. Triggers from 0.3.0 and earlier
- * do if they were created with `HIGH_NOT_PRECEDENCE`, because they have no parentheses after one `NOT`.
+ * Whether an installed trigger accepts a token from an earlier transaction on the same connection. Older triggers, which have no
+ * parentheses after one `NOT`, do if they were created with `HIGH_NOT_PRECEDENCE`.
  */
 export function keepsOldTokens(body: string, sqlMode: string): boolean {
   return sqlMode.includes('HIGH_NOT_PRECEDENCE') && /\bNOT @\w+\$at <=>/.test(body);
@@ -193,7 +193,7 @@ function forgetEarlierTokens({ fenceTable, isMariadb }: Target): string {
  * MySQL reuses a loaded trigger across connections, and inside a `WHERE` clause, `PS_CURRENT_THREAD_ID()` then keeps
  * returning the first connection's id. Copying it into a variable first avoids that.
  *
- * Triggers from 0.2.0 lack this workaround, so they usually fall back to the UUID in `@pawl_transaction`. All triggers
+ * Triggers of revision 0 lack this workaround, so they usually fall back to the UUID in `@pawl_transaction`. All triggers
  * must agree on the id, or they would discard each other's tokens. If an old trigger has already saved that UUID, we
  * keep using it. Otherwise we overwrite `@pawl_transaction` with the server's id, so that the old triggers use that
  * too.

@@ -5,8 +5,8 @@ import { TRIGGER } from './guard-check.ts';
 import { guardList } from './guard-functions.ts';
 
 /*
- * Bits of `pg_trigger.tgtype`. Every guard has a trigger that checks updates. It runs for each row, except in some guards from
- * 0.2.0 or earlier, which have two arguments. The statement trigger of a later guard rejects nothing, so it doesn't count.
+ * Bits of `pg_trigger.tgtype`. Every guard has a trigger that checks updates. It runs for each row, except in some guards of
+ * revision 0, which have two arguments. The statement trigger of a later guard rejects nothing, so it doesn't count.
  */
 const FOR_EACH_ROW = 1;
 const ON_UPDATE = 16;

@@ -4,8 +4,8 @@ import type { Engine } from '../../engines/engine.ts';
 import { newSessionId } from '../session-ids.ts';
 
 /**
- * Starts the lock-delays of expired holders that 0.1.0 (4c317ed) stored. They have no lock-delay session, because that release
- * only opened it after the holder had expired. This function does the same, and puts the session into `locks`.
+ * Starts the lock-delays of expired holders in the first layout. They have no lock-delay session, because in that layout
+ * it only begins after the holder has expired. This function opens it, and puts the session into `locks`.
  *
  * @param ended the sessions that are known to have ended
  */

@@ -12,7 +12,7 @@ import type { Compare, Op, PutOp } from '../messages.ts';
 import { chunk, existing, rangeOf, transact } from '../transactions.ts';
 
 /*
- * 0.1.0 (4c317ed) kept leading and trailing slashes in a prefix, and later releases strip them, so its data can be under a
+ * The first layout keeps leading and trailing slashes in a prefix, and later ones strip them, so its data can be under a
  * different prefix. One transaction copies the data, and marks the old prefix as moved.
  */
 
@@ -44,7 +44,7 @@ async function hasData(connection: EtcdConnection, { format: key }: Layout): Pro
   try {
     return rangeOf(await transact(connection, [], [{ range: { key } }]), 0).kvs[0]?.value === '1';
   } catch (error) {
-    // This user can't access the old prefix, so 0.1.0 (4c317ed) can't have used it either.
+    // This user can't access the old prefix, so it can't have stored anything there.
     if (codeOf(error) === STATUS.PERMISSION_DENIED) return false;
     throw error;
   }

@@ -1,7 +1,7 @@
 /**
- * Lua that converts a store from 0.1.0 (4c317ed), which also has format 1. It needs `PRELUDE`. Each conversion is one command.
+ * Lua that converts a store in the first layout, which also has format 1. It needs `PRELUDE`. Each conversion is one command.
  *
- * That release kept ended sessions in a plain set, and didn't record which server used the last version. Without that record, a
+ * That layout keeps ended sessions in a plain set, and doesn't record which server used the last version. Without that record, a
  * version that is ahead of the clock would jump as it does after a failover. We therefore record this server, unless it was
  * promoted and so may really have lost versions.
  */

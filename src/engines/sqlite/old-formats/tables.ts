@@ -3,8 +3,8 @@ import { rewriteRecord } from '../../../core/old-formats/rewriting.ts';
 import { Entries } from '../entries.ts';
 
 /*
- * Before revision 1, the format number doesn't identify the layout, because 0.1.0 (e9f8702) marked files from 0.1.0 (4c317ed)
- * as format 2 without converting their sessions. Each step therefore checks the columns.
+ * Before revision 1, the format number doesn't identify the layout, because a file can be marked as format 2 and still
+ * have the sessions of format 1. Each step therefore checks the columns.
  */
 
 const RENAME_MESSAGES = `
@@ -43,7 +43,7 @@ export function upgradeToRevision1(db: DatabaseSync): void {
   db.exec('ALTER TABLE meta ADD COLUMN revision INTEGER NOT NULL DEFAULT 1; PRAGMA user_version = 2');
 }
 
-/** Converts the records of 0.1.0 (4c317ed) to format 2. Their versions stay, because they are the tokens. */
+/** Converts the records of the first layout to format 2. Their versions stay, because they are the tokens. */
 function rewriteRecords(entries: Entries): void {
   for (let page = entries.list('', PAGE); page.length > 0; page = entries.list('', PAGE, page.at(-1)?.key))
     for (const { key, value, version } of page) entries.put(key, rewriteRecord(key, value, version), version);

@@ -2,7 +2,7 @@ import type { MainConnection } from '../main-connection.ts';
 import { CODE, dataOperation, deleteOperation, type Operation } from '../protocol.ts';
 
 /**
- * The operations that delete the write counters of 0.1.0 (4c317ed), which it kept under `guard`.
+ * The operations that delete the write counters of the first layout, which are under `guard`.
  *
  * @returns no operations if the store has no such counters.
  */

@@ -1,5 +1,5 @@
 /**
- * The PL/pgSQL block for triggers from 0.2.0 and earlier. Their arguments are the mode and one resource, which is empty
+ * The PL/pgSQL block for triggers of revision 0. Their arguments are the mode and one resource, which is empty
  * if any resource is enough. These triggers can't be bypassed, so the hint suggests an audit instead.
  *
  * It calls `lacks`, `carried_resources` and `resource_of`, which only exist in the fences that can have such triggers.

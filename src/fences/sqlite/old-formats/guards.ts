@@ -3,9 +3,9 @@ import { atomically, inTransaction, type SqliteDatabase, translateBusy } from '.
 import { createSharedTables, guardTables } from '../guard-tables.ts';
 import { triggersOf } from '../guard-triggers.ts';
 
-/* 0.1.0 (4c317ed) named the guards' tables with `_` instead of `$`. */
+/* The first layout names the guards' tables with `_` instead of `$`. */
 
-/** The audit table of guards from 0.1.0 (4c317ed), or `undefined` if this fence has no such guards. */
+/** The audit table of guards in the first layout, or `undefined` if this fence has no such guards. */
 export function oldUnfencedTable(db: SqliteDatabase, fenceTable: string): string | undefined {
   // The user may have a table with the same name, but hardly with this column.
   const column = db
@@ -15,7 +15,7 @@ export function oldUnfencedTable(db: SqliteDatabase, fenceTable: string): string
 }
 
 /**
- * Atomically moves the guards of 0.1.0 (4c317ed) and their recorded writes to the current tables. If there are none, it only
+ * Atomically moves the guards of the first layout and their recorded writes to the current tables. If there are none, it only
  * reads.
  *
  * @throws FenceBusyError
@@ -30,7 +30,7 @@ function upgrade(db: SqliteDatabase, fenceTable: string): void {
   const old = oldUnfencedTable(db, fenceTable);
   // Another process was faster.
   if (old === undefined) return;
-  // The current tables already exist if 0.1.0 (e9f8702) has installed a guard.
+  // The current tables already exist if the file also has a guard in a later layout.
   db.exec(createSharedTables(fenceTable).join('; '));
   db.exec(
     `INSERT INTO ${guardTables(fenceTable).unfenced} SELECT * FROM ${old} WHERE true
@@ -46,7 +46,7 @@ function upgrade(db: SqliteDatabase, fenceTable: string): void {
 
 /**
  * Replaces the table names in a trigger's SQL, outside quotes and comments. Regenerating the trigger could fail: its columns
- * may have been renamed, and 0.1.0 (4c317ed) accepted more resource patterns.
+ * may have been renamed, and the first layout allows more resource patterns.
  */
 function withCurrentTables(sql: string, fenceTable: string): string {
   const names = new RegExp(`'[^']*'|"[^"]*"|/\\*.*?\\*/|\\b${fenceTable}_(carried|unfenced)\\b`, 'gs');
