@@ -1,3 +1,4 @@
+import type { Resolved } from '../callbacks/resolved.ts';
 import type { LeaseCallback } from '../leases/holds/with-lock.ts';
 import type { Lease } from '../leases/lease.ts';
 import type { AcquireSettings, LockSettings } from '../leases/options.ts';
@@ -13,8 +14,8 @@ export interface Semaphore {
   /** Takes a permit without waiting, or returns `null` if none is available. */
   tryAcquire(settings?: Omit<AcquireSettings, 'waitMs'>): Promise<Lease | null>;
   /** Waits for a permit, runs your callback, and releases the permit. It works like `Pawl.withLock`. */
-  withPermit<T>(callback: LeaseCallback<T>): Promise<Awaited<T>>;
-  withPermit<T>(settings: LockSettings, callback: LeaseCallback<T>): Promise<Awaited<T>>;
+  withPermit<T>(callback: LeaseCallback<T>): Promise<Resolved<T>>;
+  withPermit<T>(settings: LockSettings, callback: LeaseCallback<T>): Promise<Resolved<T>>;
 }
 
 /**

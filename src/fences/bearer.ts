@@ -159,40 +159,6 @@ export function rejection(
   return undefined;
 }
 
-/**
- * Rejects an `async` function before it runs. After its first `await`, it could write even though there is a newer holder.
- *
- * @throws FenceUsageError
- */
-export function checkSynchronous(resource: string, callback: unknown): void {
-  if (Object.prototype.toString.call(callback) === '[object AsyncFunction]')
-    throw asyncCallbackError(resource);
-}
-
-/**
- * Rejects a callback that has returned a promise, because it could still write once there is a newer holder.
- *
- * @throws FenceUsageError
- */
-export function checkFinished(resource: string, result: unknown): void {
-  if (!isPromise(result)) return;
-  // If the promise rejects and nobody handles this, Node ends the process.
-  Promise.resolve(result).catch(() => {});
-  throw asyncCallbackError(resource);
-}
-
-export function isPromise(value: unknown): value is PromiseLike<unknown> {
-  return typeof value === 'object' && value !== null && 'then' in value;
-}
-
-function asyncCallbackError(resource: string): FenceUsageError {
-  return new FenceUsageError(
-    resource,
-    `Your callback for "${resource}" returns a promise, but this fence needs a synchronous callback, so that no other write can come between its check and your write. ` +
-      'Await slow calls first, and then read and write your data in a callback without async or await.',
-  );
-}
-
 /** Takes the signed token of a lease if the fence can verify signatures. Otherwise takes the plain token. */
 function extractToken(bearer: Bearer, wantsSequencer: boolean): unknown {
   if (typeof bearer !== 'object' || bearer === null) return bearer;
@@ -231,6 +197,8 @@ export interface Check {
    * cost a round trip.
    */
   readonly spares?: Spares | undefined;
+  /** Called after the callback. If it returns a promise, the transaction only commits once that has resolved. */
+  readonly confirm?: (() => Promise<void> | undefined) | undefined;
 }
 
 /** The checks of one transaction. They must be sorted by resource, or two transactions could deadlock. */

@@ -1,14 +1,7 @@
 import { checkResource } from '../database/resource-name.ts';
 import type { Token } from '../tokens/token.ts';
-import {
-  type Bearer,
-  type BearerRules,
-  checkFinished,
-  checkRules,
-  checkSynchronous,
-  claimOf,
-  rejection,
-} from './bearer.ts';
+import { type Bearer, type BearerRules, checkRules, claimOf, rejection } from './bearer.ts';
+import { checkSynchronous, runSyncCallback } from './callback.ts';
 
 /**
  * An in-memory fence for one resource. A fence stops a process that has lost its lock from overwriting newer data. All fences
@@ -67,13 +60,11 @@ export class Fence {
    * @param callback performs the write. It must be synchronous, so that no other write can come between the check and this one.
    * @returns the result of `callback`.
    * @throws the same errors as {@link raise}.
-   * @throws FenceUsageError if `callback` returns a promise.
+   * @throws FenceUsageError if `callback` returns a promise, an array of promises, a generator or an Observable.
    */
   write<T>(bearer: Bearer, callback: () => T): T {
     checkSynchronous(this.resource, callback);
     this.raise(bearer);
-    const result = callback();
-    checkFinished(this.resource, result);
-    return result;
+    return runSyncCallback(this.resource, callback);
   }
 }

@@ -1,5 +1,8 @@
-/** What `once` returns for an operation that returns `T`: its JSON form, with `unknown` for each part that JSON loses. */
-export type Recorded<T> = unknown extends T
+/**
+ * What `once` returns for an operation that returns `T`: its JSON form, with `unknown` for each part that JSON loses. The promises
+ * in an array are awaited first, unless that array is inside an object, which is what `IsInObject` tracks.
+ */
+export type Recorded<T, IsInObject = false> = unknown extends T
   ? T
   : T extends string | number | boolean | null | undefined
     ? T
@@ -9,7 +12,9 @@ export type Recorded<T> = unknown extends T
         ? unknown
         : T extends JsonValue
           ? T
-          : { [Field in keyof T]: Recorded<T[Field]> };
+          : [T, IsInObject] extends [readonly unknown[], false]
+            ? { [Index in keyof T]: Recorded<Awaited<T[Index]>> }
+            : { [Field in keyof T]: Recorded<T[Field], true> };
 
 type JsonValue =
   | string

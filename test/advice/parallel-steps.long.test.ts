@@ -13,7 +13,11 @@ describe.each([
 ])('if one step fails and another hangs under %s (%s)', (_, __, call) => {
   it.each([
     ['the next holder waits for the timeout', {}, 1],
-    ['Promise.all alone lets the next holder in', { 'await Promise.allSettled(steps);': '' }, 2],
+    [
+      'Promise.all lets the next holder in',
+      { 'return files.map(': 'return Promise.all(files.map(', '20_000 }));': '20_000 })));' },
+      2,
+    ],
   ])('%s', async (_, change, expected) => {
     const world = new World();
     let [running, maxRunning] = [0, 0];

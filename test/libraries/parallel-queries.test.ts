@@ -8,11 +8,11 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 
 const sample = { page: 'docs/client.md', declares: 'function uploadAll' };
 
-describe.skipIf(!havePostgres())('parallel steps that are awaited twice (docs/client.md)', () => {
+describe.skipIf(!havePostgres())('lazy queries as parallel steps (docs/client.md)', () => {
   it.each([
-    ['once in an async function', {}, [1, 2]],
-    ['twice without one', { 'async (file)': '(file)' }, [1, 1, 2, 2]],
-  ])('a query of Knex or Drizzle runs %s', async (_, replace, ids) => {
+    ['in an async function', {}],
+    ['by itself', { 'async (file)': '(file)' }],
+  ])('H5: a query of Knex or Drizzle runs once %s', async (_, replace) => {
     const { url, pool, select, newClient } = await databaseFor(sample.page, 'CREATE TABLE file (id int)');
     const pawl = newClient({ defaults: { ttlMs: 60_000 } });
     const uploadAll = await loadSample({ ...sample, replace }, { pawl, upload: (query) => query });
@@ -20,6 +20,6 @@ describe.skipIf(!havePostgres())('parallel steps that are awaited twice (docs/cl
       closing(knex({ client: 'pg', connection: url }), 'destroy')('file').insert({ id: 1 }),
       drizzle({ client: pool }).execute(sql`INSERT INTO file VALUES (2)`),
     ]);
-    expect(await select('TABLE file ORDER BY id')).toEqual(ids);
+    expect(await select('TABLE file ORDER BY id')).toEqual([1, 2]);
   });
 });

@@ -112,7 +112,7 @@ describe('a result that JSON cannot represent', () => {
 describe('a Response as the result', () => {
   it.each([401, 408, 429, 500, 503])('O2: counts as a thrown error with the status %i', async (status) => {
     const [store, cause] = [memoryOnceStore(), new Response(null, { status })];
-    for (const result of [cause, [new Response(), cause], { id: 7, response: cause }])
+    for (const result of [cause, [7, cause], { id: 7, response: cause }])
       await expect(once(store, 'k', () => result, REPEAT)).rejects.toMatchObject({
         code: 'PAWL_UNEXPECTED_RESPONSE',
         status,

@@ -12,6 +12,8 @@ const record = <T>(operation: () => Promise<T>): Promise<Recorded<T>> =>
 export const charge: Charge = await record(async (): Promise<Charge> => ({ id: 'ch_1', lines: [] }));
 export const nothing: Promise<void> = record(async () => {});
 export const at: string = (await record(async () => ({ at: new Date() }))).at;
+// @ts-expect-error Promises inside an object are not awaited.
+export const ids: number[] = (await record(async () => ({ ids: [Promise.resolve(1)] }))).ids;
 // @ts-expect-error A replay has no Map.
 (await record(async () => new Map([['a', 1]]))).get('a');
 // @ts-expect-error A replay has no Response.

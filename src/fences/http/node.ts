@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isPromise } from '../bearer.ts';
+import { isThenable } from '../../objects/thenable.ts';
 import { Gate, type HttpFenceOptions } from './gate.ts';
 import { FENCING_TOKEN } from './header.ts';
 import { PROBLEM_TYPE, type Problem, problemOf } from './problem.ts';
@@ -32,7 +32,7 @@ export function nodeFence(
     });
     try {
       const result = handler(request, response);
-      if (isPromise(result)) await result;
+      if (isThenable(result)) await result;
       else if (!hasResponded) {
         waitsForResponse = true;
         return;

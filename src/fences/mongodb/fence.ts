@@ -10,6 +10,7 @@ import {
   type MongoSession,
 } from '../../adapters/mongodb.ts';
 import { transactionOf } from '../../adapters/mongodb-abort.ts';
+import type { Resolved } from '../../callbacks/resolved.ts';
 import { remember } from '../../collections/caches.ts';
 import { nestedTransactionError } from '../../database/enclosing-transactions.ts';
 import type { MongodbClient, MongodbSession, SessionOf } from '../../database/mongodb.ts';
@@ -25,6 +26,7 @@ import {
   checkToken,
   claimOf,
 } from '../bearer.ts';
+import { runCallback } from '../callback.ts';
 import { findFencedByCaller, recordFenceCall } from '../fence-calls.ts';
 import { checkTokens, type ResourceClaim, Store, type Stores, withTenantFallback } from './store.ts';
 import { runTransaction } from './transaction.ts';
@@ -64,7 +66,7 @@ export interface MongodbFence {
     resource: string,
     bearer: Bearer,
     callback: (session: SessionOf<D>) => T,
-  ): Promise<Awaited<T>>;
+  ): Promise<Resolved<T>>;
   /**
    * Checks the token inside a transaction that you opened yourself. Call this before the transaction's first operation, and abort
    * the transaction if it throws.
@@ -186,7 +188,7 @@ export class TransactionFence {
     mongo: MongoHandle,
     [first, ...others]: Checks,
     callback: (session: MongoSession) => T,
-  ): Promise<Awaited<T>> {
+  ): Promise<Resolved<T>> {
     const claims = [this.claimOf(first), ...others.map((check) => this.claimOf(check))] as const;
     if (mongo.session !== undefined) {
       throw new FenceUsageError(
@@ -205,9 +207,10 @@ export class TransactionFence {
       await found[0].create();
       return found;
     });
-    if (others.length > 0) return runTransaction(mongo, stores, claims, callback);
+    const run = (session: MongoSession) => runCallback(first, () => callback(session));
+    if (others.length > 0) return runTransaction(mongo, stores, claims, run);
     return await withTenantFallback(stores, claims[0], (some, claim) =>
-      runTransaction(mongo, some, [claim], callback),
+      runTransaction(mongo, some, [claim], run),
     );
   }
 

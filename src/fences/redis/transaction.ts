@@ -6,6 +6,7 @@ import {
 } from '../../database/enclosing-transactions.ts';
 import { FenceError, FenceUsageError, WriteUnknownError } from '../../errors/fence-errors.ts';
 import { type Checks, tokenOf } from '../bearer.ts';
+import { runCallback } from '../callback.ts';
 import type { RedisClient } from './client.ts';
 import { type OpenRedisFence, openRedisFence, type RedisFenceOptions } from './fence.ts';
 import { ReadOnlyClient, realClientOf } from './read-only-client.ts';
@@ -52,7 +53,7 @@ export class RedisTransactions {
     return this.#serialize(`${tokenOf(resource, bearer)} ${resource}`, async () => {
       await this.#open.fence.raise(resource, bearer);
       const batch = await runInTransactionContext({ dialect: 'redis', owner }, checks, () =>
-        this.#readOnlyClient.lend(resource, callback),
+        this.#readOnlyClient.lend(resource, (tx) => runCallback(checks[0], () => callback(tx))),
       );
       signal?.throwIfAborted();
       return this.#open.afterRaise(resource, bearer, batch as RedisCommand[]).catch((error) => {

@@ -11,16 +11,8 @@ import {
   translateBusyInTransaction,
 } from '../../database/sqlite.ts';
 import type { Token } from '../../tokens/token.ts';
-import {
-  type Bearer,
-  type BearerRules,
-  checkFinished,
-  checkRules,
-  checkSynchronous,
-  checkToken,
-  claimOf,
-  rejection,
-} from '../bearer.ts';
+import { type Bearer, type BearerRules, checkRules, checkToken, claimOf, rejection } from '../bearer.ts';
+import { checkSynchronous, runSyncCallback } from '../callback.ts';
 import { warnOfGuards } from '../guard-problems.ts';
 import { withGuardRejection } from '../guard-rejection.ts';
 import { warnOfLostTokens } from '../proof.ts';
@@ -177,8 +169,7 @@ export function sqliteFence(db: SqliteDatabase, options: SqliteFenceOptions = {}
     try {
       // No other process can add or remove guards during this transaction.
       const isGuarded = carried.add(resource, raise(resource, bearer), false);
-      const result = callback();
-      checkFinished(resource, result);
+      const result = runSyncCallback(resource, callback);
       if (isGuarded) carried.clear();
       translateBusy(db, resource, () => commit.run());
       hasStored = true;

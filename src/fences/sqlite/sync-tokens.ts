@@ -1,7 +1,8 @@
 import type { SyncSqliteHandle } from '../../adapters/sql.ts';
 import { inTransaction, type SqliteDatabase } from '../../database/sqlite.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
-import { type Checks, checkSynchronous } from '../bearer.ts';
+import type { Checks } from '../bearer.ts';
+import { checkSynchronous } from '../callback.ts';
 import { warnAndWait } from '../guard-problems.ts';
 import { checkFenceTable, DEFAULT_TABLE, outsideTransaction } from '../sql.ts';
 import { endedEarly, usedAfterEnd, wouldEnd } from '../statement-guard.ts';
@@ -50,7 +51,9 @@ export class SyncSqliteTokens {
       for (const other of others) fence.check(other.resource, other.bearer);
       inCallback.add(database);
       try {
+        signal?.throwIfAborted();
         const result = callback(tx);
+        signal?.throwIfAborted();
         if (!inTransaction(database)) throw endedEarly(resource);
         return result;
       } finally {

@@ -1,5 +1,6 @@
 import { databaseError } from '../../adapters/errors.ts';
 import type { SqlHandle, SqlStatements } from '../../adapters/sql.ts';
+import type { Resolved } from '../../callbacks/resolved.ts';
 import { checkFormat } from '../../database/format.ts';
 import { checkResource } from '../../database/resource-name.ts';
 import { firstText } from '../../database/sql.ts';
@@ -30,7 +31,11 @@ export class SqliteTokens {
     this.#table = table;
   }
 
-  async transaction<T>(handle: SqlHandle, checks: Checks, callback: (tx: unknown) => T): Promise<Awaited<T>> {
+  async transaction<T>(
+    handle: SqlHandle,
+    checks: Checks,
+    callback: (tx: unknown) => T,
+  ): Promise<Resolved<T>> {
     const { carried } = guardTables(this.#table);
     const clear = `DELETE FROM "${carried}"`;
     let isGuarded = false;

@@ -5,17 +5,15 @@ import {
   type SqlDialect,
   type WithConnection,
 } from '../../adapters/sql.ts';
-import type { Checks } from '../../fences/bearer.ts';
 import type { Spares } from '../../fences/interruption.ts';
 import type { ClientContext } from '../context.ts';
 
 /**
- * Adds spare connections from which a transaction can be interrupted when `maxHoldMs` runs out. They are either the store's
+ * Provides spare connections from which a transaction can be interrupted when `maxHoldMs` runs out. They are either the store's
  * own, or opened on demand with an engine's driver.
  */
-export function withSpares(checks: Checks, db: unknown, context: ClientContext): Checks {
-  const [first, ...others] = checks;
-  const spares: Spares = {
+export function sparesFor(db: unknown, context: ClientContext): Spares {
+  return {
     sql({ dialect, spare, source }) {
       const run = runInStore(context, dialect);
       const inStore: WithConnection[] = run === undefined ? [] : [(use) => use(run)];
@@ -30,7 +28,6 @@ export function withSpares(checks: Checks, db: unknown, context: ClientContext):
       await use(own as unknown as Driver).finally(() => own.close());
     },
   };
-  return [{ ...first, spares }, ...others];
 }
 
 /** Runs a statement on one of the store's connections, if the store is a database of this dialect. */

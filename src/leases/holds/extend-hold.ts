@@ -2,7 +2,7 @@
 
 import { describeArgument } from '../../errors/describe.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
-import { isPromise } from '../../fences/bearer.ts';
+import { isThenable } from '../../objects/thenable.ts';
 import { isAbort } from '../finish-signal.ts';
 import { limitOf } from '../options.ts';
 import type { LockRequest } from '../requests/request.ts';
@@ -10,7 +10,7 @@ import { Hold } from './hold.ts';
 
 /** @returns resolves after the release. Never rejects. @throws InvalidArgumentError, NotHeldError */
 export function waitUntil(request: LockRequest, given: PromiseLike<unknown>): Promise<void> {
-  if (!isPromise(given))
+  if (!isThenable(given))
     throw invalidArgument(
       'promise',
       `lease.waitUntil needs a promise, but got ${describeArgument(given)}. Start the work and pass its promise without awaiting it, as in lease.waitUntil(upload()).`,
@@ -34,18 +34,18 @@ export function extendHold(request: LockRequest, ms: number): void {
     );
   const limitMs = limitOf('ms', ms, 1) ?? Number.POSITIVE_INFINITY;
   request.assertHeld();
-  const hold = request.context.holds.current(request) ?? request.hold ?? new Hold(request);
+  const hold = request.context.holds.current(request) ?? request.callback.root ?? new Hold(request);
   hold.extend(limitMs, `its maxHoldMs ran out ${ms} ms after the last call to extendHold`);
 }
 
 /** Returns the hold around the current code. For a lease from `acquire`, it creates one, which takes over the release. */
-export function holdOf(request: LockRequest): Hold {
-  if (request.hold === undefined) {
-    request.hold = new Hold(request);
-    request.hold.afterLast = async () => {
-      request.forgetLimits();
-      if (await request.releaseFindsLoss()) throw request.loss;
-    };
-  }
-  return request.context.holds.current(request) ?? request.hold;
+function holdOf(request: LockRequest): Hold {
+  const existing = request.context.holds.current(request) ?? request.callback.root;
+  if (existing !== undefined) return existing;
+  const root = request.callback.begin();
+  root.afterLast = async () => {
+    request.forgetLimits();
+    if (await request.releaseFindsLoss()) throw request.loss;
+  };
+  return root;
 }

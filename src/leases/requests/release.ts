@@ -15,7 +15,7 @@ interface LeavingRequest {
   readonly settings: CheckedSettings;
   readonly grants: Grants;
   readonly forget: boolean;
-  readonly report: RunReport | undefined;
+  readonly callback: { readonly report: RunReport | undefined };
   dispatch(event: RequestEvent): void;
 }
 
@@ -23,7 +23,8 @@ const RELEASED: RequestEvent = { kind: 'left', successors: [] };
 
 /** @returns stops the retries */
 export function sendRelease(lease: LeavingRequest): Timer {
-  const { context, grants, forget, report } = lease;
+  const { context, grants, forget } = lease;
+  const { report } = lease.callback;
   const { session, request, traceparent } = lease.id;
   const call = { method: 'release', session, request, traceparent, grants, forget, ...report } as const;
   const finish = (hasLeft: boolean) => lease.dispatch(hasLeft ? RELEASED : { kind: 'notHeld' });

@@ -1,10 +1,9 @@
 import { checkOptionsArgument, missingCallback } from '../../errors/call-arguments.ts';
 import { AcquireAbortedError, LeaseLostError } from '../../errors/index.ts';
-import { returnedFailure } from '../../errors/returned-failure.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { HeldLock, Locks } from '../../leases/locks.ts';
+import { type HeldLock, type Locks, userResult } from '../../leases/locks.ts';
 import type { AcquireSettings } from '../../leases/options.ts';
 import { checkDuration, checkName } from '../../protocol/arguments.ts';
 import { pause, turnIfBlocked, within } from '../../runtime/clock.ts';
@@ -113,9 +112,16 @@ export class LeaderLoop {
     const slow = this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
     held.limitHold(maxMs);
     try {
-      const value = await step(held.leaseForStep(ended.signal));
-      const failure = returnedFailure(value);
-      if (failure !== undefined) throw new Error(`The step has returned ${failure.description}.`);
+      const value = await userResult(
+        lease,
+        step(held.leaseForStep(ended.signal)),
+        ({ description, isPartial }) => {
+          if (!isPartial) throw new Error(`The step has returned ${description}.`);
+          this.#report(
+            `had a step that returned ${description}. Other items of its array succeeded, so it keeps the lead.`,
+          );
+        },
+      );
       return Object(value).more === true ? 'more' : 'done';
     } catch (error) {
       if (isAbort(error, lease)) return 'aborted';

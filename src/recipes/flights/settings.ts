@@ -1,3 +1,4 @@
+import type { Resolved } from '../../callbacks/resolved.ts';
 import { checkOptionsArgument } from '../../errors/call-arguments.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
@@ -7,6 +8,10 @@ import { checkFlag } from '../../protocol/arguments.ts';
 import { checkSingleUse, type SingleUse } from './single-use.ts';
 
 type Awaitable<T> = T | PromiseLike<T>;
+/** What `compute` may return for the value `T`. Pawl also awaits the items of an array. */
+type Computed<T> = Awaitable<
+  T | NoInfer<T extends readonly unknown[] ? { [Index in keyof T]: Awaitable<T[Index]> } : never>
+>;
 
 /** The options that every form of `singleFlight` accepts. `waitMs` and `signal` apply to each caller's own wait. */
 export interface FlightSettings<T>
@@ -15,7 +20,7 @@ export interface FlightSettings<T>
    * Returns the value from your storage, or `undefined` or `null` if it's missing or too old. Read from the primary
    * database, not from a replica.
    */
-  readonly read: () => Awaitable<T | undefined | null>;
+  readonly read: () => Awaitable<T | NoInfer<Resolved<T>> | undefined | null>;
   /**
    * If the store that holds the locks fails or doesn't respond for a second, calls `compute` anyway, without the lock
    * and without a lease. Every process may then compute the value. Default: false.
@@ -29,7 +34,7 @@ export interface ComputeSettings<T, L = Lease> extends FlightSettings<T> {
    * Computes the value, saves it where `read` will find it, and returns it. Save it through a fence, such as
    * `lease.transaction`.
    */
-  readonly compute: (lease: L) => Awaitable<T>;
+  readonly compute: (lease: L) => Computed<T>;
   /** If you set this option, see {@link SingleUseSettings} instead. */
   readonly singleUse?: undefined;
 }
@@ -42,7 +47,7 @@ export interface SingleUseSettings<T> extends FlightSettings<T> {
    * Uses up the input, saves the result and the next input, and returns the value. Make the save conditional on the
    * stored input still being this one. Don't save through a fence, because even a late result is the only valid one.
    */
-  readonly compute: (input: string) => Awaitable<T>;
+  readonly compute: (input: string) => Computed<T>;
 }
 
 export type AnyFlightSettings<T> = Omit<ComputeSettings<T, never>, 'singleUse'> & {

@@ -1,3 +1,4 @@
+import type { Resolved } from '../../callbacks/resolved.ts';
 import { missingCallback } from '../../errors/call-arguments.ts';
 import { ClosedError } from '../../errors/index.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
@@ -35,7 +36,7 @@ export class Jobs {
   }
 
   /** See `Pawl.oncePer`. */
-  oncePer<T>(job: Job<T>): Promise<TickResult<Awaited<T>>> {
+  oncePer<T>(job: Job<T>): Promise<TickResult<Resolved<T>>> {
     const onStart = (held: HeldLock) => {
       // The call doesn't wait for the promises of `waitUntil`, which are part of the run.
       const ended: Promise<unknown> = Promise.allSettled([call])
@@ -44,7 +45,7 @@ export class Jobs {
       this.#runs.set(ended, held);
       if (this.#isFinishing) held.askToFinish('shutdown');
     };
-    const call: Promise<TickResult<Awaited<T>>> = oncePer(this.#locks, this.#warnings, job, onStart);
+    const call: Promise<TickResult<Resolved<T>>> = oncePer(this.#locks, this.#warnings, job, onStart);
     // The caller gets another promise, because `allSettled` would keep Node from reporting a rejection that nobody handles.
     return this.#meter(call.then((result) => result));
   }

@@ -1,12 +1,12 @@
 import { MISSED_LABEL, NEXT_LABEL } from '../../core/schedules.ts';
 import { tickText } from '../../core/ticks.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { Locks } from '../../leases/locks.ts';
+import { type Locks, userResult } from '../../leases/locks.ts';
 import type { LockState } from '../../protocol/service.ts';
 import { isError } from '../../runtime/builtins.ts';
 import type { Timer } from '../../runtime/clock.ts';
 import type { Run } from './next-step.ts';
-import { failureIn, type JobSettings } from './once-per.ts';
+import { type JobSettings, jobError } from './once-per.ts';
 import { holdDuring } from './schedule-lock.ts';
 import type { Plan } from './schedule-settings.ts';
 import { backOff, delayWithin, MAX_RETRY_MS, nowOf, type Wait } from './schedule-waits.ts';
@@ -53,11 +53,12 @@ export class TickRunner {
         if (nowOf(clock) >= Math.max(outdatedAtMs, askedMs + GRACE_MS))
           throw new Error('It got the lock after the next tick was due, so it has not started.');
         overrun = this.#watchOverrun(tickMs, nextMs);
-        const value = await callback(lease, new Date(tickMs));
-        // Nobody else sees this value, so its failure has to reach the log.
-        const failure = failureIn(value);
-        if (failure !== undefined) throw failure.error;
-        return value;
+        // Nobody else sees the job's value, so its failure has to reach the log.
+        await userResult(lease, callback(lease, new Date(tickMs)), (failure) => {
+          if (!failure.isPartial) throw jobError(failure);
+          const what = `has returned ${failure.description}. Other items of its array succeeded, so it won't be repeated.`;
+          log.job('jobFailed', name, `The run of the job "${name}" for ${tickText(tickMs)} ${what}`);
+        });
       } finally {
         isOver = true;
       }

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { isPawlError, LeaseLostError } from '../../errors/index.ts';
 import { isAbort } from '../../leases/finish-signal.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { HeldLock } from '../../leases/locks.ts';
+import { type HeldLock, userResult } from '../../leases/locks.ts';
 import { OVERTIME_MS } from '../../leases/retries.ts';
 import { type Clock, pause, within } from '../../runtime/clock.ts';
 
@@ -165,7 +165,10 @@ export class ShardRuns {
         if (finishRequested.aborted) return;
         run.isRunning = true;
         try {
-          await callback(lease, shard);
+          // Nobody else sees the callback's value, so its failure has to reach `onError`.
+          await userResult(lease, callback(lease, shard), ({ description }) => {
+            throw new Error(`The callback has returned ${description}.`);
+          });
         } catch (error) {
           if (!isAbort(error, lease)) report(error, shard);
         }

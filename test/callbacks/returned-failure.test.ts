@@ -1,6 +1,6 @@
 import { createServer, get } from 'node:http';
 import { describe, expect, it } from 'vitest';
-import { returnedFailure } from '../../src/errors/returned-failure.ts';
+import { returnedFailure } from '../../src/callbacks/returned-failure.ts';
 
 const response = (status: number) => new Response(null, { status });
 const error = { name: 'unavailable', message: 'Try again later' };
@@ -12,6 +12,7 @@ describe('returnedFailure', () => {
       description: `a response with the status ${status}`,
       status,
       cause,
+      isPartial: false,
     });
   });
 
@@ -21,7 +22,7 @@ describe('returnedFailure', () => {
 
   it.each([
     ['a field', { id: 7, response: response(503) }],
-    ['a list', [response(200), response(503)]],
+    ['a list', [7, response(503)]],
     ['the result of Promise.allSettled', [{ status: 'fulfilled', value: response(503) }]],
     ["undici's request", { statusCode: 503, headers: {}, trailers: {}, body: {} }],
     ['axios', { status: 503, statusText: '', headers: {}, config: {}, data: '' }],
@@ -55,17 +56,50 @@ describe('returnedFailure', () => {
       503,
     ],
     ['openapi-fetch', { error, response: response(422) }, 422],
+    ['Hey API after a network error', { error, request: {}, response: undefined }, undefined],
   ])('finds the error of %s, also in a field', (_, envelope, status) => {
     const failure = {
       description: expect.stringContaining('Try again later'),
       status,
       cause: envelope.error,
+      isPartial: false,
     };
     expect([returnedFailure(envelope), returnedFailure({ sent: envelope })]).toEqual([failure, failure]);
   });
 
   it('finds the response of openapi-fetch if its error is empty', () => {
     expect(returnedFailure({ error: undefined, response: response(503) })?.status).toBe(503);
+  });
+
+  it.each([
+    ['a response', { status: 503, statusText: '', headers: {}, config: {} }, 503],
+    ['a network error', undefined, undefined],
+  ])("finds the error that Hey API's client for axios returns after %s", (_, response, status) => {
+    const cause = Object.assign(new Error('Request failed'), { isAxiosError: true, error: {}, response });
+    expect(returnedFailure(cause)).toMatchObject({ status, cause, isPartial: false });
+  });
+
+  const [sent, notSent] = [
+    { data: { id: 1 }, error: null },
+    { data: null, error },
+  ];
+  const settled = (status: number) => ({ status: 'fulfilled', value: response(status) });
+  const shared = { response: response(200) };
+  it.each([
+    ['a batch of responses', [response(503), response(200)], true],
+    ["a batch of an SDK's results", [sent, notSent], true],
+    ['the result of Promise.allSettled', [settled(200), settled(401)], true],
+    ['a batch in a field', { results: [sent, notSent] }, true],
+    ['a batch of batches', [[sent, notSent], [notSent]], true],
+    ['a batch whose success is also in another field', { first: shared, all: [shared, notSent] }, true],
+    ['a batch of failures', [notSent, response(503)], false],
+    ['a batch whose other item was rejected for good', [response(404), response(503)], false],
+    ['steps of which the first has succeeded', { user: sent, mail: notSent }, false],
+    ['such steps as the only item of a batch', [{ user: sent, mail: notSent }], false],
+    ['a failed step next to a batch', { results: [sent, notSent], mail: notSent }, false],
+    ["a helper's success around a failure", { data: notSent, error: null }, false],
+  ])('O2: knows whether a retry would repeat a success in %s', (_, value, isPartial) => {
+    expect(returnedFailure(value)?.isPartial).toBe(isPartial);
   });
 
   const circular = { id: 7 };
