@@ -1,12 +1,13 @@
 import { checkOptions } from '../errors/unknown-option.ts';
 import type { ClientContext } from '../leases/context.ts';
+import type { Instant } from '../objects/instant.ts';
 import { checkName } from '../protocol/arguments.ts';
 import { tickOf } from '../protocol/ticks.ts';
 
 /** Options for `resetJob`. */
 export interface ResetSettings {
   /** The tick that counts as the last one done. Default: none, so the job runs for whichever tick comes next. */
-  readonly doneTick?: Date | number | undefined;
+  readonly doneTick?: Instant | number | undefined;
 }
 
 /** See `Pawl.resetJob`. */

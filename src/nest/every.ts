@@ -1,5 +1,6 @@
 import { invalidArgument } from '../errors/invalid-argument.ts';
 import type { Lease } from '../leases/lease.ts';
+import type { Instant } from '../objects/instant.ts';
 import { checkName } from '../protocol/arguments.ts';
 import type { ScheduleSettings } from '../recipes/jobs/schedule-settings.ts';
 import { injectClient } from './injection.ts';
@@ -18,7 +19,7 @@ import { checkCanStart, markAsScheduled } from './scheduled-providers.ts';
  */
 export function Every(
   name: string,
-  when: number | ((after: Date) => Date | null),
+  when: number | ((after: Date) => Instant | null),
   settings: ScheduleSettings,
 ) {
   checkName(name);

@@ -2,6 +2,7 @@ import { tickText, unitOf } from '../core/ticks.ts';
 import { InvalidArgumentError, type PawlError, TickDoneError } from '../errors/index.ts';
 import { invalidArgument } from '../errors/invalid-argument.ts';
 import { withMessage } from '../errors/restate.ts';
+import { epochMsOf, type Instant } from '../objects/instant.ts';
 import { isWhole, LAST_DATE_MS } from './arguments.ts';
 import type { SessionEvent } from './messages.ts';
 
@@ -9,10 +10,14 @@ import type { SessionEvent } from './messages.ts';
 export const MAX_AHEAD_MS = 2 * 24 * 3_600_000;
 
 /** Turns the tick that a caller passed into ms. @throws InvalidArgumentError, also as {@link checkNotAhead} */
-export function tickOf(parameter: string, tick: Date | number, nowMs: number): number {
-  const atMs = typeof tick === 'object' && typeof tick?.getTime === 'function' ? tick.getTime() : tick;
+export function tickOf(parameter: string, tick: Instant | number, nowMs: number): number {
+  const atMs = epochMsOf(tick) ?? tick;
   if (typeof atMs !== 'number' || !isWhole(atMs, 0, LAST_DATE_MS)) {
-    const error = new InvalidArgumentError(parameter, 'a valid Date, or a time since 1970 in whole ms', atMs);
+    const error = new InvalidArgumentError(
+      parameter,
+      'a valid Date, a Temporal.Instant, or a time since 1970 in whole ms',
+      atMs,
+    );
     if (parameter !== 'tick' || typeof atMs === 'number') throw error;
     throw withMessage(
       error,

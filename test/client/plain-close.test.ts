@@ -121,6 +121,12 @@ describe('the argument of close', () => {
     expect(await world.settle(call)).toBe(result);
   });
 
+  it('C8: means drainMs if it is a Temporal.Duration', async () => {
+    const { world, pawl, call } = await busy(40_000);
+    await world.settle(pawl.close(Temporal.Duration.from({ minutes: 1 })));
+    expect(await world.settle(call)).toBe('paid');
+  });
+
   it.each([25_000, 0, 'SIGTERM', null])(
     "doesn't keep the client from draining if it is %j",
     async (argument) => {
@@ -135,6 +141,10 @@ describe('the argument of close', () => {
   it.each([
     [{ drainMs: '5s' }, 'PAWL_INVALID_ARGUMENT', 'drainMs'],
     [{ drain: 5000 }, 'PAWL_UNKNOWN_OPTION', 'did you mean drainMs?'],
+    [Temporal.Duration.from({ months: 1 }), 'PAWL_INVALID_ARGUMENT', 'Pass the time in ms'],
+    [Temporal.Duration.from({ seconds: -1 }), 'PAWL_INVALID_ARGUMENT', 'drainMs'],
+    [Temporal.Instant.fromEpochMilliseconds(0), 'PAWL_INVALID_ARGUMENT', 'Temporal.Instant'],
+    [new Date(0), 'PAWL_INVALID_ARGUMENT', 'Date'],
   ])('is rejected if it is %j, and the client stays open', async (argument, code, advice) => {
     const { world, pawl } = await busy(500);
     await expect(pawl.close(argument)).rejects.toMatchObject({
