@@ -27,6 +27,7 @@ updates:
       # These aliases test old versions on purpose.
       - dependency-name: "*-oldest"
       - dependency-name: "ioredis-5"
+      - dependency-name: "mysql2-3.14"
       - dependency-name: "kysely-0.*"
       - dependency-name: "redis-4"
       - dependency-name: "redis-5*"

@@ -3,6 +3,7 @@ import { haveMongodb, MongodbReplicaSet, MongodbServer } from '../test/support/s
 import { havePostgres, PostgresServer } from '../test/support/servers/postgres-server.ts';
 import { started } from './resources.ts';
 import { isChosen } from './settings.ts';
+import { withoutTls } from './tls.ts';
 
 /** A server that `onceStore` supports. */
 export interface OnceDatabase {
@@ -21,10 +22,9 @@ const mongodb: OnceDatabase = {
   start: async (options) =>
     (await started(options?.withLocks ? new MongodbReplicaSet() : new MongodbServer())).address,
 };
-// With MySQL's default settings, `onceStore` would use TLS, and the other contestants wouldn't.
 const mysql = MYSQL_SERVERS.map(({ kind, Server }) => ({
   kind,
-  start: async () => `${(await started(new Server())).address}?ssl=false`,
+  start: async () => withoutTls((await started(new Server())).address),
 }));
 
 /** The servers that this machine has, and that `--database` has chosen. */

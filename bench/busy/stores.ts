@@ -7,6 +7,7 @@ import { havePostgres, PostgresServer } from '../../test/support/servers/postgre
 import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
 import { postgresPool } from '../postgres-locks.ts';
 import { resources, started } from '../resources.ts';
+import { withoutTls } from '../tls.ts';
 
 /** Returns the connection string of an empty database. @param id a number that no earlier call has used */
 export type CreateDatabase = (id: number) => Promise<string>;
@@ -57,7 +58,7 @@ async function startMariadb(): Promise<CreateDatabase> {
   const pool = resources.adopt(createPool(address), (opened) => opened.end());
   return async (id) => {
     await pool.query(`CREATE DATABASE busy${id}`);
-    return `mysql://root@127.0.0.1:${port}/busy${id}`;
+    return withoutTls(`mysql://root@127.0.0.1:${port}/busy${id}`);
   };
 }
 

@@ -6,6 +6,7 @@ import { compareHandOvers, compareLocks, type Lock, measureMemory, pawlLocks } f
 import { perRelease } from '../packages.ts';
 import { resources, started, suite } from '../resources.ts';
 import { isChosen } from '../settings.ts';
+import { withoutTls } from '../tls.ts';
 import { compareTasks } from '../turns.ts';
 
 /** MySQL's defaults, which the tests' server lowers. */
@@ -22,7 +23,8 @@ await suite(haveMysql() && haveMariadb(), async () => {
   if (isChosen('MariaDB')) await measure('MariaDB', await started(new MariadbServer(MARIADB_DEFAULTS)));
 });
 
-async function measure(title: string, { address }: { readonly address: string }): Promise<void> {
+async function measure(title: string, server: { readonly address: string }): Promise<void> {
+  const address = withoutTls(server.address);
   await measureMemory(title, address);
   const newPool = () => resources.adopt(createPool(address), (opened) => opened.end());
   const pool = newPool();

@@ -11,6 +11,6 @@ export async function pingAt(address: string, isLoginEnough: boolean): Promise<P
   if (place.scheme === undefined) return { response: Promise.resolve() };
   if (place.scheme.startsWith('mongodb')) return (await import('./mongodb.ts')).pingMongodb(place);
   if (!place.scheme.startsWith('postgres')) return (await import('./mysql.ts')).pingMysql('db', place.url);
-  const { urlForPg } = await import('../../engines/postgres/url.ts');
-  return (await import('./postgres-connection.ts')).pingPostgres(await urlForPg('db', place), isLoginEnough);
+  const { pgOpener } = await import('../../engines/postgres/opener.ts');
+  return (await import('./postgres-connection.ts')).pingPostgres(await pgOpener('db', place), isLoginEnough);
 }

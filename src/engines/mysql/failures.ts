@@ -47,6 +47,18 @@ export function notConnected(why: string, cause?: unknown): PawlError {
   return unavailable('MySQL', why, 'definite', cause);
 }
 
+/** A handshake that OpenSSL has rejected. `mysql2` gives a reset connection the same code. */
+const NO_COMMON_TLS = /^HANDSHAKE_SSL_ERROR(?!.*cert).*SSL routines/is;
+const NO_COMMON_TLS_ADVICE =
+  'Pawl uses TLS if the server offers it, and needs TLS 1.2 or later. To connect without TLS, add ssl=false or sslmode=disable to the connection string';
+
+/** Adds advice to the driver's error if the TLS handshake has failed, because the user may never have asked for TLS. */
+export function addTlsAdvice<Failure extends Error & { readonly code?: unknown }>(error: Failure): Failure {
+  if (NO_COMMON_TLS.test(`${error.code} ${error.message}`))
+    error.message = `${error.message.trim()} (${NO_COMMON_TLS_ADVICE})`;
+  return error;
+}
+
 /** Advice for a failed login. The patterns match the code and message of the driver's error. */
 const LOGIN_ADVICE: readonly (readonly [RegExp, string])[] = [
   [
@@ -67,6 +79,7 @@ const LOGIN_ADVICE: readonly (readonly [RegExp, string])[] = [
     /^HANDSHAKE_SSL_ERROR.*cert/is,
     'Check the host name. To trust a private certificate authority, set NODE_EXTRA_CA_CERTS to its file',
   ],
+  [NO_COMMON_TLS, NO_COMMON_TLS_ADVICE],
   [
     /^(AUTH_SWITCH_PLUGIN_ERROR|ER_NOT_SUPPORTED_AUTH_MODE|MYSQL_CLEAR_PASSWORD)|allowPublicKeyRetrieval/,
     'Check the authentication options',

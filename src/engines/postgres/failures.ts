@@ -19,7 +19,7 @@ const DAMAGE = new Set(['42P01', '3F000', '42703', '42883', '42P10', '23502']);
 const LOGIN_ERROR_CODES = /^(28...|3D000|42501)$|CERT|^UNABLE_TO_VERIFY/;
 /** Messages for a rejected login from `pg`, and from PgBouncer, which has one code for all errors. */
 const LOGIN_ERROR_MESSAGES =
-  /authentication failed|no such (database|user)|SSL required|does not support SSL|^SASL: /;
+  /authentication failed|no such (database|user)|SSL required|does not support SSL|^SASL: |protocol version|unsupported protocol/;
 /** How Postgres and PgBouncer reject a setting that the client has sent with its login. */
 const REJECTED_SETTING =
   /unrecognized configuration parameter|(invalid value|valid range) for parameter|invalid command-line argument|unsupported startup parameter/;

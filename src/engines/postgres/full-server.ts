@@ -9,8 +9,11 @@ import type { KeptConnection } from './kept-connection.ts';
 
 /** SQLSTATE: the server, the database or the role has reached its limit of connections. */
 const TOO_MANY_CONNECTIONS = '53300';
-/** PgBouncer has one SQLSTATE for all errors, so only its message shows that it has reached `max_client_conn`. */
-const POOLER_IS_FULL = 'no more connections allowed';
+/**
+ * PgBouncer has one SQLSTATE for all errors, so only its message shows that it has reached `max_client_conn`. A full Pgpool-II sends
+ * its error in place of the response to a request for TLS, where `pg` doesn't read it.
+ */
+const POOLER_IS_FULL = /no more connections allowed|error establishing an SSL connection/;
 const LOCK_TIMEOUT = '55P03';
 
 /**
@@ -42,5 +45,5 @@ export async function retryIfServerFull(
 
 function isFull(error: unknown): boolean {
   if (!(error instanceof NotConnectedError)) return false;
-  return codeOf(error.cause) === TOO_MANY_CONNECTIONS || messageOf(error).includes(POOLER_IS_FULL);
+  return codeOf(error.cause) === TOO_MANY_CONNECTIONS || POOLER_IS_FULL.test(messageOf(error));
 }
