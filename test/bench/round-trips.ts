@@ -15,12 +15,12 @@ const DELAY_MS = 8;
 const TABLE = ['CREATE TABLE invoice (id int PRIMARY KEY, total int)', 'INSERT INTO invoice VALUES (1, 0)'];
 const update = (tx) => tx.query('UPDATE invoice SET total = total + 1');
 
-/** `data` opens the application's own client, and gives one write through it. */
+/** `data` opens the application's own client, and gives one write through it. Negotiating TLS would add to the counts of a new connection. */
 export const STORES = {
   Postgres: {
     have: havePostgres,
     server: () => new PostgresServer(),
-    address: (port) => `postgres://postgres@127.0.0.1:${port}/postgres`,
+    address: (port) => `postgres://postgres@127.0.0.1:${port}/postgres?sslmode=disable`,
     async data(address) {
       const db = new pg.Pool({ connectionString: address }).on('error', () => {});
       for (const statement of TABLE) await db.query(statement);
@@ -30,7 +30,7 @@ export const STORES = {
   MySQL: {
     have: haveMysql,
     server: () => new MysqlServer(),
-    address: (port) => `mysql://root@127.0.0.1:${port}/test`,
+    address: (port) => `mysql://root@127.0.0.1:${port}/test?ssl=false`,
     async data(address) {
       const db = createPool(address);
       for (const statement of TABLE) await db.query(statement);

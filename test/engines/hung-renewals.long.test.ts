@@ -121,7 +121,8 @@ describe.each(MYSQL_SERVERS)('a renewal that hangs on $kind', ({ Server }) => {
   it('U1: leaves the idle connections to other calls while its retry is connecting', async () => {
     const gateway = await gatewayTo(server.port);
     const client = server.address.replace(`:${server.port}`, `:${gateway.port}`);
-    await worksWhileRepeatConnects(await mysql.newStore().open({ client }), gateway, /SET due_ms = GREATEST/);
+    const engine = await mysql.newStore().open({ client: `${client}?ssl=false` });
+    await worksWhileRepeatConnects(engine, gateway, /SET due_ms = GREATEST/);
   });
 
   it('C2: keeps its connection, which may be the only one that a full server allows', async () => {

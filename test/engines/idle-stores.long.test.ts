@@ -14,7 +14,7 @@ const STORES = [
     have: haveMysql,
     make: () => new MysqlServer(),
     portOf: ({ port }) => port,
-    form: 'mysql://root@HOST/test',
+    form: 'mysql://root@HOST/test?ssl=false',
   },
   {
     name: 'MongoDB',

@@ -20,7 +20,8 @@ describe.concurrent.each(MYSQL_SERVERS)('a renewal on $kind that has no connecti
     const { open, prefix } = mysql.newStore();
     await (await open()).close();
     const engine = await open({
-      client: server.address.replace(`:${server.port}`, `:${gateway.port}`),
+      // The tests read what passes the gateway.
+      client: `${server.address.replace(`:${server.port}`, `:${gateway.port}`)}?ssl=false`,
       clock,
     });
     onTestFinished(() => gateway.stop().then(() => engine.close()));

@@ -43,7 +43,8 @@ export const SERVERS = {
       return at(`postgres://postgres@${HOST}:${port}/postgres`);
     },
   },
-  mysql: mysql(haveMysql, MysqlServer, LEAN),
+  // The relay has to read the requests, so the server offers no TLS.
+  mysql: mysql(haveMysql, MysqlServer, [...LEAN, '--tls-version=']),
   mariadb: mysql(haveMariadb, MariadbServer, ['--max-connections=500']),
   mongodb: store('mongodb'),
   etcd: store('etcd'),
