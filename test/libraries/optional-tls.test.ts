@@ -11,6 +11,7 @@ import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { pgOpener } from '../../src/engines/postgres/opener.ts';
 import { Gateway } from '../engines/gateway.ts';
+import { OpeningRelay } from '../support/opening-relay.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
@@ -139,6 +140,13 @@ describe.skipIf(!havePostgres())('a connection string for Postgres', () => {
     await expect(pool.query('SELECT')).rejects.toThrow('certificate');
     copyFileSync(pem('ca'), file);
     await pool.query('SELECT');
+  });
+
+  it("doesn't crash the process if the server ends a connection together with its login", async () => {
+    using relay = new OpeningRelay('postgres');
+    relay.failure = { step: 'login', fault: 'ended' };
+    const results = await use(await relay.urlTo(at(plain)), '', KINDS);
+    expect(results).toEqual(each(KINDS, expect.not.stringMatching(/^works$/)));
   });
 
   it("doesn't start again without TLS after the client has been closed", async () => {

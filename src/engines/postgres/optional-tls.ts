@@ -5,6 +5,8 @@ interface LoginError extends Error {
   readonly routine?: string;
 }
 
+type Connected = (error?: LoginError | null) => void;
+
 /** The codes and messages of a failed handshake or login, which might have succeeded without TLS. */
 const MAY_BE_DUE_TO_TLS = /^(?:28...|EPROTO|ERR_SSL_\w+) |authentication|SASL: |before secure TLS connection/;
 
@@ -28,28 +30,25 @@ export function withOptionalTls(Base: typeof Client): typeof Client {
 
     /** Like that of `pg`, this returns a promise unless it gets a callback. */
     override connect(callback?: unknown): never {
-      const connected = this.#connect().catch((error) => {
-        // If `pg` itself gives up, as for a missing password, it leaves the socket open, which would keep the process running.
-        this.connection.stream.destroy();
-        throw error;
-      });
-      if (typeof callback !== 'function') return connected as never;
-      return void connected.then(
-        () => callback(null, this),
-        (error) => callback(error),
+      if (typeof callback === 'function') return this.#connect(callback as Connected) as never;
+      return new Promise((resolve, reject) =>
+        this.#connect((error) => (error ? reject(error) : resolve(this))),
       ) as never;
     }
 
-    async #connect(): Promise<this> {
-      try {
-        await super.connect();
-      } catch (error) {
-        if (!declinesTls(error as LoginError) || Reflect.get(this, '_ending'))
-          throw withAdvice(error as LoginError);
+    /** Calls back synchronously, because a pool only then listens for errors, and one may follow the login in the same packet. */
+    #connect(callback: Connected): void {
+      const finish: Connected = (error) => {
+        // If `pg` itself gives up, as for a missing password, it leaves the socket open, which would keep the process running.
+        if (error) this.connection.stream.destroy();
+        callback(error);
+      };
+      super.connect((error?: LoginError | null) => {
+        if (!error || !declinesTls(error) || Reflect.get(this, '_ending'))
+          return finish(error && withAdvice(error));
         this.#startAgainWithoutTls();
-        await super.connect();
-      }
-      return this;
+        super.connect(finish);
+      });
     }
 
     /** A client can only connect once, and its pool already holds this one. So it takes the state of a new one, but keeps its listeners. */
