@@ -152,6 +152,26 @@ describe('a step that hangs', () => {
     expect(scene.entries[1].message).toContain('its maxHoldMs of 60000 ms');
   });
 
+  const extendNested = (pawl) =>
+    pawl.withLock('outbox', { reentrant: true }, (inner) => inner.extendHold(MINUTE));
+  it.each([
+    ['with a limit', { maxHoldMs: MINUTE }, (lease) => lease.extendHold(MINUTE)],
+    ['without one', {}, (lease) => lease.extendHold(MINUTE)],
+    ['from a nested call', { maxHoldMs: MINUTE }, (_, pawl) => extendNested(pawl)],
+  ])('H4: is only asked to finish once it stops calling extendHold %s', async (_, settings, extend) => {
+    const step = async ({ lease, wait }) => {
+      for (let item = 0; item < 20; item += 1)
+        await wait(20_000).then(() => extend(lease, scene.instances[0].pawl));
+      await hang();
+    };
+    const scene = await start(1, step, { ...LONG_TTL, ...settings });
+    const { finishRequested } = scene.starts[0].lease;
+    await scene.world.advance(20 * 20_000 + 25_000);
+    expect([finishRequested.aborted, scene.entries]).toEqual([false, []]);
+    await scene.world.advance(10_000);
+    expect([finishRequested.aborted, eventsOf(scene)]).toEqual([true, ['stepFailed']]);
+  });
+
   it('C9: is the only thing that maxHoldMs limits, unlike a long term or a long pause', async () => {
     const scene = await start(2, ({ wait }) => wait(400), { maxHoldMs: 1000, pauseMs: 5000 });
     await scene.world.advance(MINUTE);

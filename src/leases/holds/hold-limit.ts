@@ -54,6 +54,8 @@ class HoldLimit {
 
 /** The limits on the hold of one lease. There can be several, because a nested call can add its own. */
 export class HoldLimits {
+  /** Called whenever the lease's own limit is set, with its length in ms. */
+  onLeaseLimit: ((ms: number) => void) | undefined;
   readonly #clock: Clock;
   readonly #onOver: (reason: string) => void;
   readonly #limits = new Map<object, HoldLimit>();
@@ -78,6 +80,7 @@ export class HoldLimits {
     this.delete(key);
     if (Number.isFinite(ms))
       this.#limits.set(key, new HoldLimit(this.#clock, ms, reason, () => this.check()));
+    if (key === LEASE_LIMIT_KEY) this.onLeaseLimit?.(ms);
   }
 
   /** Like {@link set}, but only for a limit that would end earlier. */

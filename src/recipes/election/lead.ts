@@ -6,7 +6,7 @@ import type { Lease } from '../../leases/lease.ts';
 import { type HeldLock, type Locks, userResult } from '../../leases/locks.ts';
 import type { AcquireSettings } from '../../leases/options.ts';
 import { checkDuration, checkName } from '../../protocol/arguments.ts';
-import { pause, turnIfBlocked, within } from '../../runtime/clock.ts';
+import { pause, type Timer, turnIfBlocked, within } from '../../runtime/clock.ts';
 import { type ElectSettings, elect } from './election.ts';
 
 const DEFAULT_PAUSE_MS = 1000;
@@ -22,7 +22,7 @@ export interface LeadSettings extends Pick<AcquireSettings, 'ttlMs' | 'owner' | 
   readonly pauseMs?: number | undefined;
   /**
    * How long each step may take, in ms. After half of that time, `lease.finishRequested` aborts. At its end, another instance
-   * takes over, even though the step is still running. Default: the client's `defaults.maxHoldMs`, or else no limit.
+   * takes over, even though the step is still running. `lease.extendHold` restarts both. Default: the client's `defaults.maxHoldMs`, or else no limit.
    */
   readonly maxHoldMs?: number | undefined;
 }
@@ -99,18 +99,13 @@ export class LeaderLoop {
 
   async #runStep(lease: Lease, held: HeldLock): Promise<'done' | 'more' | 'aborted' | 'failed'> {
     const ended = new AbortController();
-    const [step, maxMs] = [this.#step, this.#maxStepMs];
-    const slowMs = maxMs === NO_LIMIT ? SLOW_STEP_MS : Math.ceil(maxMs / 2);
-    const onSlow = () => {
-      const advice =
-        maxMs === NO_LIMIT
-          ? 'If it hangs, nobody takes over while it has its lease. Give its calls a timeout, or pass maxHoldMs to lead.'
-          : 'That is half of its maxHoldMs, so Pawl has asked it to finish. Make the steps shorter, or raise that limit.';
-      this.#report(`has been in one step for ${slowMs} ms. ${advice}`);
-      if (maxMs !== NO_LIMIT) held.askToFinish();
-    };
-    const slow = this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
-    held.limitHold(maxMs);
+    const step = this.#step;
+    let slow: Timer | undefined;
+    held.watchLimit((maxMs) => {
+      slow?.cancel();
+      slow = this.#watchStep(held, maxMs);
+    });
+    held.limitHold(this.#maxStepMs);
     try {
       const value = await userResult(
         lease,
@@ -133,9 +128,24 @@ export class LeaderLoop {
       // What the step has left running belongs to it. It must not overlap the next step, or escape the log and the limit.
       await held.settled();
       ended.abort();
-      slow.cancel();
+      held.watchLimit(undefined);
+      slow?.cancel();
       held.limitHold(NO_LIMIT);
     }
+  }
+
+  /** Logs a step that stops making progress. If it has a limit, it is asked to finish while it still has time for that. */
+  #watchStep(held: HeldLock, maxMs: number): Timer {
+    const slowMs = maxMs === NO_LIMIT ? SLOW_STEP_MS : Math.ceil(maxMs / 2);
+    const onSlow = () => {
+      const advice =
+        maxMs === NO_LIMIT
+          ? 'If it hangs, nobody takes over while it has its lease. Give its calls a timeout, or pass maxHoldMs to lead.'
+          : 'That is half of its maxHoldMs, so Pawl has asked it to finish. Make the steps shorter, or raise that limit.';
+      this.#report(`has been in one step for ${slowMs} ms without calling extendHold. ${advice}`);
+      if (maxMs !== NO_LIMIT) held.askToFinish();
+    };
+    return this.#locks.clock.setTimer(slowMs, onSlow, { keepProcess: false });
   }
 
   #report(what: string, failure?: { readonly error: unknown }): void {
