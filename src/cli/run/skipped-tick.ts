@@ -4,41 +4,58 @@ import type { Pawl } from '../../client/pawl.ts';
 import { tickText } from '../../core/ticks.ts';
 import { ForbiddenError } from '../../errors/server.ts';
 import { hasFailed } from '../../node/jobs.ts';
+import type { LockState } from '../../protocol/service.ts';
 import type { JobInterval } from '../../recipes/jobs/job-schedule.ts';
 import type { TickResult } from '../../recipes/jobs/once-per.ts';
-import { systemClock, within } from '../../runtime/clock.ts';
+import { pause, systemClock, within } from '../../runtime/clock.ts';
 import type { Place } from '../stores/store.ts';
 import { noResponse } from './wait-limit.ts';
 
 const READ_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 500;
 
 type Skipped = TickResult<unknown> & { readonly ran: false };
 
 /**
  * Whether the run that has used up this tick has failed or was lost. A scheduler that retries a failed job would otherwise take
- * the retry for a success.
+ * the retry for a success. A run whose process was killed looks alive until its TTL has run out, so this watches a run in progress
+ * for that long.
  *
- * @throws EngineUnavailableError
+ * @throws EngineUnavailableError; the reason of `signal`
  */
 export async function hasTickFailed(
   pawl: Pawl,
   lock: string,
   tick: number | JobInterval,
   { laterTickMs }: Skipped,
-  place: Place,
+  { place, signal }: { readonly place: Place; readonly signal: AbortSignal },
 ): Promise<boolean> {
+  const sinceMs = systemClock.monotonicMs();
+  // With --tick-every, the tick is the time of its first call.
+  let tickMs = laterTickMs === undefined ? undefined : tick;
+  for (;;) {
+    const watchedMs = systemClock.monotonicMs() - sinceMs;
+    const state = await read(pawl, lock, place);
+    if (state?.job === undefined) return false;
+    const { job, holders } = state;
+    tickMs ??= state.doneTickMs;
+    if (job.running === null || job.running.tickMs !== tickMs)
+      return hasFailed(job) && job.lastRun?.tickMs === tickMs;
+    if (holders.every(({ ttlMs }) => watchedMs > ttlMs + pawl.guarantees.sweepMs)) return false;
+    await pause(systemClock, POLL_INTERVAL_MS, signal);
+    signal.throwIfAborted();
+  }
+}
+
+/** @returns `undefined` if the client may run the job, but not read its record */
+async function read(pawl: Pawl, lock: string, place: Place): Promise<LockState | undefined> {
   const reading = pawl.inspect(lock).catch((error: unknown) => {
-    // A client may be allowed to run the job without being allowed to read its record.
-    if (!(error instanceof ForbiddenError)) throw error;
+    if (error instanceof ForbiddenError) return undefined;
+    throw error;
   });
   const found = await within(systemClock, READ_TIMEOUT_MS, reading);
   if (found === undefined) throw noResponse(place);
-  const { job, doneTickMs } = found.value ?? {};
-  // With --tick-every, the tick is the time of its first call.
-  const tickMs = laterTickMs === undefined ? doneTickMs : tick;
-  return (
-    job !== undefined && hasFailed(job) && job.lastRun?.tickMs === tickMs && job.running?.tickMs !== tickMs
-  );
+  return found.value;
 }
 
 /** Completes "This tick of the job … ". */

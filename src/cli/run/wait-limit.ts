@@ -24,13 +24,14 @@ export interface Wait {
  * function gives up on an unresponsive store {@link OVERTIME_MS} after the wait has ended.
  *
  * @param wait with `isPatient`, `callback` starts before the client has connected, so that it can retry through an outage.
- * @param callback acquires a lock within the wait that it gets, and may then work under the lock.
+ * @param callback acquires a lock within the wait that it gets, and may then work under the lock. If it has more to do after
+ *   the store has declined, it calls `endWait` first.
  * @throws EngineUnavailableError if the store or server doesn't respond; and whatever `callback` throws.
  */
 export async function withinWait<T>(
   place: Place,
   { signal, waitMs, isPatient }: Wait & { readonly isPatient: boolean },
-  callback: (pawl: Pawl, wait: Wait) => Promise<T>,
+  callback: (pawl: Pawl, wait: Wait, endWait: () => void) => Promise<T>,
 ): Promise<T> {
   const fromMs = systemClock.monotonicMs();
   const { promise: givenUp, resolve, reject } = Promise.withResolvers<T>();
@@ -64,10 +65,11 @@ export async function withinWait<T>(
     const spentMs = Math.floor(systemClock.monotonicMs() - fromMs);
     const connectMs = isPatient && waitMs && waitMs < SHORT_WAIT_MS ? MIN_WAIT_MS : 0;
     const leftMs = waitMs && Math.max(waitMs - spentMs, Math.min(waitMs, MIN_WAIT_MS)) + connectMs;
-    const result: Promise<T> = callback(pawl, {
-      signal: AbortSignal.any([signal, tooLate.signal]),
-      waitMs: leftMs,
-    })
+    const result: Promise<T> = callback(
+      pawl,
+      { signal: AbortSignal.any([signal, tooLate.signal]), waitMs: leftMs },
+      clearDeadline,
+    )
       .catch((error: unknown) => {
         // Fail without waiting for `close`, which the store wouldn't respond to either. The request has left nothing behind.
         if (error instanceof EngineUnavailableError && error.outcome === 'definite') reject(error);
