@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { FrameReceiver, SESSION_PATH, SUBPROTOCOL, type Transport } from '../../protocol/transport.ts';
-import { beforeNextEvent, type Clock, turn } from '../../runtime/clock.ts';
+import { beforeNextEvent, type Clock, disposable, turn } from '../../runtime/clock.ts';
 import { HANDSHAKE_TIMEOUT_MS, rejection, unreachable } from './handshake.ts';
 import type { Dialer } from './remote-service.ts';
 
@@ -29,15 +29,13 @@ export class WorkerDialer implements Dialer {
 
   async dial(url: string): Promise<Transport> {
     const limit = new AbortController();
-    const timer = this.#clock.setTimer(HANDSHAKE_TIMEOUT_MS, () => limit.abort());
+    using _timer = disposable(this.#clock.setTimer(HANDSHAKE_TIMEOUT_MS, () => limit.abort()));
     const init = { headers: this.#headers, redirect: 'manual', signal: limit.signal } as const;
     let response: Response & { readonly webSocket?: WorkerSocket | null };
     try {
       response = await fetch(url.replace(/^ws/, 'http') + SESSION_PATH, init);
     } catch (error) {
       throw unreachable(url, error as Error);
-    } finally {
-      timer.cancel();
     }
     if (response.webSocket) return new WorkerTransport(response.webSocket);
     await response.body?.cancel();

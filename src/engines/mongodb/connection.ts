@@ -3,7 +3,7 @@ import type { ClientSession, Document, MongoClient } from 'mongodb';
 import { ClosedError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { isError } from '../../runtime/builtins.ts';
-import { type Clock, sleep, within } from '../../runtime/clock.ts';
+import { type Clock, disposable, sleep, within } from '../../runtime/clock.ts';
 import { TaskLimit } from '../../runtime/task-limit.ts';
 import { RESPONSE_TIMEOUT_MS, unavailable, withResponseTimeout } from '../failures.ts';
 import { LastResponse } from '../last-response.ts';
@@ -136,9 +136,8 @@ export class Connection {
       const before = call.mayHaveWritten;
       call.mayHaveWritten = writes;
       // Outside a transaction, a write waits for the transaction that has its document.
-      const timer = writes
-        ? this.#clock.setTimer(STALLED_MS, () => void this.eviction.evictStalled())
-        : undefined;
+      const evict = () => void this.eviction.evictStalled();
+      using _timer = disposable(writes ? this.#clock.setTimer(STALLED_MS, evict) : undefined);
       try {
         return await send(client, this.database, {
           ...command,
@@ -147,8 +146,6 @@ export class Connection {
       } catch (error) {
         if (isRejection(error)) call.mayHaveWritten = before;
         throw error;
-      } finally {
-        timer?.cancel();
       }
     });
   };

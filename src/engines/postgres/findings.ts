@@ -55,7 +55,7 @@ export async function privilegesFinding(database: Database, schema: string): Pro
 }
 
 /**
- * Releases up to 0.9.2 create the function `read` as stable, with the same revision as today's. It then takes a rewritten table
+ * In an older store, the function `read` can be stable, even with today's revision. It then takes a rewritten table
  * for an empty one (see `functions.ts`), which routine maintenance can only cause from Postgres 19 on.
  */
 export async function stableReadFindings(

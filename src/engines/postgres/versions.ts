@@ -44,7 +44,7 @@ export function keepUp(schema: string): string {
 
 /**
  * An SQL condition that checks whether `definition`, the source of the function `commit`, contains {@link keepUp}. The revision
- * doesn't show that, because restoring a backup from 0.1.0 (e9f8702) brings back the old `commit` but keeps the function
+ * doesn't show that, because restoring a backup of revision 0 brings back the old `commit` but keeps the function
  * `revision`. Future releases must pass this test too.
  */
 export function hasKeepUp(definition: string): string {

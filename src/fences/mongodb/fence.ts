@@ -265,10 +265,8 @@ export class TransactionFence {
   }
 
   #storeIn(client: Driver, db: MongoDatabase): Store {
-    const stores = this.#stores.get(client) ?? new Map<string, Store>();
-    const store = stores.get(db.databaseName) ?? new Store(client, db, this.#collection);
-    this.#stores.set(client, stores.set(db.databaseName, store));
-    return store;
+    const stores = this.#stores.getOrInsertComputed(client, () => new Map());
+    return stores.getOrInsertComputed(db.databaseName, () => new Store(client, db, this.#collection));
   }
 
   /**

@@ -8,7 +8,7 @@ import type { LockRequest } from './request.ts';
 const handover = k.object({
   name: k.name,
   token: k.token,
-  /** Missing in leases that 0.1.0 (4c317ed) exported. */
+  /** Missing in the first layout of an exported lease. */
   permit: k.optional(k.flag),
   session: k.session,
   request: k.name,

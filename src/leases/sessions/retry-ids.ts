@@ -54,8 +54,7 @@ export class RetryIds {
   noteCancel(call: Cancel, response: Promise<unknown>): void {
     const { request } = call;
     if (!this.#tracks(request)) return;
-    const cancels = this.#unanswered.get(request) ?? { count: 0, call };
-    this.#unanswered.set(request, cancels);
+    const cancels = this.#unanswered.getOrInsert(request, { count: 0, call });
     cancels.count += 1;
     onceAnswered(response, () => {
       cancels.count -= 1;

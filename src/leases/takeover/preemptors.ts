@@ -15,8 +15,7 @@ export class Preemptors {
    * Runs `poll` once fewer than `limit` earlier waiters with this key are polling. A waiter keeps its turn until `signal` aborts.
    */
   async run(key: string, limit: number, signal: AbortSignal, poll: () => Promise<void>): Promise<void> {
-    const line = this.#lines.get(key) ?? { polling: 0, waiting: new Set() };
-    this.#lines.set(key, line);
+    const line = this.#lines.getOrInsert(key, { polling: 0, waiting: new Set() });
     const turn = Promise.withResolvers<void>();
     const start = () => turn.resolve();
     const leave = () => {

@@ -14,9 +14,7 @@ export class ReceivedGrants {
   readonly #keys = new Map<string, true>();
 
   static of(locks: Locks): ReceivedGrants {
-    const received = byClient.get(locks) ?? new ReceivedGrants(locks);
-    byClient.set(locks, received);
-    return received;
+    return byClient.getOrInsertComputed(locks, () => new ReceivedGrants(locks));
   }
 
   private constructor({ emitter }: Locks) {
