@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import * as newest from 'kysely';
 import * as oldest from 'kysely-oldest';
 import { PostgresJSDialect } from 'kysely-postgres-js';
@@ -129,6 +130,17 @@ describe.skipIf(!server.have)('one version of Kysely', () => {
     expect(real.idleCount).toBe(0);
     await tx.rollback().execute();
     expect(real.idleCount).toBe(1);
+  });
+
+  it('postgres.js 4 publishes a statement before its caller gets the result', async () => {
+    const postgres = postgresJs(server.url());
+    onTestFinished(() => postgres.end());
+    const published = [];
+    const listener = ({ query }) => published.push(query);
+    subscribe('tracing:postgres:query:asyncStart', listener);
+    onTestFinished(() => void unsubscribe('tracing:postgres:query:asyncStart', listener));
+    await postgres.unsafe('SELECT 4');
+    expect(published).toContain('SELECT 4');
   });
 
   it('kysely-postgres-js marks each new connection with a release symbol', async () => {

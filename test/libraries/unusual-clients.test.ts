@@ -13,6 +13,7 @@ import { sqlRow, updateIfUnchanged } from '../../src/fences/conditional/index.ts
 import { postgresFence } from '../../src/fences/postgres/index.ts';
 import { connect } from '../../src/index.ts';
 import { mysqlOnceStore, once, postgresOnceStore } from '../../src/once/index.ts';
+import { resetWarnings } from '../../src/runtime/warnings.ts';
 import { warningsOf } from '../support/warnings.ts';
 import { kysely } from './clients/kysely.ts';
 import { mikroOrm, oldestMikroOrm } from './clients/mikro-orm.ts';
@@ -135,6 +136,25 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
   });
 
   describe.each(['postgres-oldest', 'postgres'])('Kysely on %s', (from) => {
+    it.each(['transaction', 'fence'])(
+      'lease.%s only warns about version 3 if that is in use',
+      async (call) => {
+        const { default: postgresJs } = await import(from);
+        const { db, pawl } = await setUp(postgres, ({ url }) =>
+          closing(
+            new Kysely({ dialect: new PostgresJSDialect({ postgres: postgresJs(url, { onnotice() {} }) }) }),
+          ),
+        );
+        resetWarnings();
+        const warnings = warningsOf('PAWL_UNWATCHED_CLIENT');
+        await using lease = await pawl.acquire('a');
+        const own = () => db.transaction().execute((tx) => lease.fence(tx));
+        const write = () => (call === 'fence' ? own() : lease.transaction(db, setTotal(1)));
+        await Promise.all([write(), write(), write()]);
+        expect(warnings).toEqual(from === 'postgres' ? [] : [expect.stringContaining('version 3')]);
+      },
+    );
+
     it.each(['transaction', 'fence'])(
       'S7: after the idle limit of lease.%s, nothing more is written',
       async (call) => {
