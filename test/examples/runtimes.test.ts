@@ -7,8 +7,9 @@ import { serve } from '../../src/server/index.ts';
 import { EtcdServer, haveEtcd } from '../support/servers/etcd-server.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
+import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { PostgresDatabase } from '../support/servers/postgres-database.ts';
-import { havePostgres } from '../support/servers/postgres-server.ts';
+import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
 import { haveZooKeeper, ZooKeeperStores } from '../support/servers/zookeeper-server.ts';
 import { Application, type Replica } from './application.ts';
@@ -32,14 +33,15 @@ async function use(runtime: string, args: string): Promise<unknown> {
   return JSON.parse((await app.run(`${runtime} main.js ${args}`)).stdout);
 }
 
-let worker: Replica;
+const WORKERS = ['latest', 'older'];
+const workers: Record<string, Replica> = {};
 beforeAll(async () => {
-  worker = await app.serve();
+  for (const name of WORKERS) workers[name] = await app.serve({ CONFIG: name });
 });
-afterAll(() => worker?.kill());
+afterAll(() => Promise.all(Object.values(workers).map((worker) => worker.kill())));
 
-async function useInWorker(address: string): Promise<unknown> {
-  return (await worker.post('/', { address })).body;
+async function useInWorker(address: string, date = 'latest', keepsStore = false): Promise<unknown> {
+  return (await workers[date].post('/', { address, keepsStore })).body;
 }
 
 /** Starts a server for the tests of a suite. @returns a function that gives its address */
@@ -53,11 +55,30 @@ const STORES = [
   {
     store: 'Postgres',
     have: havePostgres,
+    hasOnce: true,
     start: () => {
       const database = new PostgresDatabase();
       beforeAll(() => database.create());
       return () => database.url;
     },
+  },
+  // These two offer TLS with a certificate that nobody trusts, which a Worker can't accept.
+  {
+    store: 'Postgres with TLS',
+    have: havePostgres,
+    hasOnce: true,
+    start: () => {
+      const server = new PostgresServer();
+      const address = started(server, ({ port }) => `postgres://postgres@127.0.0.1:${port}/postgres`);
+      beforeAll(() => server.useTls(), 600_000);
+      return address;
+    },
+  },
+  {
+    store: 'MySQL with TLS',
+    have: haveMysql,
+    hasOnce: true,
+    start: () => started(new MysqlServer(), ({ address }) => address),
   },
   {
     store: 'Redis',
@@ -67,11 +88,13 @@ const STORES = [
   {
     store: 'MariaDB',
     have: haveMariadb,
+    hasOnce: true,
     start: () => started(new MariadbServer(), ({ address }) => address),
   },
   {
     store: 'MongoDB',
     have: haveMongodb,
+    hasOnce: true,
     start: () => started(new MongodbReplicaSet(1), ({ address }) => address),
     // The driver tells the server about the operating system.
     rights: '--allow-sys=osRelease',
@@ -102,20 +125,33 @@ const STORES = [
 ].filter(({ have }) => have());
 
 describe.each(STORES)(
-  'S2, S7: locks in $store, and a fence',
-  ({ start, rights = '', inWorker = ALL_WELL }) => {
+  'S2, S7, O1: locks in $store, a fence and once',
+  ({ start, rights = '', hasOnce, inWorker }) => {
+    const allWell = { ...ALL_WELL, ...(hasOnce && { paidOnce: true }) };
     const address = start();
     it.concurrent.each([
       ['on Bun', BUN],
       ['on Deno, with only the rights of the driver', `${DENO} ${NETWORK} ${rights}`],
       ['under node --permission', `${NODE} --allow-net`],
     ])('work %s', async (_, runtime) => {
-      expect(await use(runtime, `'${address()}'`)).toEqual(ALL_WELL);
+      expect(await use(runtime, `'${address()}'`)).toEqual(allWell);
     });
 
-    it.concurrent('work in workerd, unless the driver cannot run there', async () => {
-      expect(await useInWorker(address())).toEqual(inWorker);
-    });
+    it.concurrent.each(WORKERS)(
+      'work in workerd with the %s compatibility date, unless the driver cannot run there',
+      async (date) => {
+        expect(await useInWorker(address(), date)).toEqual(inWorker ?? allWell);
+      },
+    );
+
+    if (hasOnce)
+      it.each(WORKERS)(
+        'O10: a store that a Worker with the %s date keeps rejects the next request, instead of hanging',
+        async (date) => {
+          expect(await useInWorker(address(), date, true)).toBe('paid');
+          expect(await useInWorker(address(), date, true)).toMatch(/^PAWL_FENCE_USAGE .*inside your handler/);
+        },
+      );
   },
 );
 

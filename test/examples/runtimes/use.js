@@ -1,4 +1,5 @@
 import { connect } from 'pawl';
+import { once, onceStore } from 'pawl/fences/once';
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -30,6 +31,18 @@ const FENCES = {
     return [async (lease) => fence.raise(lease), () => {}];
   },
 };
+
+export const pay = (store, key, operation) => once(store, key, operation, { onCrash: 'refuse' });
+
+/** Makes ten payments concurrently, and repeats them. @returns whether each ran once */
+async function paysOnce(address) {
+  await using store = onceStore(address);
+  const keys = Array.from({ length: 10 }, () => `charge:${crypto.randomUUID()}`);
+  let runs = 0;
+  const payAll = () => Promise.all(keys.map((key) => pay(store, key, () => ++runs)));
+  const [first, again] = [await payAll(), await payAll()];
+  return runs === keys.length && `${first}` === `${again}`;
+}
 
 /** Takes locks in a store, and writes through the fence of that database, or of a file. @returns what happened */
 export async function use(address, file) {
@@ -67,6 +80,8 @@ export async function use(address, file) {
     pawl.every(`job-${name}`, 1000, (_, tick) => ticks.push(+tick), { onCrash: 'skip' });
   while (ticks.length < 2) await sleep(50);
   said.scheduled = ticks[1] > ticks[0];
+
+  if (/^(postgres|mysql|mongodb):/.test(address)) said.paidOnce = await paysOnce(address);
 
   await Promise.all([one.close(), other.close(), close()]);
   return said;
