@@ -13,3 +13,17 @@ export class NoStoreError extends StoreUnusableError {
     );
   }
 }
+
+/** The user has named no schema, and the only locks in the database are in other schemas. A new store would grant their locks again. */
+export class UnnamedSchemaError extends StoreUnusableError {
+  static override readonly name: string = 'StoreUnusableError';
+
+  constructor(others: readonly string[]) {
+    const names = others.map((name) => JSON.stringify(name)).join(', ');
+    super(
+      'The default schema "pawl"',
+      `it doesn't exist, and this database has locks in ${names}. Name the schema that you mean with the schema option (--schema on the command line). ` +
+        'If you want separate locks in "pawl", name that, or create it once with "pawl migrate --schema pawl"',
+    );
+  }
+}

@@ -11,7 +11,7 @@ import { retryIfServerFull } from './full-server.ts';
 import { CLOCK_TOLERANCE_MS, functionName } from './functions.ts';
 import type { KeptConnection } from './kept-connection.ts';
 import { precondition } from './precondition.ts';
-import { prepareSchema } from './preparation.ts';
+import { type Preparation, prepareSchema } from './preparation.ts';
 import { FORMAT } from './schema.ts';
 import { cacheBuster, SELECT_NOW, select } from './uncached.ts';
 import { hasKeepUp, keptUpBy } from './versions.ts';
@@ -33,6 +33,9 @@ interface WithNextDue<T> {
   readonly answer: T;
   readonly next_ms: string | null;
 }
+
+/** Which store an engine uses, and how. */
+export type Place = Required<Pick<Preparation, 'schema' | 'isDefault' | 'readOnly'>>;
 
 interface Statement<Row> {
   /** A SELECT. It is made for each attempt, because a repair can change the revision. */
@@ -57,6 +60,7 @@ export class Database {
   readonly #onEither: Query;
   readonly #connections: Connections;
   readonly #kept: KeptConnection;
+  readonly #isDefault: boolean;
   readonly #readOnly: boolean;
   readonly #fastCommitSql: string;
   #revision = 0;
@@ -67,11 +71,11 @@ export class Database {
     connections: Connections,
     kept: KeptConnection,
     clock: Clock,
-    schema: string,
-    readOnly: boolean,
+    { schema, isDefault, readOnly }: Place,
   ) {
     this.#clock = clock;
     this.#schema = schema;
+    this.#isDefault = isDefault;
     this.#readOnly = readOnly;
     this.#storeClock = new StoreClock(clock);
     this.#onPool = (text, values) => connections.query(text, values);
@@ -99,6 +103,7 @@ export class Database {
       connections,
       schema,
       clock,
+      isDefault: this.#isDefault,
       readOnly: this.#readOnly,
       hasExisted: this.#hasExisted,
     })

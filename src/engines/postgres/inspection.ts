@@ -4,6 +4,9 @@ import { functionName } from './functions.ts';
 import { select } from './uncached.ts';
 import { hasKeepUp } from './versions.ts';
 
+/** The pattern for the name of the function that every store has, whatever its format. */
+const COMMIT_FUNCTION = "'^pawl_[0-9]{1,9}_commit$'";
+
 /** Which parts of a store exist in a schema. */
 export interface Inspection {
   readonly hasSchema: boolean;
@@ -20,6 +23,8 @@ export interface Inspection {
   readonly hasRow: boolean;
   /** Whether this database user may replace the functions. */
   readonly mayRevise: boolean;
+  /** If the schema doesn't exist: the other schemas of the database that have a store. */
+  readonly otherSchemas: readonly string[];
 }
 
 interface Catalog {
@@ -33,6 +38,7 @@ interface Catalog {
   readonly tables: number;
   readonly keys: number;
   readonly format: number | null;
+  readonly others: string[] | null;
 }
 
 /** Looks at a schema, and changes nothing. @throws StoreVersionError if its format is higher than `supportedFormat`; errors of `pg` */
@@ -43,13 +49,14 @@ export async function inspect(query: Query, schema: string, supportedFormat: num
     `SELECT place IS NOT NULL AS has_schema, tables[1] IS NOT NULL AS has_meta, to_regclass($1 || '.version') IS NOT NULL AS has_sequence,
        has_function_privilege(to_regprocedure($2), 'EXECUTE') AS has_revision, cardinality(array_remove(tables, NULL)) AS tables,
        (SELECT count(*)::int FROM pg_index WHERE indrelid = ANY (tables) AND indisprimary) AS keys,
-       EXISTS (SELECT FROM pg_attribute WHERE attrelid = ANY (tables) AND attname = 'expires_at') AS is_first, commits.*
+       EXISTS (SELECT FROM pg_attribute WHERE attrelid = ANY (tables) AND attname = 'expires_at') AS is_first, commits.*,
+       (SELECT json_agg(DISTINCT pronamespace::regnamespace::text) FROM pg_proc WHERE place IS NULL AND proname ~ ${COMMIT_FUNCTION}) AS others
      FROM to_regnamespace($1) AS place,
        LATERAL (SELECT ARRAY[to_regclass($1 || '.meta'), to_regclass($1 || '.entry'), to_regclass($1 || '.session')]::oid[] AS tables) AS named,
        LATERAL (
          SELECT max(split_part(proname, '_', 2)::int) AS format, bool_and(${hasKeepUp('prosrc')}) AS keeps_up,
            bool_and(pg_has_role(proowner, 'USAGE')) AND has_schema_privilege(place, 'CREATE') AS may_revise
-         FROM pg_proc WHERE pronamespace = place AND proname ~ '^pawl_[0-9]{1,9}_commit$'
+         FROM pg_proc WHERE pronamespace = place AND proname ~ ${COMMIT_FUNCTION}
        ) AS commits`,
     [schema, revision],
   )) as [Catalog];
@@ -67,6 +74,7 @@ export async function inspect(query: Query, schema: string, supportedFormat: num
     hasObjects: catalog.keys === 3 && catalog.has_sequence && catalog.format === supportedFormat,
     hasRow: row !== undefined,
     mayRevise: catalog.may_revise === true,
+    otherSchemas: catalog.others ?? [],
   };
 }
 
