@@ -1,13 +1,11 @@
 /**
  * What a call returns for a callback that returns `T`. It is like `Awaited<T>`, except that the promises and lazy queries in an
- * array are replaced by their values too.
+ * array are replaced by their values too. Leave `Value` out.
  */
-export type Resolved<T> = EachWithValues<Awaited<T>>;
-
-// This is a lookup rather than a conditional type, for the sake of wrappers such as `<T>(work: () => Promise<T>): Promise<T>`. While
-// `T` is generic, TypeScript widens the key to `string` and so finds `T`, whereas a conditional type would not be assignable to it.
-type EachWithValues<T> = T extends unknown
-  ? ({ array: Values<T> } & Record<string, T>)[true extends HasThenable<T> ? 'array' : string]
+export type Resolved<T, Value = Awaited<T>> = Value extends unknown
+  ? // This is a lookup rather than a condition, for the sake of wrappers such as `<T>(work: () => Promise<T>): Promise<T>`. While
+    // `Value` is generic, TypeScript widens the key to `string` and so finds `Value`. A conditional type would not be assignable to it.
+    ({ array: Values<Value> } & Record<string, Value>)[true extends HasThenable<Value> ? 'array' : string]
   : never;
 
 type Values<T> = { -readonly [Index in keyof T]: Resolved<T[Index]> };

@@ -1,6 +1,5 @@
 import { invalidArgument } from '../errors/invalid-argument.ts';
 import type { Lease } from '../leases/lease.ts';
-import type { Instant } from '../objects/instant.ts';
 import { checkName } from '../protocol/arguments.ts';
 import type { ScheduleSettings } from '../recipes/jobs/schedule-settings.ts';
 import { injectClient } from './injection.ts';
@@ -19,7 +18,7 @@ import { checkCanStart, markAsScheduled } from './scheduled-providers.ts';
  */
 export function Every(
   name: string,
-  when: number | ((after: Date) => Instant | null),
+  when: number | ((after: Date) => Date | { readonly epochMilliseconds: number } | null),
   settings: ScheduleSettings,
 ) {
   checkName(name);

@@ -7,5 +7,8 @@ export function epochMsOf(value: unknown): number | undefined {
     : undefined;
 }
 
-/** A `Date` or a `Temporal.Instant`. The latter is described by its field, so that users don't need the types of Temporal. */
+/**
+ * A `Date` or a `Temporal.Instant`. The latter is described by its field, so that users don't need the types of Temporal. Public
+ * methods spell this type out, because the declarations of a user's program cannot name a type that the package does not export.
+ */
 export type Instant = Date | { readonly epochMilliseconds: number };

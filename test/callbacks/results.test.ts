@@ -193,6 +193,19 @@ it("H3: a part that hangs doesn't keep the lock, or its caller, beyond maxHoldMs
   expect(await world.failure(call)).toMatchObject({ code: 'PAWL_LEASE_LOST' });
 });
 
+it("H1: keeps a surrounding call's lock for the parts of a list's callback that was cut off", async () => {
+  const world = new World();
+  const { pawl, clock } = world.process({ log() {}, defaults: { maxHoldMs: 1000 } });
+  const events = [];
+  const part = () => sleep(clock, 5000).then(() => events.push('part'));
+  const call = pawl.withLock('x', { maxHoldMs: Number.POSITIVE_INFINITY }, async () => {
+    await pawl.withLock(['x', 'y'], { reentrant: true }, () => [part()]).catch(() => events.push('cut off'));
+    await pawl.withLock('x', { reentrant: true }, () => events.push('next'));
+  });
+  await world.settle(call);
+  expect(events).toEqual(['cut off', 'part', 'next']);
+});
+
 it('H1: starts a lazy query inside its callback, so that it can share the lease', async () => {
   const { pawl } = new World().process();
   const nested = lazyQuery(() => pawl.withLock('x', { reentrant: true, waitMs: 0 }, () => 'shared'));

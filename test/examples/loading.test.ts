@@ -149,6 +149,9 @@ export const resource: string | undefined = guard.resource;
 await installGuard(null!, { table: 'a', mode: 'audit', resource: ['a', 'b'] });
 export const same: Lease = lease;
 export const bound = [connect.bind(null, 'x'), all.createPawl.bind(null, 'x')];
+declare const client: all.Pawl;
+export const methods = [client.oncePer.bind(client), client.every.bind(client)];
+export const locked = <T>(work: () => Promise<T>) => client.withLock('x', work);
 export const inferred = await (await connect('x')).acquire('x');`,
     };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
