@@ -1,5 +1,8 @@
 /** Follows the manual's advice for particular libraries, under the faults that it is meant for. */
 
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { Pool } from 'pg';
 import { describe, expect, it } from 'vitest';
 import { CHECKOUT } from '../samples/assemble.ts';
@@ -11,7 +14,32 @@ import { prisma } from './clients/prisma.ts';
 import { postgres } from './databases/postgres.ts';
 import { setUp } from './set-up.ts';
 
+/** Loses the connection of a transaction that Drizzle has begun, on a pool with the listeners in `lines`. @returns the exit code */
+async function exitCodeAfterLoss(url: string, lines: string[]): Promise<number> {
+  const program = `
+    import { drizzle } from 'drizzle-orm/node-postgres';
+    import pg from 'pg';
+    const pool = new pg.Pool({ connectionString: process.argv[1] });
+    ${lines.join('\n')}
+    const failure = drizzle({ client: pool }).transaction((tx) => tx.execute('SELECT pg_terminate_backend(pg_backend_pid())'));
+    await failure.then(() => process.exit(2), () => pool.end());`;
+  const options = { cwd: import.meta.dirname, stdio: 'ignore' };
+  return (
+    await once(spawn(process.execPath, ['--input-type=module', '-e', program, url], options), 'exit')
+  )[0];
+}
+
 describe.skipIf(!postgres.have())('on Postgres', () => {
+  it.each(['docs/databases/postgres.md', 'docs/deploy/service.md'])(
+    "the pool's listeners keep a lost connection in Drizzle's own transaction from crashing the process (%s)",
+    async (page) => {
+      const { address } = await setUp(postgres, drizzle);
+      const lines = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8').match(/^pool\.on\(.*/gm);
+      expect(await exitCodeAfterLoss(address.url, lines)).toBe(0);
+      expect(await exitCodeAfterLoss(address.url, lines.slice(0, 1))).toBe(1);
+    },
+  );
+
   it.each([
     ['MikroORM', mikroOrm],
     ['MikroORM 6', oldestMikroOrm],
