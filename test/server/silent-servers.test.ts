@@ -35,3 +35,26 @@ it("L5: a new client doesn't cut off its first attempt at the last server", asyn
   last.wake();
   await expect(connecting).resolves.toBeDefined();
 });
+
+it("L5: a new client that reaches a slow third server in time isn't cut off while it asks the silent ones for their store", async () => {
+  const { server } = await running();
+  const servers = await Promise.all([1, 2, 3].map(() => silentUntilWoken(server.port)));
+  const [first, second, slow] = servers;
+  const clock = new SimulatedClock();
+  const connecting = client(
+    servers.map(({ url }) => url),
+    { clock },
+  );
+  await expect.poll(() => first.clients.size).toBe(1);
+  await clock.advance(5000);
+  await expect.poll(() => slow.clients.size).toBeGreaterThan(0);
+
+  await clock.advance(2500);
+  const asked = () => first.clients.size + second.clients.size;
+  const before = asked();
+  slow.wake();
+  await expect.poll(asked).toBeGreaterThan(before);
+  const connected = expect(connecting).resolves.toBeDefined();
+  await clock.advance(1000);
+  await connected;
+});

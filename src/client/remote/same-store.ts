@@ -4,7 +4,7 @@ import { type Clock, type Timer, within } from '../../runtime/clock.ts';
 import type { Dialer, StoreCheck } from './remote-service.ts';
 
 /** How long a new connection waits for the other servers, in ms. A response that takes longer is compared when it arrives. */
-const WAIT_MS = 1000;
+export const STORE_CHECK_WAIT_MS = 1000;
 /** How long one attempt to ask a server may take, in ms. */
 const PROBE_TIMEOUT_MS = 6000;
 /** The delay before a server that didn't respond is asked again, in ms. It doubles each time, up to {@link MAX_DELAY_MS}. */
@@ -34,6 +34,8 @@ export class SameStoreCheck implements StoreCheck {
   #lastUsed: { readonly url: string; readonly identity: Identity } | undefined;
   #onDifference = () => {};
   #isClosed = false;
+  /** Whether a server has accepted a connection, and identified itself. */
+  hasReachedServer = false;
 
   constructor(urls: readonly string[], dialer: Dialer, clock: Clock) {
     this.#urls = urls;
@@ -43,11 +45,12 @@ export class SameStoreCheck implements StoreCheck {
 
   async check(url: string, identity: Identity, onDifference: () => void): Promise<void> {
     const last = this.#lastUsed;
+    this.hasReachedServer = true;
     this.#identities.set(url, identity);
     // An ordinary failover must not wait for the server that has just failed, because leases are running out.
     if (last === undefined || differ(last.identity, identity) || this.#findStrangers() !== undefined) {
       const others = this.#urls.filter((other) => other !== url);
-      await within(this.#clock, WAIT_MS, Promise.all(others.map((other) => this.#probe(other))));
+      await within(this.#clock, STORE_CHECK_WAIT_MS, Promise.all(others.map((other) => this.#probe(other))));
     }
     const strangers = this.#findStrangers();
     if (strangers !== undefined) throw differentStores(strangers);
