@@ -2,11 +2,14 @@ import { cancelStatement } from '../../adapters/pg-cancel.ts';
 import { NamedStatements, type Parameter } from '../../adapters/pg-named-statements.ts';
 import { onCancelledWait, WAIT_CANCELLED } from '../../adapters/pg-standby.ts';
 import { messageOf } from '../../errors/message-of.ts';
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, within } from '../../runtime/clock.ts';
 import { LastResponse } from '../last-response.ts';
 import type { OwnPool, PostgresClient } from './connection.ts';
 import { codeOf, isTimeout, leavesUsable, NotConnectedError, READ_ONLY } from './failures.ts';
 import { SuspectConnections } from './suspect-connections.ts';
+
+/** How long {@link Connections.acquireFirst} still waits for a connection that is in use, after a new one has failed to open. */
+const HANDOVER_TIMEOUT_MS = 100;
 
 /**
  * Lends the connections of the engine's pool, and replaces those that have failed.
@@ -22,6 +25,9 @@ export class Connections {
   /** Counts how often all connections were replaced. */
   #generation = 0;
   #hasLoggedIn = false;
+  #statementsInFlight = 0;
+  /** Set while {@link acquireFirst} is waiting. */
+  #handOver: ((client: PostgresClient) => void) | undefined;
   /** Connections on which somebody has cancelled the wait for a synchronous standby. */
   readonly #unconfirmed = new WeakSet<PostgresClient>();
   readonly #states = new WeakMap<
@@ -80,6 +86,31 @@ export class Connections {
     }
   }
 
+  /**
+   * Like {@link acquire}, but also takes the next connection that another call releases, ahead of the pool's queue. A busy client
+   * would otherwise keep its only connection for other calls while new ones fail, and lose its locks (C10). Only one caller may wait.
+   *
+   * @throws NotConnectedError
+   */
+  acquireFirst(): Promise<PostgresClient> {
+    const { promise, resolve, reject } = Promise.withResolvers<PostgresClient>();
+    this.#handOver = resolve;
+    /** @returns whether the caller still has no connection */
+    const stopWaiting = () => {
+      if (this.#handOver !== resolve) return false;
+      this.#handOver = undefined;
+      return true;
+    };
+    this.acquire().then(
+      (client) => (stopWaiting() ? resolve(client) : client.release()),
+      async (error) => {
+        if (this.#statementsInFlight > 0) await within(this.#clock, HANDOVER_TIMEOUT_MS, promise);
+        if (stopWaiting()) reject(error);
+      },
+    );
+    return promise;
+  }
+
   /** Call this after each response on a connection that you keep instead of releasing it. */
   markAlive(client: PostgresClient): void {
     this.#states.get(client)?.lastResponse.markAlive();
@@ -87,6 +118,12 @@ export class Connections {
 
   release(client: PostgresClient): void {
     this.markAlive(client);
+    const handOver = this.#handOver;
+    if (handOver !== undefined && this.#isCurrent(client)) {
+      this.#handOver = undefined;
+      handOver(client);
+      return;
+    }
     this.#lastRelease.markAlive();
     client.release();
   }
@@ -128,6 +165,7 @@ export class Connections {
     respondedSinceMs?: number,
   ): Promise<unknown[]> {
     const client = await this.acquire(respondedSinceMs);
+    this.#statementsInFlight += 1;
     try {
       const rows = await this.send(client, text, values, isFrequent);
       this.release(client);
@@ -136,6 +174,8 @@ export class Connections {
       if (leavesUsable(error)) this.release(client);
       else this.discard(client, error);
       throw error;
+    } finally {
+      this.#statementsInFlight -= 1;
     }
   }
 

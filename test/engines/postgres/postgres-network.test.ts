@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { postgresEngine } from '../../../src/engines/postgres/index.ts';
 import { connect } from '../../../src/index.ts';
 import { SystemClock } from '../../../src/runtime/clock.ts';
+import { SimulatedClock } from '../../../src/testing/index.ts';
 import { PostgresDatabase } from '../../support/servers/postgres-database.ts';
 import { havePostgres } from '../../support/servers/postgres-server.ts';
 import { Gateway } from '../gateway.ts';
@@ -23,6 +24,22 @@ describe.skipIf(!havePostgres())('connections to Postgres', () => {
   const postgres = new PostgresFixture(database);
   beforeAll(() => database.create());
   afterAll(() => postgres.stop());
+
+  it.each(['resetsNewConnections', 'hangsNewConnections'])(
+    'C10: the first renewal takes over the only connection from other calls (%s)',
+    async (fault) => {
+      const gateway = await new Gateway(database.port, 5).start();
+      onTestFinished(() => gateway.stop());
+      const store = postgres.newStore();
+      await (await store.open()).openSession('s', 600_000);
+      const engine = await store.open(new SimulatedClock(), postgres.connect({ port: gateway.port, max: 5 }));
+      gateway[fault] = true;
+      // This call is using the connection when the renewal needs one.
+      const busy = engine.sql.run('SELECT pg_sleep(0.02)');
+      expect(await engine.keepAlive(['s'])).toEqual(new Set(['s']));
+      await busy;
+    },
+  );
 
   it('C1: no two SELECTs are identical, so a query cache cannot return a stale result', async () => {
     const sent: string[] = [];
