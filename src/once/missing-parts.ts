@@ -10,6 +10,8 @@ const EMPTY_JSON =
   /(?<=^|[:_/.| -])(?:\{\}|\[\]|\[null(?:,null)*\]|\{"[^"]*":null(?:,"[^"]*":null)*\})(?=$|[:_/.| -])/;
 /** What `join` and an empty string make of a missing last value. No random ID ends in one of these. */
 const EMPTY_END = /[:|]$/;
+/** A public or private IPv6 network, such as `2001:db8:1:2::` or `fd00::`, also ends in a colon. */
+const IPV6_NETWORK = /(?<![\da-z])(?:[2f][\da-f]{3}(?::[\da-f]{1,4}){1,6}|f[c-e][\da-f]{2})::$/i;
 const WORD = '[a-z]{2,14}';
 const PART = `(?:${WORD}|\\d+|[\\da-f]{8}(?:-[\\da-f]{4}){3}-[\\da-f]{12})`;
 /**
@@ -26,7 +28,10 @@ export function missingPartOf(key: string): string | undefined {
     ? new RegExp(LABEL_WITHOUT_VALUE).exec(key.slice(key.lastIndexOf(':') + 1))
     : null;
   if (end?.[1] !== undefined) return `contains "${end[1]}"`;
-  return end !== null || EMPTY_END.test(key)
+  // Free text can end in `-` or `_`, as in `welcome:anna_`. So those only count if the key is built with that separator, or if their
+  // part has an ID in it.
+  const endsInSeparator = end !== null && (/[:|_-]/.exec(key)?.[0] === key.at(-1) || /\d/.test(end[0]));
+  return endsInSeparator || (EMPTY_END.test(key) && !IPV6_NETWORK.test(key))
     ? `ends in "${key.at(-1)}", as if its last part were empty`
     : undefined;
 }

@@ -20,7 +20,9 @@ it.each([
   `user-${UUID}-order-`,
   'shop-12-ship-null-null',
   'shop-12-ship-NaN',
+  'ship:2024::',
   'ship:{}',
+  'export:7:{}',
   'ship:{}:v2',
   'ship-[]',
   'ship:[null,null]',
@@ -32,6 +34,12 @@ it.each([
 
 it.each([
   'ship::7',
+  'welcome:anna_',
+  'payout:anna.lee_',
+  'publish:ten-ways-to-',
+  'charge-kqzwmfa_',
+  'ban:2001:db8:1:2::',
+  'ban:fd00::',
   'order-12-',
   'Billing::Invoice:7',
   `ship-${UUID}`,
