@@ -71,6 +71,31 @@ describe.skipIf(!haveMongodb())("once on MongoDB, whatever the application's set
     expect(await store.begin('next', 'run', hour)).toMatchObject({ state: 'begun' });
   });
 
+  it("O1: doesn't send a statement for each of 500 runs after a renewal has timed out", async () => {
+    await using client = new MongoClient(set.address, { monitorCommands: true });
+    const store = mongodbOnceStore(client, { collection: 'many' });
+    const runs = Array.from({ length: 500 }, (_, id) => ({ key: `export ${id}`, run: `run ${id}` }));
+    await store.unfinished();
+    const records = client.db().collection('many');
+    await records.insertMany(runs.map(({ key, run }) => ({ _id: key, run, done: false, untilMs: 0 })));
+    await using session = client.startSession();
+    session.startTransaction();
+    await records.updateOne(
+      { _id: 'export 250' },
+      { $set: { untilMs: Number.MAX_SAFE_INTEGER } },
+      { session },
+    );
+    const filters = [];
+    client.on('commandStarted', ({ command }) => command.update && filters.push(command.updates[0].q));
+    const renewing = store.renew(runs, 600_000);
+    await expect.poll(() => store.unfinished()).toEqual([{ key: 'export 250', run: 'run 250' }]);
+    await session.abortTransaction();
+    await renewing;
+    expect(filters.length).toBeLessThan(50);
+    // The server would plan each branch by itself.
+    expect(filters[0]).not.toHaveProperty('$or');
+  });
+
   it("O1: renews the other runs while a transaction has locked one run's record", async () => {
     await using client = new MongoClient(set.address);
     const store = mongodbOnceStore(client, { collection: 'locked' });

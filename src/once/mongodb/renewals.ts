@@ -7,13 +7,19 @@ import { BYTEWISE, NOW_MS, WRITE_OPTIONS } from './commands.ts';
 /** Uses `w: 1`, because waiting for replication would count against the limit. The next renewal replaces one that an election loses. */
 const QUICK_WRITE_OPTIONS = { ...BYTEWISE, writeConcern: { w: 1 }, maxTimeMS: 1000 };
 
-function matchingRuns(runs: readonly UnfinishedRun[]): object {
-  return { $or: runs.map(({ key, run }) => ({ _id: key, run })), done: false };
+/** Into how many groups a renewal is split after a timeout. */
+const GROUPS = 20;
+
+/** A filter for the records of these runs. An `$or` of pairs would cost the server several times as much, because it plans each. */
+function matchingRuns(runs: readonly UnfinishedRun[], ...conditions: object[]): object {
+  const isNamed = { $in: [['$_id', '$run'], { $literal: runs.map(({ key, run }) => [key, run]) }] };
+  return { _id: { $in: runs.map(({ key }) => key) }, done: false, $expr: { $and: [isNamed, ...conditions] } };
 }
 
 /**
  * MongoDB can't skip a document that a transaction has locked, and an update that waits for it never reaches the ones behind it. So
- * the update has a time limit, after which each run gets its own.
+ * the update has a time limit, after which it is repeated for smaller groups. The server may also just be slow, so a statement for
+ * each run would only add to its load.
  */
 export function mongodbRenewals(records: () => Promise<MongoCollection>): RenewalStatements {
   const renew = async (runs: readonly UnfinishedRun[], runMs: number, options: object): Promise<unknown> =>
@@ -29,14 +35,16 @@ export function mongodbRenewals(records: () => Promise<MongoCollection>): Renewa
     } catch (error) {
       if (failureOf(error) !== 'timeout') throw error;
       let count = 0;
-      if (runs.length > 1) for (const run of runs) count += await renewUnlocked([run], runMs);
+      const size = Math.ceil(runs.length / GROUPS);
+      for (let start = 0; runs.length > 1 && start < runs.length; start += size)
+        count += await renewUnlocked(runs.slice(start, start + size), runMs);
       return count;
     }
   };
   return {
     renewUnlocked,
     async findBehind(runs, leftMs) {
-      const behind = { ...matchingRuns(runs), $expr: { $lt: ['$untilMs', { $add: [NOW_MS, leftMs] }] } };
+      const behind = matchingRuns(runs, { $lt: ['$untilMs', { $add: [NOW_MS, leftMs] }] });
       const found = await (await records()).find(behind, { ...READ_OPTIONS, ...BYTEWISE }).toArray();
       return found.map(({ _id, run }) => ({ key: String(_id), run: String(run) }));
     },
