@@ -4,6 +4,8 @@ import { describeArgument } from '../errors/describe.ts';
 import { FenceUsageError } from '../errors/fence-errors.ts';
 import { checkFenceOptions } from '../errors/unknown-option.ts';
 import { missingPartOf } from './missing-parts.ts';
+import type { OnceStore } from './store.ts';
+import { traitsOf } from './traits.ts';
 
 /** Options for `once`. */
 export interface OnceOptions {
@@ -19,8 +21,8 @@ export interface OnceOptions {
   /**
    * A fixed limit in ms, after which the run is treated as crashed even if its process is alive. Pawl doesn't stop the operation.
    * The limit includes any time that the database takes to record the start and the result. Set it if the operation blocks the
-   * event loop for a minute, or if a hung one must free its key. Default: none, so Pawl renews the run until it ends, and treats it
-   * as crashed when its process has been silent for a minute.
+   * event loop for a minute or more, or if a hung one must free its key. `'repeat'` requires it on a single connection. Default: none, so Pawl renews the run until it ends, and treats it
+   * as crashed when its process has been silent for 90 seconds.
    */
   readonly runMs?: number | undefined;
   /** How long to keep the result, in ms. After that, a call with the same key runs the operation again. Default: forever. */
@@ -63,6 +65,16 @@ export function checkArguments(store: unknown, key: unknown, operation: unknown)
     throw misuse(
       'The third argument of once must be a function that performs your operation, such as () => send(mail)',
     );
+}
+
+/** @throws FenceUsageError if a living operation would be repeated, just because its store can't renew it */
+export function checkRenewable(store: OnceStore, key: string, { onCrash, runMs }: OnceOptions): void {
+  if (onCrash !== 'repeat' || runMs !== undefined || traitsOf(store)?.cannotRenew !== true) return;
+  throw new FenceUsageError(
+    key,
+    "With onCrash: 'repeat', once needs a runMs on this store. It can't renew a run on a single connection, a pool of one or a wrapper such as { query }, so a slow operation would count as crashed and run twice. " +
+      'Nothing has run. Pass a runMs that is well above the longest time that the operation can take, or move to onceStore(url) as docs/upgrading.md#move-once-to-a-separate-pool explains.',
+  );
 }
 
 export function checkOnceOptions(key: string, options: OnceOptions): void {

@@ -3,9 +3,10 @@ import type { OnceStore, UnfinishedRun } from './store.ts';
 
 /**
  * How long a run may be silent before it counts as crashed. That outlasts an ordinary pause or failover, and gives a dead process's
- * last request time to end at the provider.
+ * last request time to end at the provider. It must be well above `TIMEOUT_MS`, because renewals on dead connections are only given up
+ * after that time.
  */
-export const DEFAULT_RUN_MS = 60_000;
+export const DEFAULT_RUN_MS = 90_000;
 const RENEW_EVERY_MS = 5000;
 /** A second renewal gets past a dead connection. More would fill the pool during a stall. */
 const MAX_IN_FLIGHT = 2;

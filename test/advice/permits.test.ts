@@ -17,7 +17,7 @@ it.each([
   const send = (work) => once(store, 'export-1', work, { onCrash: 'refuse' });
   const request = () => world.settle(nest(permit, send).catch(({ code }) => code));
   const other = permit(() => sleep(clock, 5000));
-  expect(await request()).toBe('PAWL_ACQUIRE_TIMEOUT');
+  expect(await request()).toBe(outcome === 'PAWL_ONCE_UNFINISHED' ? outcome : 'PAWL_ACQUIRE_TIMEOUT');
   await world.settle(other);
   expect(await request()).toBe(outcome);
 });

@@ -36,7 +36,7 @@ async function round() {
   await lease.transaction(db, fail).catch((error) => error === failure || Promise.reject(error));
   if (!cell.lacks.fenceCall) await client.transaction((tx) => lease.fence(tx));
   await fence?.raise(db, 'invoice', lease);
-  if (store) await once(store, `key ${count}`, () => 'sent', { onCrash: 'repeat' });
+  if (store) await once(store, `key ${count}`, () => 'sent', { onCrash: 'repeat', runMs: 60_000 });
 }
 
 async function objectsAfter(total: number): Promise<number> {

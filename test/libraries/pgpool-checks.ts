@@ -53,7 +53,7 @@ const PGPOOL_CHECKS = {
 
   async 'once returns the result that it has just recorded'({ client }) {
     const store = postgresOnceStore(client.db);
-    const send = (text: string) => once(store, 'mail', () => text, { onCrash: 'repeat' });
+    const send = (text: string) => once(store, 'mail', () => text, { onCrash: 'repeat', runMs: 60_000 });
     assert.deepEqual([await send('first'), await send('second')], ['first', 'first']);
   },
 };

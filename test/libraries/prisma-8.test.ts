@@ -44,7 +44,10 @@ describe.skipIf(!postgres.have())('Prisma 8', () => {
 
   it("once doesn't advise a retry if an unknown client can't run its SQL", async () => {
     const { db } = await setUp(postgres, prisma8);
-    const call = once(postgresOnceStore({ query: db.query }), 'a', () => {}, { onCrash: 'repeat' });
+    const call = once(postgresOnceStore({ query: db.query }), 'a', () => {}, {
+      onCrash: 'repeat',
+      runMs: 60_000,
+    });
     await expect(call).rejects.toThrow(/has not run "a".*doesn't support/s);
   });
 

@@ -24,6 +24,22 @@ describe.skipIf(!havePostgres())('the close of onceStore', () => {
     expect([await pay(other, 5), await pay(store, 5)]).toEqual(['paid', 'PAWL_ENGINE_UNAVAILABLE']);
   });
 
+  it.each([0, 2])(
+    'G5, O10: first frees a key whose start got no response, even if %i deletions fail',
+    async (failures) => {
+      const [store, other] = await twoStores();
+      const { begin, forget } = store;
+      const broken = () =>
+        Promise.reject(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }));
+      let attempts = 0;
+      store.begin = (...args) => begin(...args).then(broken);
+      store.forget = (...args) => sleep(50).then(() => (attempts++ < failures ? broken() : forget(...args)));
+      expect(await pay(store, 5)).toBe('PAWL_ENGINE_UNAVAILABLE');
+      await store.close();
+      expect(await other.list()).toEqual([]);
+    },
+  );
+
   it('O10: waits for a payment and its nested call, but not for a double click, and then rejects calls', async () => {
     const [store, other] = await twoStores();
     const payment = await startPayment(store);

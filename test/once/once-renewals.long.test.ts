@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { mysqlOnceStore, onceStore, postgresOnceStore } from '../../src/once/index.ts';
+import { mysqlOnceStore, once, onceStore, postgresOnceStore } from '../../src/once/index.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
@@ -112,6 +112,30 @@ describe.each(SERVERS)(
       const query = vi.spyOn(connection, 'query');
       await store.renew([{ key: 'k', run: 'one' }], 60_000);
       expect(query).not.toHaveBeenCalled();
+    });
+
+    it("O2: needs a runMs for 'repeat' on a single connection and a pool of one, and only there", async () => {
+      const url = urlAt(server.port);
+      const [pool, poolOfOne] = [
+        newPool(url),
+        kind === 'Postgres'
+          ? new pg.Pool({ connectionString: url, max: 1 })
+          : newPool(`${url}?connectionLimit=1`),
+      ];
+      const results = [];
+      for (const client of [await connect(url), poolOfOne, pool].map(closing))
+        for (const options of [
+          { onCrash: 'repeat' },
+          { onCrash: 'repeat', runMs: 60_000 },
+          { onCrash: 'refuse' },
+        ])
+          results.push(
+            await once(storeOn(client), `export ${results.length}`, () => 'ran', options).catch(
+              ({ code }) => code,
+            ),
+          );
+      const rejecting = ['PAWL_FENCE_USAGE', 'ran', 'ran'];
+      expect(results).toEqual([...rejecting, ...rejecting, 'ran', 'ran', 'ran']);
     });
 
     if (kind === 'Postgres') {

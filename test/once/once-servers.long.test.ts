@@ -243,7 +243,8 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, rename, to
       stores.push(mysqlOnceStore(connection, { table: 'zones' }));
     }
     const [west, east] = stores;
-    const rival = () => once(east, 'k', () => 'ran', { onCrash: 'repeat' }).catch(({ code }) => code);
+    const rival = () =>
+      once(east, 'k', () => 'ran', { onCrash: 'repeat', runMs: 60_000 }).catch(({ code }) => code);
     expect(await once(west, 'k', rival, REFUSE)).toBe('PAWL_ONCE_RUNNING');
   });
 

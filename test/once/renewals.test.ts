@@ -5,6 +5,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, vi } from 'vitest';
 import { memoryOnceStore, sqliteOnceStore } from '../../src/once/index.ts';
 import { runOnce } from '../../src/once/once.ts';
+import { TIMEOUT_MS } from '../../src/once/statement-queue.ts';
 import { UnusedRuns } from '../../src/once/unused-runs.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { SimulatedClock } from '../../src/testing/index.ts';
@@ -44,12 +45,12 @@ describe('a run of once', () => {
     },
   );
 
-  it('O2: counts as crashed a minute after its last renewal', async () => {
+  it('O2: counts as crashed 90 seconds after its last renewal', async () => {
     const { clock, store, start, retry } = setUp();
     void start(never);
     await clock.advance(100_000);
     store.renew.mockRejectedValue(new Error('The process is cut off.'));
-    await clock.advance(59_000);
+    await clock.advance(89_000);
     expect(await retry()).toBe(RUNNING);
     await clock.advance(1000);
     expect(await retry()).toBe('again');
@@ -57,7 +58,7 @@ describe('a run of once', () => {
 
   it.each([
     ['its runMs', {}, { runMs: 30_000 }, 30_000],
-    ['a minute on a store without renew', { renew: undefined }, {}, 60_000],
+    ['90 seconds on a store without renew', { renew: undefined }, {}, 90_000],
   ])('O2: counts as crashed after %s, even if it is alive', async (_, methods, options, limitMs) => {
     const { clock, start, retry } = setUp(() => methods);
     void start(never, options);
@@ -86,10 +87,10 @@ describe('a run of once', () => {
 
   it('O1: is renewed immediately after a slow start', async () => {
     const { clock, start, retry } = setUp((records, wait) => ({
-      begin: (...args) => Promise.all([records.begin(...args), wait(58_000)]).then(([state]) => state),
+      begin: (...args) => Promise.all([records.begin(...args), wait(88_000)]).then(([state]) => state),
     }));
     void start(never);
-    await clock.advance(61_000);
+    await clock.advance(91_000);
     expect(await retry()).toBe(RUNNING);
   });
 
@@ -109,6 +110,17 @@ describe('a run of once', () => {
     store.renew.mockClear().mockImplementation(never);
     await clock.advance(100_000);
     expect(store.renew).toHaveBeenCalledOnce();
+  });
+
+  it('O1: outlasts dead connections, on which its renewals only fail after the timeout', async () => {
+    const { clock, store, wait, start, retry } = setUp();
+    const timeOut = () => wait(TIMEOUT_MS).then(() => Promise.reject(new Error('The connection is dead.')));
+    store.renew.mockImplementationOnce(timeOut).mockImplementationOnce(timeOut);
+    void start(never);
+    for (let second = 0; second < 120; second += 1) {
+      await clock.advance(1000);
+      expect(await retry()).toBe(RUNNING);
+    }
   });
 
   it("O2: doesn't stay blocked by a renewal that arrives after its error", async () => {

@@ -1,9 +1,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EngineUnavailableError } from '../../errors/index.ts';
-import { systemClock, type Timer, turn } from '../../runtime/clock.ts';
+import { systemClock, type Timer, turn, within } from '../../runtime/clock.ts';
 
 /** How long `close` waits for an operation without `runMs`, which may hang forever. */
 const CLOSE_WAIT_MS = 60_000;
+/** How long it waits for the record of a run that never happened to be deleted. */
+const CLEANUP_WAIT_MS = 5000;
 
 interface OpenCall {
   /** Runs the call's operation, and keeps the process running for as long as `close` would wait for it. */
@@ -74,6 +76,14 @@ export class OpenCalls {
         }
       },
     };
+  }
+
+  /**
+   * Makes `close` wait for a deletion that outlasts its call, and keeps the process running meanwhile. If a script ended first, the key
+   * would stay blocked although its operation never ran.
+   */
+  addCleanup(deleted: Promise<void>): void {
+    void within(systemClock, CLEANUP_WAIT_MS, deleted).then(this.#add());
   }
 
   /**

@@ -5,10 +5,10 @@ import type { Actor } from '../actor.ts';
 import { once, remoteOnceStore } from './once.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
-/** A run may only count as crashed if its process has been silent for about a minute. */
-const SILENCE_MS = 50_000;
-/** When B makes its last call. In a short story, the minute of a renewal that arrived right after A's call has passed by then. */
-const LAST_CALL_MS = 75_000;
+/** A run may only count as crashed if its process has been silent for about 90 seconds. */
+const SILENCE_MS = 80_000;
+/** When B makes its last call. In a short story, the 90 seconds of a renewal that arrived right after A's call have passed by then. */
+const LAST_CALL_MS = 105_000;
 
 interface Story {
   /** How long A's operation takes. */
@@ -99,10 +99,10 @@ function longPayment({ workMs, throws, retryMs, settlesAs, onCrash }: Story): Sc
 const FAILS = { workMs: 6000, throws: true, retryMs: 7000 };
 
 export const ONCE_RENEWALS: Scenarios = {
-  'once that outlasts its minute': {
+  'once that outlasts its 90 seconds': {
     setups: ['no server'],
     reaches: 'B gets PAWL_ONCE_RUNNING',
-    create: longPayment({ workMs: 68_000, retryMs: 66_000, onCrash: 'repeat' }),
+    create: longPayment({ workMs: 98_000, retryMs: 96_000, onCrash: 'repeat' }),
   },
 
   'late renewal and a result': {

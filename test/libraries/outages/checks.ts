@@ -10,7 +10,7 @@ import { DATABASES } from './columns.ts';
 
 /* What the cells of the table check. This file doesn't use Vitest, so that Bun can load it too. */
 
-const REPEAT = { onCrash: 'repeat' } as const;
+const REPEAT = { onCrash: 'repeat', runMs: 60_000 } as const;
 /** Some libraries wait for a connection instead of failing, so an outage ends after this time at the latest. */
 const MAX_OUTAGE_MS = 1500;
 /** Lets a pool notice that its connection is closed, so that the first attempt has to open a new one. */
