@@ -64,7 +64,7 @@ describe.each(MYSQL_SERVERS)('once on $kind, in a burst', { timeout: 120_000 }, 
     expect((await status('Com_insert')) - inserts).toBe(3);
   });
 
-  it('O11, O13: only holds up the start whose gap is locked, and lets that wait as long as the server does', async () => {
+  it('O11, O13: only holds up the start whose gap is locked, and lets that one wait', async () => {
     const { table, pay, payAll } = await payments(server.address);
     await payAll(['l', 'n']);
     const unlock = await lock(`SELECT 1 FROM ${table} WHERE id = 'm' FOR UPDATE`);

@@ -1,6 +1,7 @@
 /** Renews runs on real servers, while somebody else has locked one of their rows. A statement that waits for it times the test out. */
 
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createConnection, createPool } from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -103,6 +104,18 @@ describe.each(SERVERS)(
       await unlock();
       await Promise.all([waiting, ...retries]);
       expect(await overdue()).toEqual([]);
+    });
+
+    it('O13: starts other keys while the retries of one key wait for its locked row', async () => {
+      const { store, unlock } = await withLockedRow(ownStore, -1);
+      const retries = [];
+      for (let id = 0; id < 5; id += 1) {
+        retries.push(store.begin('locked', `retry ${id}`, MINUTE));
+        await sleep(100);
+      }
+      expect(await store.begin('other', 'one', MINUTE)).toEqual({ state: 'begun', repeat: false });
+      await unlock();
+      expect(await Promise.all(retries)).toEqual(Array(5).fill({ state: 'unfinished', run: 'locked' }));
     });
 
     it('O6: sends no renewal on a single connection', async () => {

@@ -23,7 +23,8 @@ const DATABASES = [
     kind: 'Postgres',
     have: havePostgres,
     newServer: () => new PostgresServer(['fsync = off']),
-    urlAt: (port) => `postgres://postgres@${HOST}:${port}/postgres`,
+    // A server without TLS would see each connection twice.
+    urlAt: (port) => `postgres://postgres@${HOST}:${port}/postgres?sslmode=disable`,
     async stall(url: string) {
       const admin = new Pool({ connectionString: url });
       await requireAbsentStandby(admin, true);

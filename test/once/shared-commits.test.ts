@@ -7,19 +7,24 @@ import { SimulatedClock } from '../../src/testing/index.ts';
 const keysOf = (length: number) => Array.from({ length }, (_, i) => `key ${String(i).padStart(2, '0')}`);
 
 /** @param commit decides how long a batch takes, and whether it fails */
-function setUp(commit: (keys: string[]) => unknown = () => {}) {
+function setUp(commit: (keys: string[], mayWait: boolean) => unknown = () => {}, connections = 1) {
   const clock = new SimulatedClock();
-  const queue = new StatementQueue(clock, { connections: 1, starts: 1, abandons: true });
+  const queue = new StatementQueue(clock, { connections, starts: connections, abandons: true });
   const batches: string[][] = [];
-  const share = sharingCommits(queue, {
-    async send(writes) {
-      const keys = writes.map(({ key }) => key);
-      batches.push(keys);
-      await commit(keys);
-      return keys.map((key) => `stored ${key}`);
+  const share = sharingCommits(
+    queue,
+    {
+      async send(writes, _lane, mayWait) {
+        const keys = writes.map(({ key }) => key);
+        batches.push(keys);
+        await commit(keys, mayWait);
+        return keys.map((key) => `stored ${key}`);
+      },
+      isLocked: ({ code }) => code === 'locked',
+      mayBeOneWrite: ({ code }) => ['rolled back', 'locked'].includes(code),
     },
-    mayBeOneWrite: ({ code }) => code === 'rolled back',
-  });
+    clock,
+  );
   const write = (key: string, lane = 'starts') =>
     share(lane, { key, statement: lane }).catch(({ code }) => code);
   return { clock, queue, batches, write };
@@ -76,5 +81,59 @@ describe('writes of once that share a commit', () => {
     const early = write('a');
     await clock.advance(70_000);
     expect([await early, await write('b')]).toEqual(['PAWL_ENGINE_UNAVAILABLE', 'stored b']);
+  });
+});
+
+describe('writes of once that meet a locked row', () => {
+  /** Three connections to a server on which a write gives up on a locked row after a second, unless it may wait. */
+  function withLocks(...keys: string[]) {
+    const locks = new Set(keys);
+    const parts = setUp(async (written, mayWait) => {
+      const isLocked = () => written.some((key) => locks.has(key));
+      do if (isLocked()) await sleep(parts.clock, 1000);
+      while (mayWait && isLocked());
+      if (isLocked()) throw { code: 'locked' };
+    }, 3);
+    /** A batch is sent in the real event loop. */
+    async function advance(seconds: number) {
+      for (let second = 0; second < seconds; second += 1) await turn().then(() => parts.clock.advance(1000));
+    }
+    return { ...parts, locks, advance };
+  }
+
+  it.each([
+    ['retries of one key', Array(100).fill('locked')],
+    ['keys', keysOf(20)],
+  ])('O13: sends other starts while many %s wait, and those when their rows are free', async (_, keys) => {
+    const { write, locks, advance } = withLocks(...keys);
+    const waiting = Promise.all(keys.map((key) => write(key)));
+    await advance(10);
+    expect(await write('other')).toBe('stored other');
+    locks.clear();
+    await advance(3);
+    expect(await waiting).toEqual(keys.map((key) => `stored ${key}`));
+  });
+
+  it("O13: doesn't let a row that stays locked hold up the start of one that has become free", async () => {
+    const { write, locks, advance } = withLocks('long', 'brief');
+    void write('long');
+    const brief = write('brief');
+    await advance(5);
+    locks.delete('brief');
+    await advance(3);
+    expect(await brief).toBe('stored brief');
+  });
+
+  it('O11: gives up a start after a minute, but lets a result go on waiting', async () => {
+    const { write, locks, batches, advance } = withLocks('a', 'b');
+    const starts = Promise.all([write('a'), write('a')]);
+    await advance(30);
+    const result = write('b', 'results');
+    await advance(35);
+    expect(await starts).toEqual(Array(2).fill('PAWL_ENGINE_UNAVAILABLE'));
+    locks.clear();
+    await advance(2);
+    expect(await result).toBe('stored b');
+    expect(batches.filter(([key]) => key === 'b')).toHaveLength(2);
   });
 });
