@@ -42,14 +42,11 @@ export function meansView(table: string): string {
 const NEEDS_WRITE = `NOT EXISTS (SELECT FROM earlier
   WHERE over = 0 AND (done = 0 OR (current_setting('synchronous_standby_names', true) <> '') IS NOT TRUE))`;
 
+/** An SQL expression for the time in ms since 1970. */
+export const NOW = '(extract(epoch from clock_timestamp()) * 1000)::bigint';
+
 export function postgresStatements(table: string): OnceStatements {
-  return onceStatements(
-    table,
-    '(extract(epoch from clock_timestamp()) * 1000)::bigint',
-    'md5(random()::text)',
-    'to_json(key)::text',
-    NEEDS_WRITE,
-  );
+  return onceStatements(table, NOW, 'md5(random()::text)', 'to_json(key)::text', NEEDS_WRITE);
 }
 
 /** An SQL condition for a row which shows that its table has had records, even if a cleanup has deleted them all. */

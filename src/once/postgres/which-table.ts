@@ -58,14 +58,16 @@ export async function hasHadRecords(client: SqlStatements, table: string): Promi
  * If the application has a `search_path` that the URL lacks, our table is missing, or has never had a record. If it has had one, the
  * other table may belong to another service, which must not stop our payments at the next restart.
  *
+ * @returns whether there are other tables
  * @throws FenceUsageError
  */
-export async function checkOtherSchemas(client: SqlStatements): Promise<void> {
+export async function checkOtherSchemas(client: SqlStatements): Promise<boolean> {
   const others = await otherTables(client);
-  if (others === undefined) return;
+  if (others === undefined) return false;
   if (!others.hasOwn || !(await hasHadRecords(client, DEFAULT_TABLE))) throw unclearTable(others.why);
   // A read-only server or user can still list the runs.
   await client.change(markUsedSql(DEFAULT_TABLE)).catch(() => {});
+  return true;
 }
 
 function unclearTable(why: string): FenceUsageError {
