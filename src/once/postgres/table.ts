@@ -7,9 +7,9 @@ import { type OnceStatements, onceStatements } from '../sql/statements.ts';
 import { DEFAULT_TABLE, MARKED_REVISION, REVISION } from '../sql/table.ts';
 
 /*
- * The default table has two layouts, and both stay supported. The first is a plain table in `public`, which we
+ * The default table has two layouts, and both stay supported. The older one is a plain table in `public`, which we
  * never move, because dumps and replicas refer to it by name. But schema tools drop unknown tables in `public`. So a new table
- * gets its own schema, plus a view in `public` through which all releases use it.
+ * gets its own schema, plus a view in `public` through which it is used like a plain one.
  */
 
 export const BACKING_TABLE = 'pawl_once.pawl_once';
@@ -24,7 +24,7 @@ const GRANTEE = "coalesce(nullif(granted.grantee, 0)::regrole::text, 'PUBLIC')";
 /** A table without Pawl's comment may be part of the user's own migrations. */
 const IS_OURS_IN_PUBLIC = `EXISTS (SELECT FROM pg_class WHERE oid = to_regclass('pawl_once') AND relkind = 'r' AND NOT relrowsecurity
   AND relnamespace = to_regnamespace('public') AND pg_has_role(relowner, 'USAGE') AND obj_description(oid, 'pg_class') LIKE 'pawl format 1 %')`;
-/** The view was dropped, and a second table of the first layout has been created in its place. */
+/** The view was dropped, and code that only knows the plain layout has made a second table in its place. */
 const CAN_MERGE = `(${HAS_BACKING_TABLE} AND ${IS_OURS_IN_PUBLIC})`;
 
 /** An SQL condition: `table` would name the view, if that existed. */
@@ -92,7 +92,7 @@ END; END IF;`;
 }
 
 /**
- * If an early release has created a table where the view belongs, this PL/pgSQL moves its records into the backing table and
+ * If there is a plain table where the view belongs, this PL/pgSQL moves its records into the backing table and
  * restores the view. If that fails, the next start tries again.
  */
 function mergeTables(): string {

@@ -6,7 +6,7 @@ import type { RunNote } from '../store.ts';
 
 /*
  * While a row has no result, its column `value` holds the run's note: `#` and the hash of the input if there is one, and then JSON.
- * Every release replaces that column when it starts a run, so a note always belongs to the current run.
+ * The code for every revision replaces that column when it starts a run, so a note always belongs to the current run.
  *
  * The result takes the note's place, so the statement that records it copies the hash to the column `input_hash`, followed by the
  * row's new `run`. Code for revision 1 leaves that column alone when it reuses the row, but writes another `run`. So a hash only

@@ -4,7 +4,7 @@ import type { UnfinishedRun } from '../store.ts';
 import { HASHED_NOTE, hashInNote, readNote } from './note.ts';
 import { REVISION } from './table.ts';
 
-/** An SQL condition for the finished records of early releases. */
+/** An SQL condition for the finished records whose `run` still has an id, instead of `@` and their finish time. */
 export const LACKS_FINISH_TIME = "done = 1 AND key <> '' AND run NOT LIKE '@%'";
 
 type Value = string | number | null;
@@ -54,7 +54,7 @@ export interface OnceStatements {
   /** Parameters: key, run. */
   readonly forgetOverdue: string;
   readonly deleteExpired: string;
-  /** Sets the finish time to now in records from earlier releases, which didn't store one. */
+  /** Sets the finish time to now in the records that lack one. */
   readonly backfillFinishTime: string;
   /** Parameter: the age in ms. */
   readonly deleteOlder: string;
