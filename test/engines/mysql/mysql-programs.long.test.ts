@@ -72,7 +72,7 @@ it.skipIf(!haveMysql())(
     const server = new MysqlServer(['--require-secure-transport=ON']);
     onTestFinished(() => server.stop());
     await server.start();
-    await expect(connect(server.address)).rejects.toThrow(/insecure transport/);
+    await expect(connect(`${server.address}?ssl=false`)).rejects.toThrow(/insecure transport/);
     await expect(connect(`${server.address}?ssl={}`)).rejects.toThrow(/self-signed/);
     const address = `${server.address.replace('mysql', 'MySQL')}?ssl={"rejectUnauthorized":false}`;
     // A process that does not close its client must still end.
