@@ -134,7 +134,7 @@ function statementsOf(
     locked.set(id, value);
     puts.delete(id);
   }
-  for (const id of all) if (!locked.has(id)) locked.set(id, "''");
+  for (const id of all) locked.getOrInsert(id, "''");
 
   const differs = [...Map.groupBy(expected, ({ version }) => version)].map(([version, group]) =>
     whereIds(

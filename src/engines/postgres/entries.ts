@@ -25,9 +25,8 @@ export function entriesByPart(rows: readonly EntryRow[]): ReadonlyMap<number, re
   const sorted = rows.toSorted((a, b) => Buffer.compare(a.key, b.key));
   const parts = new Map<number, Entry[]>();
   for (const { part, key, value, version } of sorted) {
-    const entries = parts.get(Number(part)) ?? [];
+    const entries = parts.getOrInsertComputed(Number(part), () => []);
     entries.push({ key: key.toString(), value: value.toString(), version: BigInt(version) });
-    parts.set(Number(part), entries);
   }
   return parts;
 }
