@@ -39,8 +39,10 @@ console.log(JSON.stringify(files));`);
   const files = all.filter((file) => file.startsWith(installed));
   const found = (texts: string[], pattern: RegExp) =>
     [...new Set(texts.flatMap((text) => pattern.exec(text)?.[1] ?? []))].sort();
-  // `onceStore` reads a connection string with the same code as the engines.
-  const modules = files.flatMap(modulesIn).filter((module) => !/\/(url|(from-)?address)\.ts$/.test(module));
+  // `onceStore` reads and opens a connection string with the same code as the engines.
+  const modules = files
+    .flatMap(modulesIn)
+    .filter((module) => !/\/(url|opener|optional-tls|(from-)?address)\.ts$/.test(module));
   return {
     files,
     engines: found(modules, /^src\/engines\/(\w+)\//),

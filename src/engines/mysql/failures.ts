@@ -1,6 +1,7 @@
 import { InvalidArgumentError, PawlError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
 import { rejectedLogin, unavailable } from '../failures.ts';
+import { NO_COMMON_TLS, NO_COMMON_TLS_ADVICE } from './optional-tls.ts';
 
 export const DEADLOCK = 1213;
 /** A number is out of range. The precheck in `database.ts` fails with this error. */
@@ -45,18 +46,6 @@ export function isOutdated(error: unknown): boolean {
 /** The error if Pawl has no connection, and so has sent nothing. */
 export function notConnected(why: string, cause?: unknown): PawlError {
   return unavailable('MySQL', why, 'definite', cause);
-}
-
-/** A handshake that OpenSSL has rejected. `mysql2` gives a reset connection the same code. */
-const NO_COMMON_TLS = /^HANDSHAKE_SSL_ERROR(?!.*cert).*SSL routines/is;
-const NO_COMMON_TLS_ADVICE =
-  'Pawl uses TLS if the server offers it, and needs TLS 1.2 or later. To connect without TLS, add ssl=false or sslmode=disable to the connection string';
-
-/** Adds advice to the driver's error if the TLS handshake has failed, because the user may never have asked for TLS. */
-export function addTlsAdvice<Failure extends Error & { readonly code?: unknown }>(error: Failure): Failure {
-  if (NO_COMMON_TLS.test(`${error.code} ${error.message}`))
-    error.message = `${error.message.trim()} (${NO_COMMON_TLS_ADVICE})`;
-  return error;
 }
 
 /** Advice for a failed login. The patterns match the code and message of the driver's error. */

@@ -2,7 +2,7 @@ import type { Connection, ConnectionOptions, Pool, PoolOptions } from 'mysql2';
 import { isWorkerd } from '../../runtime/builtins.ts';
 import { loadMysql2 } from '../driver.ts';
 import type { Settings } from './address.ts';
-import { addTlsAdvice } from './failures.ts';
+import { addTlsAdvice } from './optional-tls.ts';
 
 /** Creates connections and pools with the same settings. Callers add their own limits and timeouts, which take precedence. */
 export interface MysqlOpener {

@@ -83,3 +83,15 @@ export function capabilitiesIn(packet: Buffer): number | undefined {
   if (packet[0] !== PROTOCOL_VERSION || versionEnd < 0 || at + 2 > packet.length) return undefined;
   return packet.readUInt16LE(at);
 }
+
+/** A handshake that OpenSSL has rejected. `mysql2` gives a reset connection the same code. */
+export const NO_COMMON_TLS = /^HANDSHAKE_SSL_ERROR(?!.*cert).*SSL routines/is;
+export const NO_COMMON_TLS_ADVICE =
+  'Pawl uses TLS if the server offers it, and needs TLS 1.2 or later. To connect without TLS, add ssl=false or sslmode=disable to the connection string';
+
+/** Adds advice to the driver's error if the TLS handshake has failed, because the user may never have asked for TLS. */
+export function addTlsAdvice<Failure extends Error & { readonly code?: unknown }>(error: Failure): Failure {
+  if (NO_COMMON_TLS.test(`${error.code} ${error.message}`))
+    error.message = `${error.message.trim()} (${NO_COMMON_TLS_ADVICE})`;
+  return error;
+}
