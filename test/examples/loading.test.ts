@@ -153,7 +153,7 @@ export const same: Lease = lease;
 export const bound = [connect.bind(null, 'x'), all.createPawl.bind(null, 'x')];
 declare const client: all.Pawl;
 export const methods = [client.oncePer.bind(client), client.every.bind(client)];
-export const locked = <T>(work: () => Promise<T>) => client.withLock('x', work);
+export const locked = <T,>(work: () => Promise<T>) => client.withLock('x', work);
 export const inferred = await (await connect('x')).acquire('x');`,
     };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
