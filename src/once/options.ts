@@ -21,8 +21,8 @@ export interface OnceOptions {
   /**
    * A fixed limit in ms, after which the run is treated as crashed even if its process is alive. Pawl doesn't stop the operation.
    * The limit includes any time that the database takes to record the start and the result. Set it if the operation blocks the
-   * event loop for a minute or more, or if a hung one must free its key. `'repeat'` requires it on a single connection. Default: none, so Pawl renews the run until it ends, and treats it
-   * as crashed when its process has been silent for 90 seconds.
+   * event loop for a minute or more, or if a hung one must free its key. `'repeat'` requires it on a single connection. Default: none,
+   * so Pawl renews the run until it ends, and treats it as crashed when its process has been silent for 90 seconds.
    */
   readonly runMs?: number | undefined;
   /** How long to keep the result, in ms. After that, a call with the same key runs the operation again. Default: forever. */

@@ -56,7 +56,5 @@ export class Outages {
 const known = new WeakMap<OnceStore, Outages>();
 
 export function outagesOf(store: OnceStore): Outages {
-  const outages = known.get(store) ?? new Outages();
-  known.set(store, outages);
-  return outages;
+  return known.getOrInsertComputed(store, () => new Outages());
 }
