@@ -54,14 +54,14 @@ end
 local answers, wrote, at = {}, false, 5
 while ARGV[at] do
   local sessions = at + 5
-  local puts = sessions + ARGV[at]
-  local deletes = puts + ARGV[at + 1]
-  local checks = deletes + ARGV[at + 2]
+  local puts = sessions + tonumber(ARGV[at])
+  local deletes = puts + tonumber(ARGV[at + 1])
+  local checks = deletes + tonumber(ARGV[at + 2])
   local count = tonumber(ARGV[at + 3])
   local expected = puts + count
   local values = expected + count
   local messages = values + deletes - puts
-  at = messages + 2 * ARGV[at + 4]
+  at = messages + 2 * tonumber(ARGV[at + 4])
   local refusal
   for i = sessions, puts - 1 do
     if not alive(ARGV[i]) then refusal = (refusal or 'ended') .. ',' .. (i - sessions) end

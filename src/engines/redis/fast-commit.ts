@@ -24,8 +24,8 @@ if state[4] then
   if last == number then return string.match(state[4], '^%d+ %d+ (.*)$') end
   if last > number then return redis.error_reply('REPEATED a commit before the last one') end
 end
-local wall = time[1] * 1000 + math.floor(time[2] / 1000)
-local now = wall + (state[1] or 0)
+local wall = tonumber(time[1]) * 1000 + math.floor(tonumber(time[2]) / 1000)
+local now = wall + tonumber(state[1] or 0)
 if not state[2] or now < tonumber(state[2]) or tonumber(call('ZSCORE', EXPIRY, ARGV[3]) or now) <= now then return '' end
 local found = call('HMGET', VALUES, ARGV[4], ARGV[5])
 local function conflict(first, second) return 'conflict' .. (first and ',0' or '') .. (second and ',1' or '') end

@@ -52,7 +52,7 @@ local function suspended_ms()
   local run, uptime = string.match(said, 'run_id:(%w+)') or '', string.match(said, 'uptime_in_seconds:(%d+)')
   if found[1] and run ~= found[2] and uptime and may_have_loaded_snapshot() then
     -- The uptime can be up to a second too high.
-    born = now - 1000 * math.max(0, uptime - 1)
+    born = now - 1000 * math.max(0, tonumber(uptime) - 1)
     ends = math.max(ends, born + longest)
   end
   -- The store's time may have been set back.
@@ -67,7 +67,7 @@ end
 export const LIFE = `${SUSPENSION}
 local function flushes()
   local count = 0
-  for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + calls end
+  for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + tonumber(calls) end
   return count
 end
 local function life(known, ttl)

@@ -5,7 +5,8 @@ import { LIFE } from './life.ts';
 
 /*
  * The engine changes data in Redis only with these Lua scripts. Redis runs each script as one atomic step. Versions stay strings,
- * because a Lua number is exact only up to 2^53.
+ * because a Lua number is exact only up to 2^53. Other numbers are converted with `tonumber`, because in Lua 5.4, which Dragonfly
+ * uses, functions such as `math.max` reject a string.
  *
  * Each script gets the same KEYS. All of them have the same hash tag, so a Redis cluster stores them on one server:
  *   1 version   a counter: the highest version that was used
@@ -74,7 +75,7 @@ end
 export function timed(field?: string): string {
   return `${PRELUDE}
 local time = call('TIME')
-local wall = time[1] * 1000 + math.floor(time[2] / 1000)
+local wall = tonumber(time[1]) * 1000 + math.floor(tonumber(time[2]) / 1000)
 local state = call('HMGET', STATE, 'correction', 'renewed', 'server', 'granting'${field === undefined ? '' : `, ${field}`})
 local correction, renewed = tonumber(state[1] or 0), tonumber(state[2] or ${FIRST_MS})
 local now = wall + correction
@@ -118,7 +119,7 @@ local function next_due()
   local next = math.huge
   for _, times in ipairs({ EXPIRY, ENDED }) do
     local first = call('ZRANGE', times, 0, 0, 'WITHSCORES')
-    if first[2] then next = math.min(next, math.max(0, first[2] - now)) end
+    if first[2] then next = math.min(next, math.max(0, tonumber(first[2]) - now)) end
   end
   return next < math.huge and next or -1
 end
@@ -139,7 +140,7 @@ end
 const RENEW = `${NEXT_DUE}
 local function renew(id, ttl)
   take_over()
-  call('ZADD', EXPIRY, now + ttl, id)
+  call('ZADD', EXPIRY, now + tonumber(ttl), id)
   if renewed < now then call('HSET', STATE, 'renewed', now) end
   renewed = now
 end
@@ -229,9 +230,9 @@ export const SUSPEND = `${TIMED}${LIFE}
 ${EVEN_IF_FULL}
 suspended_ms()
 local found = call('HMGET', STATE, 'born', 'longest', 'suspended')
-local lost = tonumber(found[1])
-if flushes() == 0 and string.find(replication(), 'master_replid2:0+%s') then lost = math.min(lost, now - ARGV[2]) end
-local longest, ends = math.max(found[2] or 0, ARGV[1]), math.max(found[3] or 0, lost + ARGV[1])
+local lost, ttl, age = tonumber(found[1]), tonumber(ARGV[1]), tonumber(ARGV[2])
+if flushes() == 0 and string.find(replication(), 'master_replid2:0+%s') then lost = math.min(lost, now - age) end
+local longest, ends = math.max(tonumber(found[2] or 0), ttl), math.max(tonumber(found[3] or 0), lost + ttl)
 call('HSET', STATE, 'longest', longest, 'suspended', ends, 'granting', '')
 return 1
 `;
@@ -244,7 +245,7 @@ return 1
  */
 export const TIMES_LEFT = `${PRELUDE}
 local time, state = call('TIME'), call('HMGET', STATE, 'correction', 'renewed')
-local now = math.max(time[1] * 1000 + math.floor(time[2] / 1000) + (state[1] or 0), tonumber(state[2] or 0))
+local now = math.max(tonumber(time[1]) * 1000 + math.floor(tonumber(time[2]) / 1000) + tonumber(state[1] or 0), tonumber(state[2] or 0))
 local left = {}
 for i, id in ipairs(ARGV) do left[i] = math.max(0, math.floor(tonumber(call('ZSCORE', EXPIRY, id) or now) - now)) end
 return left
@@ -296,11 +297,12 @@ return { now, correction, { taken, next_due() } }
  */
 export const CORRECT = `${TIMED}
 if correction ~= tonumber(ARGV[1]) then return 0 end
-now = now - ARGV[2]
-call('HSET', STATE, 'correction', correction - ARGV[2], 'renewed', math.min(renewed, now))
+local ahead = tonumber(ARGV[2])
+now = now - ahead
+call('HSET', STATE, 'correction', correction - ahead, 'renewed', math.min(renewed, now))
 local sessions = call('ZRANGEBYSCORE', EXPIRY, now, '+inf', 'WITHSCORES')
 for i = 1, #sessions, 2 do
-  local latest = now + call('HGET', TTLS, sessions[i])
+  local latest = now + tonumber(call('HGET', TTLS, sessions[i]))
   if tonumber(sessions[i + 1]) > latest then call('ZADD', EXPIRY, latest, sessions[i]) end
 end
 for _, id in ipairs(call('ZRANGEBYSCORE', ENDED, now + ${CLEANUP_TIMEOUT_MS}, '(${NEVER_MS}')) do call('ZADD', ENDED, 0, id) end
