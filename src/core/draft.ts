@@ -52,6 +52,8 @@ export interface DecisionContext {
   readonly maxWaiters: number;
   /** The current time, in ms since 1970. Stored with each grant and only shown to people. */
   readonly wallMs: number;
+  /** True if the store accepts no grant at the moment. A lock then stays free although it has waiters, and counts as unfinished. */
+  readonly isSuspended?: boolean;
 }
 
 /** A copy of a lock's state, which commands can change. */

@@ -157,7 +157,7 @@ export function grantToWaiters(draft: Draft, lock: DraftLock): void {
       draft.notify(first.inbox, { kind: 'claim', to });
       return;
     }
-    if (draft.otherSessions === MAX_OTHER_SESSIONS) {
+    if (draft.otherSessions === MAX_OTHER_SESSIONS || draft.context.isSuspended === true) {
       draft.continueLater(lock);
       return;
     }

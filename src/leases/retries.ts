@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { AcquireAbortedError, isPawlError, PawlError } from '../errors/index.ts';
+import { isSuspension } from '../errors/suspension.ts';
 import type { Reply } from '../protocol/service.ts';
 import { type Clock, type Timer, within } from '../runtime/clock.ts';
 
@@ -51,9 +52,10 @@ export function retry<T>(
     if (!shouldRetry()) return reply.failed(error);
     const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (tries - 1), MAX_DELAY_MS);
     const resume = () => (shouldRetry() ? send() : reply.failed(error));
-    backoff = clock.setTimer(randomInt(delayMs, Math.ceil(delayMs * 1.5) + 1), resume, {
-      keepProcess: false,
-    });
+    const jitteredMs = randomInt(delayMs, Math.ceil(delayMs * 1.5) + 1);
+    // A call may have little of its `waitMs` left when the suspension ends.
+    const backoffMs = isSuspension(error) ? Math.min(jitteredMs, error.suspendedMs) : jitteredMs;
+    backoff = clock.setTimer(backoffMs, resume, { keepProcess: false });
   };
   send();
   return {

@@ -7,8 +7,9 @@ import { decideFastPath } from '../core/fast-path.ts';
 import type { Holder } from '../core/records.ts';
 import { type CommitResult, changesNothing, type Engine, type Version } from '../engines/engine.ts';
 import { ClosedError, EngineUnavailableError, InvalidArgumentError } from '../errors/index.ts';
+import { isSuspension, type Suspension } from '../errors/suspension.ts';
 import type { AcquireHints, Reply } from '../protocol/service.ts';
-import { type Clock, sleep, soon } from '../runtime/clock.ts';
+import { type Clock, sleep, soon, type Timer } from '../runtime/clock.ts';
 import { CommandQueue, groupByKeys } from './command-queue.ts';
 import { LastKnown } from './last-known.ts';
 import { Pacer } from './pacer.ts';
@@ -60,6 +61,9 @@ const MAX_ENDED_SESSIONS = 10_000;
  * 4. If a write is committed, update the cache and respond to its callers.
  * 5. Otherwise, put its commands back at the front of the queue. After a conflict, they are decided again from a fresh read, or
  *    each gets its own write if they were merged. If a session has ended, the node notes that and starts its cleanup.
+ *
+ * A suspended store rejects a whole batch if it may grant a lock. The acquires then fail, and the other commands are decided again
+ * without passing a lock to a waiter, so that a release and its job's result never depend on a grant.
  */
 export class Committer {
   readonly #options: CommitterOptions;
@@ -69,6 +73,8 @@ export class Committer {
   readonly #lastKnown = new LastKnown(HEAD_WINDOW);
   readonly #queue = new CommandQueue<Submission>();
   readonly #pacer: Pacer;
+  /** For each lock whose waiters a suspension has left behind, the timer that passes it on. */
+  readonly #promotions = new Map<string, Timer>();
   /** Set when the pacer has resumed a lock, whose piled-up commands should then share one batch. */
   #takesAll = false;
   #pumping = false;
@@ -124,6 +130,7 @@ export class Committer {
   close(): void {
     this.#closed = true;
     this.#pacer.close();
+    for (const timer of this.#promotions.values()) timer.cancel();
     for (const item of this.#queue.drain()) item.failed(new ClosedError('The connection to the lock store'));
   }
 
@@ -249,14 +256,18 @@ export class Committer {
       results = await engine.commit(writes);
       onCommit?.(writes.length, clock.monotonicMs() - fromMs);
     } catch (error) {
-      if (!(error instanceof InvalidArgumentError)) throw error;
+      if (isSuspension(error)) {
+        const items = plans.flatMap(({ group }) => group);
+        if (!isSuspended(items)) return this.#retryWithoutGrants(items, error);
+      } else if (!(error instanceof InvalidArgumentError)) throw error;
       const [first] = plans;
       if (plans.length === 1 && first?.isMerged === true) {
         this.#unbatch(first.group);
         return;
       }
       if (plans.length < 2) throw error;
-      // One of the writes is too large for the store, so nothing was written. Try each half alone, so that only one fails.
+      // One of the writes is too large for the store, or needs a grant, as a transfer does. Nothing was written, so try each half
+      // alone, until only that write fails.
       const half = Math.ceil(plans.length / 2);
       const halves = [plans.slice(0, half), plans.slice(half)];
       await Promise.all(halves.map((some) => this.#commit(some).catch((cause) => this.#reject(some, cause))));
@@ -289,6 +300,17 @@ export class Committer {
       if (result?.kind === 'conflict') reportConflict(plan.group);
       this.#retry(plan.group);
     }
+  }
+
+  /** This doesn't go through the queue, where the commands would meet new acquires and be rejected with them again. */
+  async #retryWithoutGrants(items: readonly Submission[], error: Suspension): Promise<void> {
+    const others: Submission[] = [];
+    for (const item of items) {
+      if (item.command.kind === 'acquire') item.failed(error);
+      else others.push(item);
+    }
+    for (const item of others) item.suspendedUntilMs = this.#options.clock.monotonicMs() + error.suspendedMs;
+    if (others.length > 0) await this.#process(others);
   }
 
   #reject(plans: readonly Plan[], error: unknown): void {
@@ -341,7 +363,13 @@ export class Committer {
   #decide(group: readonly Submission[], loaded: Loaded): Decision {
     const { maxWaiters, clock } = this.#options;
     const commands = group.map((item) => item.command);
-    return decide(loaded, commands, { ended: this.#ended, maxWaiters, wallMs: clock.wallMs() });
+    const context = {
+      ended: this.#ended,
+      maxWaiters,
+      wallMs: clock.wallMs(),
+      isSuspended: isSuspended(group),
+    };
+    return decide(loaded, commands, context);
   }
 
   #finish({ group, decision }: Plan, version: Version): void {
@@ -356,7 +384,23 @@ export class Committer {
     }
     if (undecided.length > 0) this.#retry(undecided);
     if (decision.toCleanUp.length > 0) this.#sessionsEnded(decision.toCleanUp);
-    for (const name of decision.unfinished) this.submit({ kind: 'promote', name }).catch(leaveToThePoll);
+    for (const name of decision.unfinished) this.#promote(name, group[0]?.suspendedUntilMs);
+  }
+
+  /** Continues to pass a lock to its waiters, immediately or at `atMs`. */
+  #promote(name: string, atMs?: number): void {
+    const { clock } = this.#options;
+    this.#promotions.get(name)?.cancel();
+    this.#promotions.delete(name);
+    if (atMs === undefined || this.#closed) {
+      this.submit({ kind: 'promote', name }).catch(leaveToThePoll);
+      return;
+    }
+    const delayMs = Math.max(0, atMs - clock.monotonicMs());
+    this.#promotions.set(
+      name,
+      clock.setTimer(delayMs, () => this.#promote(name), { keepProcess: false }),
+    );
   }
 
   /** One of these commands made their shared write fail. Now each command gets its own write, so that the others succeed. */
@@ -385,6 +429,11 @@ export class Committer {
 function reportConflict(group: readonly Submission[]): void {
   for (const item of group)
     if (item.hints?.onConflict?.() === true) item.attempts = Math.min(item.attempts, MAX_ATTEMPTS / 2);
+}
+
+/** Whether a suspended store has already rejected all of these commands, which are then decided without a grant. */
+function isSuspended(group: readonly Submission[]): boolean {
+  return group.every((item) => item.suspendedUntilMs !== undefined);
 }
 
 function isTryAcquire({ command }: Submission): boolean {

@@ -40,6 +40,8 @@ export class Submission implements Pending {
   attempts = 0;
   /** True if the command must have its own write, because a write that it shared with others has failed. */
   unbatched = false;
+  /** Set once a suspended store has rejected the command's write, to the end of that suspension on the monotonic clock. */
+  suspendedUntilMs: number | undefined = undefined;
   readonly hints: AcquireHints | undefined;
   readonly #reply: Reply<Decided<Outcome>>;
   #isSettled = false;

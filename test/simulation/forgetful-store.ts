@@ -6,13 +6,15 @@ import { type MemoryFaults, MemoryStore, type SimulatedClock } from '../../src/t
 
 /**
  * A store that loses its data as Redis does. It models the Lua of `engines/redis/life.ts`, which
- * `test/engines/redis/redis-loss.test.ts` runs on real servers.
+ * `redis-loss.test.ts` and `redis-promotion.test.ts` in `test/engines/redis` run on real servers.
  */
 export class ForgetfulStore extends MemoryStore {
   readonly #nowMs: () => number;
   readonly #empty = this.snapshot();
   /** The life in which each session was last opened or renewed. */
   readonly #seen = new Map<string, Life>();
+  /** The batch in which each write was sent. */
+  readonly #batches = new WeakMap<ConditionalWrite, readonly ConditionalWrite[]>();
   #life: Life = { born: '0', server: '0', longestTtlMs: 0, flushes: 0 };
   #suspendedUntilMs = 0;
 
@@ -21,9 +23,11 @@ export class ForgetfulStore extends MemoryStore {
     this.#nowMs = nowMs;
   }
 
+  /** Redis rejects a whole batch before it writes any of it. */
   override commit(write: ConditionalWrite, nowMs: number) {
-    if (mayGrant(write) && this.#nowMs() < this.#suspendedUntilMs)
-      throw new EngineUnavailableError('The store is suspended.', 'indefinite');
+    const suspendedMs = Math.ceil(this.#suspendedUntilMs - this.#nowMs());
+    if (suspendedMs > 0 && this.#batches.get(write).some(mayGrant))
+      throw Object.assign(new EngineUnavailableError('The store is suspended.', 'definite'), { suspendedMs });
     return super.commit(write, nowMs);
   }
 
@@ -57,12 +61,27 @@ export class ForgetfulStore extends MemoryStore {
     };
   }
 
+  /** @returns promotes a replica that has received nothing since this call. The store keeps its birth, so no witness notices. */
+  replicate(): () => void {
+    const [snapshot, life] = [this.snapshot(), this.#life];
+    return () => {
+      this.loseWritesSince(snapshot);
+      this.#life = { ...life, server: `${this.#nowMs()}`, flushes: 0 };
+      this.#suspendedUntilMs = this.#nowMs() + life.longestTtlMs;
+    };
+  }
+
   /** Gives an engine the real witness, as the Redis engine does. Its calls suffer the same faults as the engine's others. */
   addWitness(engine: Engine, faults: MemoryFaults, clock: SimulatedClock): void {
     const witness = new LossWitness(clock, (forMs) =>
       faults.run('commit', clock, () => this.#suspend(forMs)),
     );
     const [openSession, keepAlive] = [engine.openSession.bind(engine), engine.keepAlive.bind(engine)];
+    const commit = engine.commit.bind(engine);
+    engine.commit = (batch) => {
+      for (const write of batch) this.#batches.set(write, batch);
+      return commit(batch);
+    };
     engine.openSession = async (id, ttlMs) => {
       const isOpen = await openSession(id, ttlMs);
       await witness.see(this.#seen.get(id));

@@ -5,7 +5,7 @@ import { simulateLosses } from './losses.ts';
 const RUNS = Number(process.env.PAWL_SIM_RUNS ?? 24);
 
 it(
-  'S2, L1: under random faults, a store that is flushed or restarts has one holder at a time, and grants locks again',
+  'S2, L1: under random faults, a store that is flushed, restarts or fails over has one holder at a time, and grants locks again',
   async () => {
     const seen = new Set<string>();
     for (let seed = SEED; seed < SEED + RUNS; seed += 1) {
@@ -14,7 +14,7 @@ it(
       for (const kind of counts.keys()) seen.add(kind);
     }
     expect([...seen]).toEqual(
-      expect.arrayContaining(['flush', 'empty restart', 'restart from a snapshot', 'lost']),
+      expect.arrayContaining(['flush', 'empty restart', 'restart from a snapshot', 'failover', 'lost']),
     );
   },
   10_000 * RUNS,

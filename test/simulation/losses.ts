@@ -1,6 +1,7 @@
 /**
- * The simulation of a store that loses its data: it is flushed, restarts empty, or restarts from a snapshot, while three processes
- * compete under random faults. No process starts in between, because a new one can't tell a loss from a first start.
+ * The simulation of a store that loses its data: it is flushed, restarts empty, restarts from a snapshot, or fails over to a replica
+ * that lags, while three processes compete under random faults. No process starts in between, because a new one can't tell a loss
+ * from a first start.
  */
 import { isPawlError } from '../../src/errors/index.ts';
 import type { Lease } from '../../src/leases/lease.ts';
@@ -39,6 +40,7 @@ class History {
   readonly #injuries: Injuries;
   readonly #leases = new Set<Lease>();
   #restartFromSnapshot: (() => void) | undefined;
+  #failOver: (() => void) | undefined;
   #isOver = false;
   violation: string | undefined;
 
@@ -101,17 +103,24 @@ class History {
       return true;
     };
     const mayFlush = this.#time.nowMs > ESTABLISHED_MS && this.#count('flush') < MAX_FLUSHES;
+    const lose = (how: () => void) => {
+      how();
+      // The replica has to synchronize with the new server first.
+      this.#failOver = undefined;
+    };
     if (happens('snapshot', 0.05)) this.#restartFromSnapshot = this.#store.save();
-    else if (happens('restart from a snapshot', 0.005)) this.#restartFromSnapshot();
-    else if (happens('empty restart', 0.005)) this.#store.restartEmpty();
-    else if (mayFlush && happens('flush', 0.005)) this.#store.flush();
+    else if (happens('replication', 0.1)) this.#failOver = this.#store.replicate();
+    else if (this.#failOver !== undefined && happens('failover', 0.01)) lose(this.#failOver);
+    else if (happens('restart from a snapshot', 0.005)) lose(this.#restartFromSnapshot);
+    else if (happens('empty restart', 0.005)) lose(() => this.#store.restartEmpty());
+    else if (mayFlush && happens('flush', 0.005)) lose(() => this.#store.flush());
   }
 
   async #compete(process: SimulatedProcess): Promise<void> {
     const { chance } = this;
     while (!this.#isOver) {
       try {
-        const options = { ttlMs: chance.pick(TTLS_MS), waitMs: chance.pick([0, 2000]) };
+        const options = { ttlMs: chance.pick(TTLS_MS), waitMs: chance.pick([0, 2000, 5000]) };
         const lease = await process.pawl.acquire(chance.pick(['a', 'b']), options);
         this.#begin(process, lease);
         await sleep(process.clock, chance.from(1, 2500));

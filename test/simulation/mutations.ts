@@ -258,8 +258,8 @@ const OF_THE_LOSSES: readonly Mutation[] = [
   {
     defect: 'a suspended store grants a lock to a session that it has kept',
     file: 'engines/redis/life.ts',
-    from: 'puts.some(({ key }) => key.startsWith(REQUESTS))',
-    to: 'puts.every(({ key }) => key.startsWith(REQUESTS))',
+    from: 'puts.some(({ key, value }) =>',
+    to: 'puts.every(({ key, value }) =>',
   },
 ];
 

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from .clock import now
 from .errors import EngineUnavailableError, PawlError, SessionEndedError, TickDoneError
-from .lease import PATIENCE, Lease, owner_of
+from .lease import PATIENCE, Lease, is_suspended_past, owner_of
 from .servers import RETRY_PAUSE, Servers
 
 #: How long a job keeps trying through one outage, in seconds.
@@ -46,7 +46,7 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
             if lease._session:
                 abandoned, doubt = lease, error
                 outage_until = lease._renewed_at + LONGEST_OUTAGE
-            if now() + RETRY_PAUSE >= min(until, outage_until):
+            if now() + RETRY_PAUSE >= min(until, outage_until) or is_suspended_past(error, until):
                 if doubt is not None:
                     error._retryable = False
                 raise

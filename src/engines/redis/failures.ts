@@ -56,10 +56,11 @@ export function toPawlError(error: unknown): EngineUnavailableError {
 }
 
 function suspended(leftMs: number): EngineUnavailableError {
-  return new EngineUnavailableError(
-    'Redis was emptied, or has restarted without an append-only file, so it may have forgotten locks that are still held. ' +
-      `Pawl grants no lock until those have expired. Try again in ${Math.ceil(leftMs / 1000)} s. ` +
-      'If a test has emptied Redis, create a new Pawl client for each test.',
+  const error = new EngineUnavailableError(
+    'Redis has failed over, was emptied, or has restarted without an append-only file, so it may have forgotten locks that are still held. ' +
+      `Pawl grants no lock until those have expired, in ${Math.ceil(leftMs / 1000)} s. Only a call that may wait that long gets its lock. ` +
+      'If a test has emptied Redis, create a new Pawl client for each test, and stop other programs that use this Redis.',
     'definite',
   );
+  return Object.assign(error, { suspendedMs: leftMs });
 }

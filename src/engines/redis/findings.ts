@@ -28,7 +28,7 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
   });
   const replicas = Number(/connected_slaves:(\d+)/.exec(info)?.[1] ?? 0);
   if (replicas > 0) {
-    const warning = 'a failover to a replica loses grants that it had not received. Tokens still increase';
+    const warning = 'a failover loses the newest grants, and Pawl then grants no lock for one TTL. Tokens still increase';
     findings.push({ setting: `replicas ${replicas}`, warning });
   }
   if (!info.includes('master_replid:')) {

@@ -1,11 +1,12 @@
 import { REQUESTS } from '../../core/names.ts';
+import { isDoneRequest } from '../../core/records.ts';
 import type { ConditionalWrite } from '../engine.ts';
 import type { Life } from './loss-witness.ts';
 
 /*
  * After Redis has lost data, processes may still be working under locks that it no longer has. The store is then suspended: it
- * grants nothing until those leases have run out. It notices a restart from a snapshot by itself, and learns from a `LossWitness`
- * that it was emptied. These fields of `state` keep track:
+ * grants nothing until those leases have run out. It notices a failover and a restart from a snapshot by itself, and learns from a
+ * `LossWitness` that it was emptied. These fields of `state` keep track:
  *
  *   born       when the store was created, or when the server that loaded it from a snapshot started, in ms of the store's time
  *   run        the run id of the server that last looked for a loss
@@ -20,13 +21,35 @@ export const MAX_SUSPENSION_MS = 45_000;
 /** The code of the error reply of a suspended store. The time that is left follows it, in ms. */
 export const SUSPENDED = 'SUSPENDED';
 
-/**
- * Every grant stores its request. A suspended store accepts all other writes, so that a holder can still record its job's result,
- * unless its release grants the lock to a waiter.
- */
+/** A promoted replica may lack the grants of this long after the last write that it has, in ms. It is Redis's `repl-timeout`. */
+const MAX_LAG_MS = 60_000;
+
+/** The TTL that a promoted replica assumes for the leases that it lacks, in ms. It is the client's default. */
+const USUAL_TTL_MS = 10_000;
+
+/** Every grant stores a request that isn't done. A suspended store accepts all other writes, such as a release with a job's result. */
 export function mayGrant({ puts }: ConditionalWrite): boolean {
-  return puts.some(({ key }) => key.startsWith(REQUESTS));
+  return puts.some(({ key, value }) => key.startsWith(REQUESTS) && !isDoneRequest(value));
 }
+
+/**
+ * The part of `take_over` that suspends a promoted replica, given the text of `INFO replication` in `said`. Even in a planned
+ * failover, the old primary keeps granting locks until its clients hear of the switch.
+ *
+ * The server must be the successor of the one that wrote last. Its ID also differs after a cluster has moved the slot, or if another
+ * database user can't see the ID, and nothing is lost then. The sessions that expire last stand for the TTLs that are in use,
+ * because `longest` never falls. In a cluster, the very last is a placeholder. The wait counts from the last write if that is long
+ * ago, or the first call on an idle store would wait hours after the failover.
+ */
+export const SUSPEND_IF_PROMOTED = `
+  if state[2] and state[3] and string.find(said, 'master_replid2:' .. state[3], 1, true) then
+    local found, ttl = call('HMGET', STATE, 'longest', 'suspended'), ${USUAL_TTL_MS}
+    for _, id in ipairs(call('ZRANGE', EXPIRY, -2, -1)) do
+      if id ~= '\\255' then ttl = math.max(ttl, tonumber(call('HGET', TTLS, id) or 0)) end
+    end
+    local ends = math.min(now, renewed + ${MAX_LAG_MS}) + math.min(ttl, tonumber(found[1] or 0))
+    call('HSET', STATE, 'suspended', math.max(tonumber(found[2] or 0), ends))
+  end`;
 
 /**
  * Needs `timed`. `suspended_ms` looks for a restart, and returns for how long the store grants nothing.

@@ -1,7 +1,7 @@
 import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 import { CLEANUP_TIMEOUT_MS, EXPIRY_BATCH_SIZE, EXPIRY_POLL_MS } from '../expiry-feed.ts';
 import { MIN_JUMP } from '../versions.ts';
-import { LIFE } from './life.ts';
+import { LIFE, SUSPEND_IF_PROMOTED } from './life.ts';
 
 /*
  * The engine changes data in Redis only with these Lua scripts. Redis runs each script as one atomic step. Versions stay strings,
@@ -66,7 +66,7 @@ end
  * gets a new replication id each time, so `take_over` notices this. If the version was ahead of the clock, as after a floor,
  * the clock does not help. It then rises by as much as a server can have used since the last stored write. A fixed amount would
  * not be enough: if the next server also fails immediately, its own raise can be lost too. A promoted replica has another
- * clock, so there the version goes some seconds ahead of it.
+ * clock, so there the version goes some seconds ahead of it. It is also suspended (see life.ts).
  *
  * Some servers hide their replication id. There the version always stays some seconds ahead of the clock.
  *
@@ -99,7 +99,7 @@ local function take_over()
   local ahead = lowest + ${MIN_JUMP}
   local is_promoted = state[3] and not string.find(said, 'master_replid2:0+%s')
   if server == 'unknown' or is_promoted then lowest = ahead end
-  if state[3] == server then return lowest end
+  if state[3] == server then return lowest end${SUSPEND_IF_PROMOTED}
   local stored = tonumber(call('GET', VERSION) or 0)
   local lost = state[2] and ${TOKENS_PER_MS} * (now - renewed) or 0
   if stored + lost > ahead then call('INCRBY', VERSION, string.format('%.0f', ${MIN_JUMP} + lost))

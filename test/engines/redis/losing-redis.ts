@@ -10,6 +10,7 @@ export const SUSPENDED = {
   code: 'PAWL_ENGINE_UNAVAILABLE',
   retryable: true,
   outcome: 'definite',
+  suspendedMs: expect.any(Number),
   message: expect.stringContaining('may have forgotten locks that are still held'),
 };
 /** Longer than any of these tests, so that a slow machine can't end a suspension. */
@@ -21,19 +22,21 @@ export function disconnectLater<C extends Pick<Redis, 'disconnect'> & NodeJS.Eve
   return client.on('error', () => {});
 }
 
-/** Connects Pawl. `age` makes its engine believe that it has known the store for that many more ms. */
+/** Connects Pawl, whose calls don't wait unless they say so. `age` makes its engine believe that it has known the store for that many more ms. */
 export async function witnessOn(client) {
   let agedMs = 0;
   const clock = new Proxy(systemClock, {
     get: (target, name) =>
       name === 'sinceBootMs' ? () => target.sinceBootMs() + agedMs : target[name].bind(target),
   });
-  const pawl = await connect(redisEngine({ client, clock }), { log() {} });
+  const logged = [];
+  const log = (entry) => logged.push(entry);
+  const pawl = await connect(redisEngine({ client, clock }), { log, defaults: { waitMs: 0 } });
   onTestFinished(() => pawl.close({ drainMs: 0 }));
   const age = (ms: number) => {
     agedMs += ms;
   };
-  return Object.assign(pawl, { age });
+  return Object.assign(pawl, { age, logged });
 }
 
 /** Starts a Redis on which Pawl only has the manual's privileges. */
@@ -49,11 +52,16 @@ export async function startRedis({ persistent = false, flags = [] } = {}) {
     return disconnectLater(client);
   };
   const client = () => open({ username: 'app', password: 'dummy' });
+  const admin = open();
   return {
     port: server.port,
-    admin: open(),
+    admin,
     client,
     connect: () => witnessOn(client()),
+    /** To Pawl, this looks like a failover that has lost nothing, because the server becomes its own successor. */
+    async promote() {
+      await admin.multi().replicaof('127.0.0.1', server.port).replicaof('NO', 'ONE').exec();
+    },
     async restart() {
       await server.kill();
       await start();

@@ -35,10 +35,10 @@ const attempt = (pawl, name = 'invoice') =>
     (error) => error,
   );
 
-async function expectSuspension(pawl): Promise<void> {
+async function expectSuspension(pawl, name?: string): Promise<void> {
   const results = [];
   await expect
-    .poll(async () => results[results.push(await attempt(pawl)) - 1], PATIENT)
+    .poll(async () => results[results.push(await attempt(pawl, name)) - 1], PATIENT)
     .toMatchObject(SUSPENDED);
   expect(results).not.toContainEqual({ isGranted: true });
 }
@@ -126,13 +126,10 @@ describe.skipIf(!haveRedis()).each([
     await expectSuspension(rival);
   });
 
-  it('does not wait after Sentinel has promoted a replica that has the locks', async () => {
+  it('S2: grants nothing after Sentinel has promoted a replica that has the locks', async () => {
     const { rival, failOver } = await behindSentinel();
     await failOver();
-    await expect
-      .poll(() => attempt(rival, 'other'), { ...PATIENT, timeout: 20_000 })
-      .toEqual({ isGranted: true });
-    expect(await attempt(rival)).toEqual({ isGranted: false });
+    await expectSuspension(rival, 'other');
   });
 
   it.each([
@@ -163,14 +160,11 @@ describe.skipIf(!haveRedis()).each([
     ]);
   });
 
-  it('does not wait after a failover in a cluster', async () => {
+  it('S2: grants nothing after a failover in a cluster', async () => {
     const shard = await started(new RedisShard(), 'cluster');
     const rival = await holdWithRival(() => viaCluster(shard.port));
     await shard.failOver();
-    expect([await attempt(rival, 'other'), await attempt(rival)]).toEqual([
-      { isGranted: true },
-      { isGranted: false },
-    ]);
+    await expectSuspension(rival, 'other');
   });
 });
 

@@ -100,7 +100,7 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
     const pawl = await redis.connect();
     await pawl.withLock('invoice', { ttlMs: 3_600_000 }, () => {});
     await redis.restart();
-    await expect(pawl.acquire('invoice')).rejects.toThrow(/Try again in ([1-3]\d|4[0-5]) s/);
+    await expect(pawl.acquire('invoice')).rejects.toThrow(/expired, in ([1-3]\d|4[0-5]) s/);
   });
 
   it.each([
@@ -120,7 +120,7 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
       await redis.restart();
       await expect(old.withLock('other', LONG, () => {})).rejects.toThrow('Try again in');
       await expect(rival.acquire('invoice', { ttlMs: 20_000 })).rejects.toThrow(
-        /Try again in (2[1-9]|[34]\d) s/,
+        /expired, in (2[1-9]|[34]\d) s/,
       );
     },
   );

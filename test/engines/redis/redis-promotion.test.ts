@@ -1,0 +1,147 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { haveRedis } from '../../support/servers/redis-server.ts';
+import { RedisShard } from '../../support/servers/redis-shard.ts';
+import { disconnectLater, LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
+
+const TICK = new Date('2026-01-31');
+const STATE = '{pawl}:state';
+
+async function inUse(ttlMs = LONG.ttlMs) {
+  const redis = await startRedis();
+  const pawl = await redis.connect();
+  await pawl.withLock('first', { ttlMs }, () => {});
+  return { redis, pawl };
+}
+
+describe.skipIf(!haveRedis())('after Redis has promoted a replica', () => {
+  it('S2: nobody gets a lock whose grant the replica has missed', async () => {
+    const shard = new RedisShard();
+    onTestFinished(() => shard.stop());
+    await shard.start('standalone');
+    const connectTo = ({ options }) => witnessOn(disconnectLater(new Redis(options.port, options.host)));
+    const holder = await connectTo(shard.primary);
+    await holder.withLock('first', LONG, () => {});
+    await shard.lag();
+    await holder.acquire('invoice', LONG);
+    await shard.replica.replicaof('NO', 'ONE');
+    await expect((await connectTo(shard.replica)).acquire('invoice')).rejects.toMatchObject(SUSPENDED);
+  });
+
+  it('L1: the wait is as long as the TTL in use, and a past lock with a long one does not count', async () => {
+    const { redis, pawl } = await inUse(3_600_000);
+    await pawl.close();
+    const waitAfterPromotion = async (client) => {
+      await redis.promote();
+      return (await client.acquire('invoice', { ttlMs: 1000 }).catch((error) => error)).suspendedMs;
+    };
+    const next = await redis.connect();
+    expect(await waitAfterPromotion(next)).toSatisfy((ms: number) => ms > 5000 && ms <= 10_000);
+    await next.acquire('opens a session', { ttlMs: 30_000 }).catch(() => {});
+    expect(await waitAfterPromotion(next)).toSatisfy((ms: number) => ms > 20_000 && ms <= 30_000);
+  });
+
+  it('L1: a store that has been idle for minutes does not wait', async () => {
+    const { redis, pawl } = await inUse(10_000);
+    await redis.admin.hincrby(STATE, 'renewed', -120_000);
+    await redis.promote();
+    await pawl.acquire('invoice', { ttlMs: 10_000 });
+  });
+
+  it('L1: users of whom only one may call INFO do not take each other for a failover', async () => {
+    const redis = await startRedis();
+    await redis.promote();
+    await redis.admin.acl('SETUSER', 'default', '-info');
+    const blind = disconnectLater(
+      new Redis({ host: '127.0.0.1', port: redis.port, enableReadyCheck: false }),
+    );
+    const clients = [await redis.connect(), await witnessOn(blind)];
+    for (let i = 0; i < 6; i += 1) await clients[i % 2].withLock('invoice', () => {});
+  });
+
+  it('C8: a drain does not wait for a call that waits for the store', async () => {
+    const { redis, pawl } = await inUse();
+    await redis.promote();
+    const call = pawl
+      .withLock('invoice', { ...LONG, waitMs: 60_000 }, expect.unreachable)
+      .catch((error) => error);
+    await expect.poll(() => pawl.logged, PATIENT).toHaveLength(1);
+    await pawl.close({ drainMs: 60_000 });
+    expect(await call).toMatchObject({ code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_CLOSED/) });
+  });
+
+  it('J1: jobs record their results, although their commits are shared with acquires', async () => {
+    const { redis, pawl } = await inUse();
+    const finish = Promise.withResolvers<void>();
+    const names = Array.from({ length: 20 }, (_, i) => `job-${i}`);
+    let started = 0;
+    const job = () => {
+      started += 1;
+      return finish.promise;
+    };
+    const jobs = Promise.all(names.map((name) => pawl.oncePer(name, TICK, job, LONG)));
+    await expect.poll(() => started, PATIENT).toBe(names.length);
+    await redis.promote();
+    let isOver = false;
+    const crowd = Array.from({ length: 200 }, async (_, i) => {
+      while (!isOver) await pawl.tryAcquire(`order:${i}`, LONG).catch(() => {});
+    });
+    finish.resolve();
+    await jobs;
+    const outcomes = await Promise.all(
+      names.map(async (name) => (await pawl.inspect(name)).job.lastRun?.outcome),
+    );
+    isOver = true;
+    await Promise.all(crowd);
+    expect(outcomes).toEqual(names.map(() => 'succeeded'));
+  });
+
+  it('J1: a job records its result although a waiter is next in line', async () => {
+    const { redis, pawl } = await inUse();
+    const waiter = await redis.connect();
+    await pawl.oncePer(
+      'report',
+      TICK,
+      async () => {
+        waiter.acquire('report', { waitMs: 60_000 }).catch(() => {});
+        await expect.poll(async () => (await pawl.inspect('report')).waiting, PATIENT).toBe(1);
+        await redis.promote();
+      },
+      LONG,
+    );
+    expect(await pawl.inspect('report')).toMatchObject({
+      holders: [],
+      waiting: 1,
+      job: { lastRun: { outcome: 'succeeded' } },
+    });
+  });
+
+  it('S5: a release succeeds although the store has to remember its request', async () => {
+    const { redis, pawl } = await inUse();
+    const lease = await pawl.acquire('invoice', { ...LONG, requestId: 'chosen by the user' });
+    await redis.promote();
+    await lease.release();
+    expect((await pawl.inspect('invoice')).holders).toEqual([]);
+  });
+
+  it('L2: a queue keeps its order, and nobody in it gets the lock before the wait is over', async () => {
+    const ttlMs = 3000;
+    const { redis, pawl } = await inUse(ttlMs);
+    const lease = await pawl.acquire('invoice', { ttlMs });
+    const [order, calls] = [[], []];
+    const join = (i: number) =>
+      calls.push(pawl.withLock('invoice', { ttlMs, waitMs: 30_000 }, () => order.push(i) && Date.now()));
+    for (const i of [0, 1, 2]) {
+      join(i);
+      await expect.poll(async () => (await pawl.inspect('invoice')).waiting, PATIENT).toBe(i + 1);
+    }
+    const promotedAtMs = Date.now();
+    await redis.promote();
+    await lease.release();
+    await sleep(100);
+    join(3);
+    expect(Math.min(...(await Promise.all(calls)))).toBeGreaterThanOrEqual(promotedAtMs + ttlMs);
+    expect(order).toEqual([0, 1, 2, 3]);
+  });
+});
