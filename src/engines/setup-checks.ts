@@ -9,6 +9,8 @@ export interface SetupChecks extends Engine {
    * ID is only the same for engines that see the same locks right now. Returns `undefined` if it can't tell at the moment.
    */
   storeId?(): string | undefined;
+  /** How long ago the store has come back from a snapshot, in ms, if it has. It may have forgotten what happened before that. */
+  restoredAgoMs?(): Promise<number | undefined>;
 }
 
 /** Reports at startup what the first lock would. @throws StoreUnusableError */

@@ -1,7 +1,7 @@
-import type { Engine } from '../engines/engine.ts';
+import type { SetupChecks } from '../engines/setup-checks.ts';
 import { InvalidArgumentError, StoreCorruptError } from '../errors/index.ts';
 import { MAX_PAGE_SIZE } from '../protocol/arguments.ts';
-import type { LockState, Reply } from '../protocol/service.ts';
+import type { Inspection, Reply } from '../protocol/service.ts';
 import { type Clock, soon, type Timer } from '../runtime/clock.ts';
 import { readLockStates } from './inspection.ts';
 
@@ -9,7 +9,7 @@ import { readLockStates } from './inspection.ts';
 const TURN_MS = 250;
 
 /** A lock's name, and the callers that want its state. */
-type Wanted = readonly [name: string, callers: readonly Reply<LockState>[]];
+type Wanted = readonly [name: string, callers: readonly Reply<Inspection>[]];
 
 /**
  * Reads the state of locks for many callers. Every timeout inspects its lock to name the holder, and thousands of waiters can time
@@ -19,19 +19,19 @@ type Wanted = readonly [name: string, callers: readonly Reply<LockState>[]];
  * Nobody joins a read that has already begun, because it could show a state from before the call.
  */
 export class SharedInspections {
-  readonly #engine: Engine;
+  readonly #engine: SetupChecks;
   readonly #clock: Clock;
-  readonly #waiting = new Map<string, Reply<LockState>[]>();
+  readonly #waiting = new Map<string, Reply<Inspection>[]>();
   #isBusy = false;
   #turn: Timer | undefined;
 
-  constructor(engine: Engine, clock: Clock) {
+  constructor(engine: SetupChecks, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
   }
 
   /** Each caller gets its own copy of the state. */
-  inspect(name: string): Promise<LockState> {
+  inspect(name: string): Promise<Inspection> {
     return new Promise((answered, failed) => {
       const callers = this.#waiting.get(name) ?? [];
       callers.push({ answered, failed });
@@ -74,8 +74,13 @@ export class SharedInspections {
     try {
       const names = page.map(([name]) => name);
       const states = await readLockStates(this.#engine, names, this.#clock.wallMs());
-      for (const [i, state] of states.entries())
-        for (const caller of page[i]?.[1] ?? []) caller.answered(copyOf(state));
+      // Ask after the read, so that a restart in between can't go unnoticed. No tick starts while a job is running.
+      const hasIdleJob = states.some(({ job }) => job !== undefined && !job.running);
+      const restoredAgoMs = hasIdleJob ? await this.#engine.restoredAgoMs?.() : undefined;
+      for (const [i, state] of states.entries()) {
+        const inspection = restoredAgoMs === undefined || !state.job ? state : { ...state, restoredAgoMs };
+        for (const caller of page[i]?.[1] ?? []) caller.answered(copyOf(inspection));
+      }
     } catch (error) {
       if (page.length > 1 && (error instanceof InvalidArgumentError || error instanceof StoreCorruptError)) {
         const half = Math.ceil(page.length / 2);

@@ -37,3 +37,13 @@ export interface LockState {
   /** For a scheduled job, its current run, its last run, and whether it is overdue. */
   readonly job?: JobState | undefined;
 }
+
+/** The response to `inspect`. Only a schedule needs the further field, so users don't get it. */
+export interface Inspection extends LockState {
+  /** For a job, how long ago the store has come back from a snapshot, in ms. Its record may lack the runs from before that. */
+  readonly restoredAgoMs?: number | undefined;
+}
+
+export function lockStateOf({ restoredAgoMs: _, ...state }: Inspection): LockState {
+  return state;
+}

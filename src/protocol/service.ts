@@ -6,7 +6,7 @@ import type { ValueOf } from './codecs.ts';
 import type { HolderState } from './lock-state.ts';
 import type { SessionEvent } from './messages.ts';
 
-export type { HolderState, LockState } from './lock-state.ts';
+export type { HolderState, Inspection, LockState } from './lock-state.ts';
 
 /** A granted lock with its token. */
 export type GrantedLock = ValueOf<typeof grant>;

@@ -39,7 +39,7 @@ describe.skipIf(!haveRedis())('Redis', () => {
 
     await using holder = await connect(newClient(replica));
     await holder.acquire('invoice');
-    expect(await following.tryAcquire('invoice')).toBeNull();
+    expect((await following.inspect('invoice')).holders).toHaveLength(1);
   });
 
   it('min-replicas-to-write stops a primary that is cut off from granting locks (docs/databases/redis.md)', async () => {

@@ -6,6 +6,8 @@ const ENGINE = 'engine keeps the contract';
 /** The ORMs send the same statements for the fence as the plain drivers, so their cells are left out. */
 const REDIS: Suite[] = [
   ['engines/redis/redis.test.ts', ENGINE],
+  ['engines/redis/redis-promotion.test.ts', 'after Redis has promoted a replica'],
+  ['engines/redis/redis-setups.test.ts', 'accepts the documented ACL'],
   ['libraries/redis.test.ts', 'the fence holds in (ioredis|node-redis) on Redis(?! Cluster| Sentinel)'],
   ['fences/redis/redis.test.ts', 'the fence in Redis'],
   ['fences/redis/redis-transaction.test.ts', 'the transaction of a lease in Redis'],

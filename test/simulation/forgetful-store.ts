@@ -15,7 +15,7 @@ export class ForgetfulStore extends MemoryStore {
   readonly #seen = new Map<string, Life>();
   /** The batch in which each write was sent. */
   readonly #batches = new WeakMap<ConditionalWrite, readonly ConditionalWrite[]>();
-  #life: Life = { born: '0', server: '0', longestTtlMs: 0, flushes: 0 };
+  #life: Life = { born: '0', server: '0', run: '', longestTtlMs: 0, flushes: 0 };
   #suspendedUntilMs = 0;
 
   constructor(nowMs: () => number) {

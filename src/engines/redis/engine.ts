@@ -23,6 +23,7 @@ import { checkFormat } from '../format.ts';
 import { redisGuarantees } from '../guarantees.ts';
 import { OwnInboxes } from '../inboxes.ts';
 import { type Pair, pairOf } from '../pair.ts';
+import type { SetupChecks } from '../setup-checks.ts';
 import { StoreClock } from '../store-clock.ts';
 import { checkVersionFloor } from '../versions.ts';
 import { Batch, COMMIT, Lane } from './commit.ts';
@@ -45,10 +46,12 @@ import {
   FORGET,
   KEEP_ALIVE,
   OPEN,
+  PEEK,
   POLL_EXPIRED,
   RAISE,
   READ,
   READ_LIFE,
+  RESTORED_AGO,
   SUSPEND,
   TIMES_LEFT,
 } from './scripts.ts';
@@ -63,6 +66,8 @@ const CHECK = 'check';
 const SUBSCRIBE_TIMEOUT_MS = 2500;
 /** How long `connect` waits to learn the eviction policy, in ms. */
 const STARTUP_TIMEOUT_MS = 500;
+/** A new session checks the eviction policy again if the last check is this old, in ms. Operators change it when Redis runs full. */
+const POLICY_CHECK_MS = 10_000;
 
 /** Options for `redisEngine`. */
 export interface RedisEngineOptions {
@@ -135,7 +140,7 @@ function dueIn(response: number | string): number | undefined {
   return Number(response) < 0 ? undefined : Number(response);
 }
 
-class RedisEngine implements Engine {
+class RedisEngine implements SetupChecks {
   readonly guarantees = redisGuarantees;
   /** With two commits in flight, Redis runs one while this process prepares the other. */
   readonly #lanes = [new Lane(), new Lane()] as const;
@@ -159,8 +164,10 @@ class RedisEngine implements Engine {
   readonly #client: RedisHandle;
   readonly #given: Given;
   readonly #accept = preparingOnce(() => this.#checkEviction());
-  /** Whether the eviction policy needs no further check. */
+  /** Whether the eviction policy has passed its first check, or needs none. */
   #isAccepted: boolean;
+  /** When the next check is due, on the monotonic clock. */
+  #acceptedUntilMs = Number.POSITIVE_INFINITY;
   #isPrepared = false;
   /** Opening a session reports the store's life, which then needs no round trip of its own. */
   #hasAskedForSession = false;
@@ -272,13 +279,13 @@ class RedisEngine implements Engine {
     this.#hasAskedForSession = true;
     if (!this.#isAccepted) await this.#accept();
     const channel = this.#channels + SHORT_SESSIONS;
-    const [opened, nextMs, life] = await this.#runWithClockCheck<[number, number, LifeResponse]>(OPEN, () => [
-      id,
-      ttlMs,
-      channel,
-      this.#witness.born,
-    ]);
+    const checksPolicy = this.#clock.monotonicMs() > this.#acceptedUntilMs;
+    const args = () => [id, ttlMs, channel, this.#witness.born, Number(checksPolicy)];
+    const [opened, nextMs, life, memory] = await this.#runWithClockCheck<
+      [number, number, LifeResponse, string]
+    >(OPEN, args);
     await this.#witness.see(toLife(life));
+    if (checksPolicy) await this.#checkPolicy(memory);
     this.#expiryFeed.noteNextDue(dueIn(nextMs));
     return Number(opened) === 1;
   }
@@ -356,14 +363,33 @@ class RedisEngine implements Engine {
     if (error instanceof StoreUnusableError) throw error;
   }
 
-  /** Only taking a lock needs this, so an operator can still inspect and move the store. */
+  /**
+   * Only taking a lock needs this, so an operator can still inspect and move the store. It also gets to know the store, because
+   * the first lock may come right after a loss of data.
+   */
   async #checkEviction(): Promise<void> {
     this.#checkOpen();
-    const info = await unlessDenied(this.#scripts.call('INFO', 'memory')).catch((error) => {
-      throw toPawlError(error);
-    });
-    rejectEviction(info, this.#given);
+    const [life, memory] = (await this.#scripts.run(PEEK, [])) as [LifeResponse, string];
+    this.#witness.meet(toLife(life));
+    await this.#checkPolicy(memory);
     this.#isAccepted = true;
+  }
+
+  /** @param memory what a script has got for `INFO memory`. Redis Cloud and Redis Enterprise only allow that outside a script. */
+  async #checkPolicy(memory: string): Promise<void> {
+    const askDirectly = () =>
+      unlessDenied(this.#scripts.call('INFO', 'memory')).catch((error) => {
+        throw toPawlError(error);
+      });
+    const info = memory || (await askDirectly());
+    rejectEviction(info, this.#given);
+    this.#acceptedUntilMs =
+      info === '' ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + POLICY_CHECK_MS;
+  }
+
+  async restoredAgoMs(): Promise<number | undefined> {
+    const agoMs = Number(await this.#run(RESTORED_AGO, []));
+    return agoMs < 0 ? undefined : agoMs;
   }
 
   async check(): Promise<readonly Finding[]> {

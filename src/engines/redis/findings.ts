@@ -15,7 +15,8 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
     setting(connection, 'appendonly'),
     setting(connection, 'appendfsync'),
     connection.call('INFO', 'memory').then(String, () => ''),
-    connection.call('INFO', 'replication').then(String, () => ''),
+    // The locks ask inside their scripts, where Redis Cloud and Redis Enterprise forbid `INFO`.
+    connection.run(`${PRELUDE}return info('replication')`, []).then(String),
     lastVersion(connection).then((last) => clockFindings('Redis', clock, () => timeOf(connection), last)),
   ]);
   const findings = [persistence(appendonly, appendfsync), ...clocks];
@@ -28,12 +29,14 @@ export async function redisFindings(connection: ScriptRunner, clock: Clock): Pro
   });
   const replicas = Number(/connected_slaves:(\d+)/.exec(info)?.[1] ?? 0);
   if (replicas > 0) {
-    const warning = 'a failover loses the newest grants, and Pawl then grants no lock for one TTL. Tokens still increase';
+    const warning =
+      'a failover loses the newest grants, and Pawl then grants no lock for one TTL. Tokens still increase';
     findings.push({ setting: `replicas ${replicas}`, warning });
   }
   if (!info.includes('master_replid:')) {
     const warning =
-      "INFO is denied or shows no replication id, so Pawl cannot see a failover. Tokens that are ahead of the server's clock can repeat after one";
+      'INFO is denied inside scripts or shows no replication id, so Pawl cannot see a failover or a restart from a snapshot. ' +
+      "After either, two processes can hold the same lock, and tokens that are ahead of the server's clock can repeat";
     findings.push({ setting: 'replication id unknown', warning });
   }
   if (connection.ignoredKeyPrefix !== undefined) {

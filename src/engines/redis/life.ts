@@ -52,21 +52,27 @@ export const SUSPEND_IF_PROMOTED = `
   end`;
 
 /**
- * Needs `timed`. `suspended_ms` looks for a restart, and returns for how long the store grants nothing.
- *
  * Nothing tells the snapshot of a clean shutdown from an older one. A server hasn't restarted from either if it has loaded no keys,
  * as when a cluster has moved the slot to it, or if it got its data as a replica. Redis 6 reports neither.
  */
-export const SUSPENSION = `
-local function info(section)
-  local said = redis.pcall('INFO', section)
-  return type(said) == 'string' and said or ''
-end
+export const MAY_HAVE_LOADED_SNAPSHOT = `
 local function may_have_loaded_snapshot()
   local disk = info('persistence')
   return not (string.find(disk, 'aof_enabled:1') or string.find(disk, 'rdb_last_load_keys_loaded:0')
     or string.find(info('stats'), 'total_net_repl_input_bytes:[1-9]'))
 end
+`;
+
+export const FLUSHES = `
+local function flushes()
+  local count = 0
+  for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + tonumber(calls) end
+  return count
+end
+`;
+
+/** Needs `timed`. `suspended_ms` looks for a restart, and returns for how long the store grants nothing. */
+export const SUSPENSION = `${MAY_HAVE_LOADED_SNAPSHOT}
 local function suspended_ms()
   take_over()
   if state[4] == state[3] then return 0 end
@@ -87,28 +93,23 @@ end
 `;
 
 /** `life` returns a {@link LifeResponse}, given the `born` that the engine knows. It notes the TTL of a new session, if there is one. */
-export const LIFE = `${SUSPENSION}
-local function flushes()
-  local count = 0
-  for calls in string.gmatch(info('commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do count = count + tonumber(calls) end
-  return count
-end
+export const LIFE = `${SUSPENSION}${FLUSHES}
 local function life(known, ttl)
   suspended_ms()
-  local found = call('HMGET', STATE, 'born', 'longest')
+  local found = call('HMGET', STATE, 'born', 'longest', 'run')
   local longest = tonumber(found[2] or 0)
   ttl = math.min(tonumber(ttl or 0), ${MAX_SUSPENSION_MS})
   if ttl > longest then
     longest = ttl
     call('HSET', STATE, 'longest', longest)
   end
-  return { found[1] or '', state[3], longest, found[1] == known and 0 or flushes() }
+  return { found[1] or '', state[3], longest, found[1] == known and 0 or flushes(), found[3] or '' }
 end
 `;
 
 /** The fields of a {@link Life}. A client may give numbers as text. */
-export type LifeResponse = readonly [string, string, number | string, number | string];
+export type LifeResponse = readonly [string, string, number | string, number | string, string];
 
-export function toLife([born, server, longestTtlMs, flushes]: LifeResponse): Life {
-  return { born, server, longestTtlMs: Number(longestTtlMs), flushes: Number(flushes) };
+export function toLife([born, server, longestTtlMs, flushes, run]: LifeResponse): Life {
+  return { born, server, run, longestTtlMs: Number(longestTtlMs), flushes: Number(flushes) };
 }

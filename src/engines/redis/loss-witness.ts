@@ -1,11 +1,13 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** What Redis reports about a store on its first use, and whenever a session is opened or renewed. Each loss of data begins a new life. */
+/** What Redis reports about a store when the engine first reaches it, and whenever a session is opened or renewed. Each loss of data begins a new life. */
 export interface Life {
-  /** When this life began, in ms of the store's time. */
+  /** When this life began, in ms of the store's time, or "" if nobody has used the store yet. */
   readonly born: string;
   /** The server's replication ID, which changes in a restart and in a failover. */
   readonly server: string;
+  /** The server's run ID, which only changes in a restart. */
+  readonly run: string;
   /** The longest TTL that the store has seen, in ms. */
   readonly longestTtlMs: number;
   /** How often the server has run `FLUSHDB` or `FLUSHALL`. Redis only counts them for a life that the engine doesn't know yet. */
@@ -40,18 +42,23 @@ export class LossWitness {
     return this.#known?.born ?? '';
   }
 
+  /** Notes the life that the engine finds when it connects. Its response can arrive after that of a later call, and is then outdated. */
+  meet(life: Life): void {
+    if (this.#known !== undefined) return;
+    this.#known = life;
+    this.#sinceMs = this.#clock.sinceBootMs();
+  }
+
   /**
    * Suspends the store if it has lost data. A new session must not be used before this has resolved.
    *
    * @throws the errors of `suspend`. The next call then tries again.
    */
   async see(life: Life): Promise<void> {
+    // An unused store has simply been born since, unless its server has restarted. Others may have had locks in it by then.
+    if (this.#known?.born === '' && this.#known.run === life.run) this.#known = undefined;
     const known = this.#known;
-    if (known === undefined) {
-      this.#known = life;
-      this.#sinceMs = this.#clock.sinceBootMs();
-      return;
-    }
+    if (known === undefined) return this.meet(life);
     const longestTtlMs = Math.max(known.longestTtlMs, life.longestTtlMs);
     if (life.born === known.born) {
       this.#known = { ...life, longestTtlMs, flushes: known.flushes };

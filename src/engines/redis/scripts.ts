@@ -1,7 +1,7 @@
 import { FIRST_MS, TOKENS_PER_MS, tokenAtExpression } from '../../tokens/clock-token.ts';
 import { CLEANUP_TIMEOUT_MS, EXPIRY_BATCH_SIZE, EXPIRY_POLL_MS } from '../expiry-feed.ts';
 import { MIN_JUMP } from '../versions.ts';
-import { LIFE, SUSPEND_IF_PROMOTED } from './life.ts';
+import { FLUSHES, LIFE, MAY_HAVE_LOADED_SNAPSHOT, SUSPEND_IF_PROMOTED } from './life.ts';
 
 /*
  * The engine changes data in Redis only with these Lua scripts. Redis runs each script as one atomic step. Versions stay strings,
@@ -38,7 +38,7 @@ const EVEN_IF_FULL = `call('HDEL', STATE, '')`;
 
 /** Fails on a replica, as a write would. A former primary may have outdated data. */
 export const ONLY_ON_PRIMARY = `
-if string.find(replication(), 'role:slave', 1, true) then return redis.error_reply('READONLY it is a replica') end
+if string.find(info('replication'), 'role:slave', 1, true) then return redis.error_reply('READONLY it is a replica') end
 `;
 
 export const PRELUDE = `
@@ -50,8 +50,8 @@ local function finish(id)
     call('ZADD', ENDED, 0, id)
   end
 end
-local function replication()
-  local said = redis.pcall('INFO', 'replication')
+local function info(section)
+  local said = redis.pcall('INFO', section)
   return type(said) == 'string' and said or ''
 end
 `;
@@ -93,7 +93,7 @@ local lowest
 local function take_over()
   if lowest then return lowest end
   lowest = ${tokenAtExpression('wall', 'math.min', 'math.max')}
-  local said = replication()
+  local said = info('replication')
   if state[3] and string.find(said, 'master_replid:' .. state[3], 1, true) then return lowest end
   local server = string.match(said, 'master_replid:(%w+)') or 'unknown'
   local ahead = lowest + ${MIN_JUMP}
@@ -179,16 +179,18 @@ return answer
  * Opens or renews a session.
  *
  * ARGV: 1 the latest possible time (see CHECK_CLOCK); 2 the session's id; 3 its TTL in ms; 4 the channel on which engines
- * announce sessions with a short TTL; 5 when the store was born, as far as the engine knows (see LIFE).
+ * announce sessions with a short TTL; 5 when the store was born, as far as the engine knows (see LIFE); 6 "1" to report the
+ * eviction policy.
  *
- * Returns { 1, or 0 if a session with this id has ended; the next due time (see NEXT_DUE); the store's life }.
+ * Returns { 1, or 0 if a session with this id has ended; the next due time (see NEXT_DUE); the store's life; `INFO memory` or "" }.
  */
 export const OPEN = `${TIMED}${CHECK_CLOCK}${RENEW}${LIFE}
-if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, { 0, next_due(), life(ARGV[5]) } } end
+local memory = ARGV[6] == '1' and info('memory') or ''
+if not alive(ARGV[2]) and call('ZSCORE', ENDED, ARGV[2]) then return { now, correction, { 0, next_due(), life(ARGV[5]), memory } } end
 call('HSET', TTLS, ARGV[2], ARGV[3])
 renew(ARGV[2], ARGV[3])
 if tonumber(ARGV[3]) < ${EXPIRY_POLL_MS} then redis.pcall('PUBLISH', ARGV[4], '0 ' .. ARGV[3]) end
-return { now, correction, { 1, next_due(), life(ARGV[5], ARGV[3]) } }
+return { now, correction, { 1, next_due(), life(ARGV[5], ARGV[3]), memory } }
 `;
 
 /**
@@ -218,6 +220,25 @@ return life('')
 `;
 
 /**
+ * Returns { the store's life, `INFO memory` or "" }. Unlike {@link READ_LIFE}, it writes nothing, so it can run before the format has
+ * been checked. A store that has never been used has no birth.
+ */
+export const PEEK = `${PRELUDE}${FLUSHES}
+local found = redis.pcall('HMGET', STATE, 'born', 'longest')
+local server = string.match(info('replication'), 'master_replid:(%w+)') or 'unknown'
+local run = string.match(info('server'), 'run_id:(%w+)') or ''
+return { { found[1] or '', server, found[2] or 0, flushes(), run }, info('memory') }
+`;
+
+/** Returns how long ago the server has started from a snapshot in ms, or -1 if it hasn't, or doesn't say. It writes nothing. */
+export const RESTORED_AGO = `${PRELUDE}${MAY_HAVE_LOADED_SNAPSHOT}
+local uptime = string.match(info('server'), 'uptime_in_seconds:(%d+)')
+if not (uptime and string.find(info('persistence'), 'aof_enabled:0') and may_have_loaded_snapshot()) then return -1 end
+-- The uptime can be up to a second too high.
+return 1000 * math.max(0, tonumber(uptime) - 1)
+`;
+
+/**
  * Makes the store grant nothing until the leases from before its current life have run out. See life.ts.
  *
  * An emptied store is born at its next call, which can be hours after a restart. If the server has neither been flushed nor been a
@@ -231,7 +252,7 @@ ${EVEN_IF_FULL}
 suspended_ms()
 local found = call('HMGET', STATE, 'born', 'longest', 'suspended')
 local lost, ttl, age = tonumber(found[1]), tonumber(ARGV[1]), tonumber(ARGV[2])
-if flushes() == 0 and string.find(replication(), 'master_replid2:0+%s') then lost = math.min(lost, now - age) end
+if flushes() == 0 and string.find(info('replication'), 'master_replid2:0+%s') then lost = math.min(lost, now - age) end
 local longest, ends = math.max(tonumber(found[2] or 0), ttl), math.max(tonumber(found[3] or 0), lost + ttl)
 call('HSET', STATE, 'longest', longest, 'suspended', ends, 'granting', '')
 return 1

@@ -2,7 +2,7 @@
 
 import { type LatestRun, latestRun } from '../../core/schedules.ts';
 import { marginOf, tickText } from '../../core/ticks.ts';
-import type { LockState } from '../../protocol/service.ts';
+import type { Inspection, LockState } from '../../protocol/service.ts';
 import {
   coveredBy,
   DISAGREEMENT,
@@ -64,7 +64,7 @@ export interface Decision {
 }
 
 /** @throws the errors of the schedule's function */
-export function nextStep(state: LockState, rules: Rules, before: Memory, nowMs: number): Decision {
+export function nextStep(state: Inspection, rules: Rules, before: Memory, nowMs: number): Decision {
   const { timetable } = rules;
   const run = latestRun(state.job, state.doneTickMs);
   // A clock that is set back must not leave anything that we remember in the future.
@@ -150,8 +150,8 @@ function beforeInheritedTick(run: LatestRun | undefined, timetable: Timetable): 
 }
 
 function stepForOwedTick(
-  state: LockState,
-  { timetable, catchUpMs }: Rules,
+  state: Inspection,
+  { timetable, catchUpMs, repeats }: Rules,
   memory: Memory & { readonly floorMs: number },
   seen: LatestRun | undefined,
   nowMs: number,
@@ -195,6 +195,13 @@ function stepForOwedTick(
     return { step: { kind: 'stop', owedMs, slackMs }, report: { event: 'jobFailed', what } };
   }
   const tickMs = catchUpMs === undefined ? timetable.latestFrom(owedMs, nowMs) : owedMs;
+  // An instance that was running at this tick knows whether it has run. One that has started since can only ask the store.
+  const isInDoubt =
+    tickMs <= Math.min(memory.startMs, nowMs - (state.restoredAgoMs ?? Number.POSITIVE_INFINITY));
+  if (isInDoubt && !repeats && catchUpMs === undefined) {
+    const what = `skips its tick ${tickText(tickMs)}, because the store has come back from a snapshot since, and may have forgotten that it ran.`;
+    return { step: { kind: 'sleep', untilMs: timetable.next(nowMs) }, report: { event: 'jobMissed', what } };
+  }
   // An unfinished run says where its backlog begins. The last done tick may be another schedule's, or there may be none.
   const ofRun = run?.isOpen && run.nextMs !== undefined ? (run.missedFromMs ?? run.tickMs) : undefined;
   const afterDoneMs = doneMs === -NEVER ? undefined : timetable.next(doneMs);

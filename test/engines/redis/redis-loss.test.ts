@@ -2,7 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { PREVIOUS } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
-import { LONG, PATIENT, SUSPENDED, startRedis } from './losing-redis.ts';
+import { withScriptsChanged } from './changed-scripts.ts';
+import { LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
 
 /** A holder, and a rival that has used the store before. */
 async function withHolder(options = {}) {
@@ -53,6 +54,35 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
     await holder.acquire('invoice', LONG);
     await redis.restart();
     await expect(standby.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+  });
+
+  it.each([
+    ['before', true],
+    ['after', false],
+  ])(
+    'S2: a client that has only connected, %s the first lock, grants nothing after an empty restart',
+    async (_, isEarly) => {
+      const redis = await startRedis();
+      const early = isEarly && (await redis.connect());
+      await (await redis.connect()).acquire('invoice', LONG);
+      const web = early || (await redis.connect());
+      await redis.restart();
+      await expect(web.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+    },
+  );
+
+  it('S2: the scripts suspend a store whose math.max rejects strings, as that of Lua 5.4 does', async () => {
+    const redis = await startRedis();
+    const strict = `local function strict(f)
+      return function(a, b) assert(type(a) == 'number' and type(b) == 'number', 'got a string') return f(a, b) end
+    end
+    local math = { max = strict(math.max), min = strict(math.min), floor = math.floor, huge = math.huge }\n`;
+    const pawl = await witnessOn(withScriptsChanged(redis.client(), (script) => strict + script));
+    await pawl.withLock('invoice', LONG, () => {});
+    for (const lose of [redis.promote, redis.restart]) {
+      await lose();
+      await expect(pawl.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+    }
   });
 
   it('S2: a renewal of the holder protects it from a client that starts later', async () => {
@@ -133,6 +163,14 @@ describe.skipIf(!haveRedis())('nobody waits', () => {
     await redis.restart();
     expect(await rival.tryAcquire('invoice')).toBeNull();
     await rival.acquire('other');
+  });
+
+  it('for the first lock of a client that has connected to a new store long before', async () => {
+    const redis = await startRedis();
+    const pawl = await redis.connect();
+    expect(await redis.admin.keys('*')).toEqual([]);
+    pawl.age(60_000);
+    await pawl.acquire('invoice');
   });
 
   it('at the first call after an empty restart that is longer ago than the TTL', async () => {

@@ -3,8 +3,10 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { evictionOf } from '../../../src/engines/redis/eviction.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { connect, createPawl } from '../../../src/index.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { haveRedis, RedisServer } from '../../support/servers/redis-server.ts';
-import { documentedUser } from './documented-acl.ts';
+import { withScriptsChanged } from './changed-scripts.ts';
+import { DOCUMENTED_ACL, documentedUser } from './documented-acl.ts';
 
 const EVICTS = {
   code: 'PAWL_STORE_UNUSABLE',
@@ -63,6 +65,46 @@ describe.skipIf(!haveRedis())('Redis', () => {
       await expect(acquire(query)).rejects.toMatchObject(EVICTS);
     await expect(acquire('?allowEviction=maybe')).rejects.toThrow('true or false');
     await acquire('?family=4&allowEviction=true');
+  });
+
+  it('S2: is rejected by the next session after its policy has changed, until that is corrected', async () => {
+    const open = await start(limited('noeviction'));
+    let aheadMs = 0;
+    const clock = new Proxy(systemClock, {
+      get: (target, name) =>
+        name === 'monotonicMs' ? () => target.monotonicMs() + aheadMs : target[name].bind(target),
+    });
+    await using pawl = await connect(redisEngine({ client: open(), clock }));
+    // Each TTL has a session of its own.
+    const lease = await pawl.acquire('a', { ttlMs: 20_000 });
+    await open().config('SET', 'maxmemory-policy', 'allkeys-lru');
+    aheadMs = 11_000;
+    for (const ttlMs of [21_000, 22_000])
+      await expect(pawl.acquire('b', { ttlMs })).rejects.toMatchObject(EVICTS);
+    await lease.release();
+    await open().config('SET', 'maxmemory-policy', 'noeviction');
+    await pawl.acquire('b', { ttlMs: 23_000 });
+  });
+
+  it('S2: is checked as the locks see it, if it forbids INFO inside scripts', async () => {
+    const open = await start(limited('allkeys-lru'));
+    const client = withScriptsChanged(open(), (script) => script.replaceAll("'INFO'", "'FORBIDDEN'"));
+    await expect(connect(client)).rejects.toMatchObject(EVICTS);
+    const engine = redisEngine({ client });
+    onTestFinished(() => engine.close());
+    expect(await engine.check()).toContainEqual({
+      setting: 'replication id unknown',
+      warning: expect.stringContaining('inside scripts'),
+    });
+  });
+
+  it('accepts the documented ACL for a new user (docs/databases/redis.md)', async () => {
+    const open = await start();
+    await open().call('ACL', 'SETUSER', 'app', 'on', '>dummy', ...DOCUMENTED_ACL);
+    const engine = redisEngine({ client: open({ username: 'app', password: 'dummy' }) });
+    await using pawl = await connect(engine);
+    await pawl.withLock('a', () => {});
+    expect(await engine.check()).toContainEqual({ setting: 'rights complete', warning: null });
   });
 
   it('logs no denied command for a user with the documented privileges', async () => {

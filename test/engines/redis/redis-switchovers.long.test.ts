@@ -26,12 +26,13 @@ async function startShard({ onTestFinished }: TestContext, topology: 'cluster' |
   onTestFinished(() => shard.stop());
   await shard.start(topology);
   for (const client of [shard.primary, shard.replica]) client.on('error', () => {});
-  /** Waits until the old primary replicates the new one, and then lets `promote` swap them. */
+  /** Waits until the replica is connected, lets `promote` swap the two, and returns once the clients have had time to follow. */
   async function switchOver(promote: () => Promise<unknown>) {
     const says = async (client: Redis, text: string) => (await client.info('replication')).includes(text);
     await vi.waitUntil(() => says(shard.replica, 'master_link_status:up'), WAIT);
     await vi.waitFor(promote, WAIT);
     await vi.waitUntil(() => says(shard.replica, 'role:master'), WAIT);
+    await sleep(3000);
     [shard.primary, shard.replica] = [shard.replica, shard.primary];
   }
   return { shard, switchOver };
@@ -60,8 +61,7 @@ async function underTraffic(
   await allWorkAfter(0);
   for (let round = 0; round < count; round += 1) {
     await failOver(round);
-    // The old primary keeps granting for a moment.
-    await allWorkAfter(Date.now() + 3000);
+    await allWorkAfter(Date.now());
     await sleep(1000);
   }
 
@@ -96,6 +96,8 @@ describe.skipIf(!haveRedis()).concurrent('under traffic from three processes', {
 
   it('S2: in 10 planned failovers in a cluster, no callbacks overlap, and no call fails because of the wait', async (test) => {
     const { shard, switchOver } = await startShard(test, 'cluster');
+    // A node only stands for election again after four times this timeout.
+    for (const node of [shard.primary, shard.replica]) await node.config('SET', 'cluster-node-timeout', 4000);
     // With TAKEOVER, the replica doesn't wait for the primary's last writes.
     await underTraffic(test, ['cluster', shard.port], 10, (round) =>
       switchOver(() => shard.replica.call('CLUSTER', 'FAILOVER', ...(round % 2 === 0 ? [] : ['TAKEOVER']))),

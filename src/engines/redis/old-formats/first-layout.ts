@@ -9,7 +9,7 @@ export const CONVERT_FIRST_LAYOUT = `
 local probed = redis.pcall('ZSCORE', ENDED, '')
 if type(probed) == 'table' and string.find(probed.err, 'WRONGTYPE') then call('ZUNIONSTORE', ENDED, 1, ENDED, 'WEIGHTS', 0) end
 if format and revision == 0 and call('GET', VERSION) and not call('HGET', STATE, 'server') then
-  local server = string.match(replication(), 'master_replid:(%w+)%s+master_replid2:0+%s')
+  local server = string.match(info('replication'), 'master_replid:(%w+)%s+master_replid2:0+%s')
   if server then redis.pcall('HSET', STATE, 'server', server) end
 end
 `;
