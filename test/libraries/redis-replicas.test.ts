@@ -212,7 +212,7 @@ it.skipIf(!haveRedis())('finds the primary with useReplicas after a failover and
       redisFence(await nodeCluster(name, shard)),
     ];
     calls.push(async (round) => {
-      await pawl.withLock(name, { waitMs: 10_000 }, () => {});
+      await pawl.withLock(name, { waitMs: 30_000 }, () => {});
       expect(await writer.commands(name, 1n, [['INCR', `{${name}}`]])).toEqual([round]);
       expect(await reader.highest('raised')).toBe(BigInt(round));
     });

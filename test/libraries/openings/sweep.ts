@@ -19,7 +19,8 @@ export interface Row {
 }
 
 /** Only a row that fails takes this long. */
-const PATIENCE_MS = 40_000;
+/** It outlasts the 45 seconds for which Redis can grant no locks after a failover. */
+const PATIENCE_MS = 70_000;
 
 /** Repeats a call until it works or `isDone`, and fails if it is wrong or hangs. */
 export async function repeat(call: () => Promise<unknown>, isDone?: () => boolean): Promise<void> {
