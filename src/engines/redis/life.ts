@@ -78,7 +78,8 @@ local function suspended_ms()
   if state[4] == state[3] then return 0 end
   local found, said = call('HMGET', STATE, 'born', 'run', 'longest', 'suspended'), info('server')
   local born, longest, ends = tonumber(found[1] or now), tonumber(found[3] or 0), tonumber(found[4] or 0)
-  local run, uptime = string.match(said, 'run_id:(%w+)') or '', string.match(said, 'uptime_in_seconds:(%d+)')
+  -- A user who may not call INFO keeps the run id, or the next user who may would find a restart.
+  local run, uptime = string.match(said, 'run_id:(%w+)') or found[2] or '', string.match(said, 'uptime_in_seconds:(%d+)')
   if found[1] and run ~= found[2] and uptime and may_have_loaded_snapshot() then
     -- The uptime can be up to a second too high.
     born = now - 1000 * math.max(0, tonumber(uptime) - 1)
@@ -96,14 +97,15 @@ end
 export const LIFE = `${SUSPENSION}${FLUSHES}
 local function life(known, ttl)
   suspended_ms()
-  local found = call('HMGET', STATE, 'born', 'longest', 'run')
+  local found = call('HMGET', STATE, 'born', 'longest')
   local longest = tonumber(found[2] or 0)
   ttl = math.min(tonumber(ttl or 0), ${MAX_SUSPENSION_MS})
   if ttl > longest then
     longest = ttl
     call('HSET', STATE, 'longest', longest)
   end
-  return { found[1] or '', state[3], longest, found[1] == known and 0 or flushes(), found[3] or '' }
+  if found[1] == known then return { known, state[3], longest, 0, '' } end
+  return { found[1] or '', state[3], longest, flushes(), string.match(info('server'), 'run_id:(%w+)') or '' }
 end
 `;
 

@@ -6,7 +6,7 @@ export interface Life {
   readonly born: string;
   /** The server's replication ID, which changes in a restart and in a failover. */
   readonly server: string;
-  /** The server's run ID, which only changes in a restart. */
+  /** The server's run ID, which only changes in a restart. Redis only reports it for a life that the engine doesn't know yet. */
   readonly run: string;
   /** The longest TTL that the store has seen, in ms. */
   readonly longestTtlMs: number;

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { PREVIOUS } from '../../releases/release.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { withScriptsChanged } from './changed-scripts.ts';
-import { LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
+import { disconnectLater, LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
 
 /** A holder, and a rival that has used the store before. */
 async function withHolder(options = {}) {
@@ -171,6 +172,18 @@ describe.skipIf(!haveRedis())('nobody waits', () => {
     expect(await redis.admin.keys('*')).toEqual([]);
     pawl.age(60_000);
     await pawl.acquire('invoice');
+  });
+
+  it('if users of whom only one may call INFO share a server that has once loaded a snapshot', async () => {
+    const redis = await startRedis();
+    await redis.admin.set('unrelated', '1');
+    await redis.admin.save();
+    await redis.restart();
+    await redis.admin.acl('SETUSER', 'blind', 'on', 'nopass', '~*', '+@all', '-info');
+    const login = { username: 'blind', password: 'dummy', enableReadyCheck: false };
+    const blind = disconnectLater(new Redis({ host: '127.0.0.1', port: redis.port, ...login }));
+    const clients = [await redis.connect(), await witnessOn(blind)];
+    for (let i = 0; i < 6; i += 1) await clients[i % 2].withLock('invoice', LONG, () => {});
   });
 
   it('at the first call after an empty restart that is longer ago than the TTL', async () => {

@@ -23,7 +23,7 @@ export class RedisShard {
     const isCluster = topology === 'cluster';
     if (isCluster) flags.push('--cluster-enabled', 'yes', '--cluster-announce-ip', HOST);
     const bus = await freePort();
-    await this.#servers[0].start(false, [...flags, '--cluster-port', `${bus}`]);
+    await this.#servers[0].start(false, isCluster ? [...flags, '--cluster-port', `${bus}`] : flags);
     await this.#servers[1].start(false, flags);
     [this.primary, this.replica] = this.#servers.map(({ port }) => new Redis(port, HOST));
     if (isCluster) {
@@ -44,7 +44,8 @@ export class RedisShard {
   async lag(): Promise<void> {
     await this.#catchUp();
     // With a wrong login, the replica can't reconnect. CLIENT PAUSE would also block scripts and Sentinel's messages.
-    await this.replica.config('SET', 'masteruser', 'nobody', 'masterauth', 'wrong');
+    await this.replica.config('SET', 'masteruser', 'nobody');
+    await this.replica.config('SET', 'masterauth', 'wrong');
     await this.replica.client('KILL', 'TYPE', 'master');
   }
 
