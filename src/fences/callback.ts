@@ -1,7 +1,8 @@
 /** Runs the user's callback inside a fence, between the check of the token and the commit. */
 
 import type { Resolved } from '../callbacks/resolved.ts';
-import { type ResultHandlers, resultOf, syncResultOf } from '../callbacks/result.ts';
+import { type ResultRules, resultOf, syncResultOf } from '../callbacks/result.ts';
+import { isLazyIterator } from '../callbacks/unfinished-work.ts';
 import { FenceUsageError } from '../errors/fence-errors.ts';
 import type { Check } from './bearer.ts';
 
@@ -16,7 +17,7 @@ export async function runCallback<T>(
   callback: () => T,
 ): Promise<Resolved<T>> {
   signal?.throwIfAborted();
-  const result = resultOf(callback(), handlersFor(resource));
+  const result = resultOf(callback(), rulesFor(resource));
   const value = await (signal === undefined ? result : unlessAborted(result, signal));
   const confirmed = confirm?.();
   if (confirmed !== undefined) await confirmed;
@@ -39,11 +40,19 @@ export function checkSynchronous(resource: string, callback: unknown): void {
  * @throws the callback's error; FenceUsageError if it returns work that hasn't finished, which could write after a newer holder
  */
 export function runSyncCallback<T>(resource: string, callback: () => T): T {
-  return syncResultOf(callback(), handlersFor(resource), () => rejectPromise(resource));
+  const returned = callback();
+  try {
+    return syncResultOf(returned, rulesFor(resource), () => rejectPromise(resource));
+  } catch (error) {
+    // `better-sqlite3` can't roll back while one of its iterators is open.
+    for (const part of [returned].flat()) if (isLazyIterator(part)) part.return?.();
+    throw error;
+  }
 }
 
-function handlersFor(resource: string): ResultHandlers {
+function rulesFor(resource: string): ResultRules {
   return {
+    isOrdered: true,
     onUnfinished(description) {
       throw new FenceUsageError(
         resource,

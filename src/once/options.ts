@@ -30,6 +30,7 @@ export interface OnceOptions {
   /**
    * Called with the error if the operation throws. Return true if that error proves that nothing happened, so the next call can
    * run the operation (unless an earlier attempt has an unknown outcome). If you return false, the run is treated as crashed.
+   * It isn't called for the failure of an item in a returned array, because the other items may have happened.
    */
   readonly didNothing?: ((error: unknown) => boolean) | undefined;
   /**

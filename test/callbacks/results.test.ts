@@ -1,3 +1,4 @@
+import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as turn } from 'node:timers/promises';
 import postgres from 'postgres';
 import { describe, expect, it, vi } from 'vitest';
@@ -45,6 +46,10 @@ const UNFINISHED = {
   'a generator': [function* () {}, /generator/],
   'an async generator': [async function* () {}, /generator/],
   'a lazy iterator': [() => [1].values().map(String), /lazy iterator/],
+  'the iterator of an SQLite statement': [
+    () => new DatabaseSync(':memory:').prepare('SELECT 1').iterate(),
+    /lazy iterator/,
+  ],
   'an Observable': [observable, /Observable/],
   'an array of Observables': [() => [observable(), observable()], /Observable/],
 };
@@ -76,6 +81,19 @@ describe.each(Object.entries(entrances()))('%s', (_, entrance) => {
         expect(await run(callback)).toEqual(succeeded(value, [1, 2]));
       },
     );
+
+    test(`H5: runs lazy queries ${rollsBack ? 'after' : 'next to'} the items before them`, async () => {
+      const events = [];
+      const step = (tools, id) => {
+        events.push(`start ${id}`);
+        return save(tools, id).then(() => events.push(`end ${id}`));
+      };
+      await run((tools) => [step(tools, 1), [2, 3].map((id) => lazyQuery(() => step(tools, id)))]);
+      const [starts, ends] = ['start', 'end'].map((what) => [1, 2, 3].map((id) => `${what} ${id}`));
+      expect(events).toEqual(
+        rollsBack ? starts.flatMap((start, i) => [start, ends[i]]) : [...starts, ...ends],
+      );
+    });
 
     test('H5: waits for the other parts after one has failed, and reports the error that came first', async () => {
       let hasFinished = false;
@@ -240,6 +258,32 @@ it.each([
   const { pawl, clock } = new World().process();
   await call(pawl, (lease) => lease.waitUntil(sleep(clock, 1000)) && (function* () {})());
   expect((await pawl.inspect('x')).holders).toHaveLength(1);
+});
+
+describe.each([
+  ['once', (_, store, operation, didNothing) => once(store, 'k', operation, { ...REFUSE, didNothing })],
+  [
+    'singleUse',
+    (pawl, store, compute, didNothing) =>
+      pawl.singleFlight('x', { read() {}, compute, singleUse: { store, input: () => 'code', didNothing } }),
+  ],
+])('didNothing of %s', (_, call) => {
+  const decline = () => Promise.reject(new Error('declined'));
+  it.each([
+    ['frees the key after a decline', decline, 0],
+    ["doesn't free it if another item has succeeded", () => [turn(), decline()], 1],
+    [
+      "doesn't free it if another item has timed out",
+      () => [turn().then(() => Promise.reject(new Error('timeout'))), decline()],
+      1,
+    ],
+  ])('O2: %s', async (_, operation, blocked) => {
+    const [store, { pawl }] = [memoryOnceStore(), new World().process()];
+    await expect(call(pawl, store, operation, ({ message }) => message === 'declined')).rejects.toThrow(
+      'declined',
+    );
+    expect(store.unfinished()).toHaveLength(blocked);
+  });
 });
 
 it("O3: once doesn't record a generator as a result", async () => {

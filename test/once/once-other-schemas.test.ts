@@ -54,6 +54,18 @@ describe.skipIf(!havePostgres())('onceStore next to a table of the same name in 
     expect(await pay(owner, 'charge-1', 'other')).toBe('other');
   });
 
+  it('O10: lets the owner of public keep paying while the other table is locked', async () => {
+    const { pool, open } = await twoServices();
+    const [owner, migration] = [open(), await pool.connect()];
+    await pay(owner, 'mail-2', 'other');
+    await migration.query('BEGIN; LOCK TABLE shop.pawl_once');
+    try {
+      for (const key of ['mail-1', 'mail-3']) expect(await pay(owner, key, 'other')).toBe('other');
+    } finally {
+      migration.release(true);
+    }
+  });
+
   it("O10: ignores a table in which its user can't have had records", async () => {
     const { url, pool, open } = await twoServices();
     const user = `owner_${randomBytes(6).toString('hex')}`;

@@ -1,5 +1,5 @@
 import type { Resolved } from '../../callbacks/resolved.ts';
-import { type ResultHandlers, resultOf } from '../../callbacks/result.ts';
+import { type ResultRules, resultOf } from '../../callbacks/result.ts';
 import type { RunReport } from '../../core/commands.ts';
 import { invalidArgument } from '../../errors/invalid-argument.ts';
 import { FinishWatch, type Watched } from '../finish-watch.ts';
@@ -91,7 +91,7 @@ export class RunningCallback {
 export function resultUnder<T>(
   hold: Hold | undefined,
   returned: T,
-  onFailure?: ResultHandlers['onFailure'],
+  onFailure?: ResultRules['onFailure'],
 ): Promise<Resolved<T>> {
   const onUnfinished = (description: string) => {
     // With `waitUntil`, the callback has taken care of the lock itself.

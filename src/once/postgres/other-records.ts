@@ -2,9 +2,10 @@ import { databaseError } from '../../adapters/errors.ts';
 import { ON_PRIMARY } from '../../adapters/pgpool.ts';
 import { hex } from '../../database/sql.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import { DEFAULT_TABLE } from '../sql/table.ts';
 import type { DatabaseOnceStore } from '../store.ts';
-import type { PostgresSender } from './sender.ts';
+import { isLocked, type PostgresSender } from './sender.ts';
 import { IS_BACKING_TABLE, NOW } from './table.ts';
 
 /*
@@ -19,6 +20,8 @@ const MAX_TABLES = 100;
 const TABLE_CHANGED = ['42P01', '3F000', '42703', '42501'];
 /** The class of SQLSTATEs for a key that the database can't store. */
 const BAD_KEY = /^22/;
+/** How long calls go without the check after it has met a locked table, in ms. Another service's migration must not stop our payments. */
+const LOCKED_PAUSE_MS = 5000;
 
 /**
  * The tables in which this user could have had its records before. A store outside `public` has none, because somebody has chosen its
@@ -48,24 +51,31 @@ export function refusingMovedKeys(store: DatabaseOnceStore, { send }: PostgresSe
         );
       const [found] = await send(
         'starts',
-        `SELECT at FROM (${reads.join(' UNION ALL ')}) AS found
+        `SELECT set_config('lock_timeout', '200ms', true); SELECT at FROM (${reads.join(' UNION ALL ')}) AS found
           WHERE NOT EXISTS (SELECT FROM ${DEFAULT_TABLE} WHERE ${isKey}) AND ${ON_PRIMARY} LIMIT 1`,
       );
       if (found !== undefined) return known[Number(found.at)];
     }
     return undefined;
   };
+  let pausedUntilMs = 0;
+  const findUnlessLocked = async (key: string, mayRetry = true): Promise<string | undefined> => {
+    try {
+      return systemClock.monotonicMs() < pausedUntilMs ? undefined : await findRecord(key);
+    } catch (error) {
+      const { code } = databaseError(error);
+      if (isLocked(error)) pausedUntilMs = systemClock.monotonicMs() + LOCKED_PAUSE_MS;
+      // The store has a better error for a bad key.
+      if (isLocked(error) || BAD_KEY.test(code)) return undefined;
+      if (!mayRetry || !TABLE_CHANGED.includes(code)) throw error;
+      tables = undefined;
+      return findUnlessLocked(key, false);
+    }
+  };
   return {
     ...store,
     async begin(key, run, options) {
-      const other = await findRecord(key).catch((error) => {
-        const { code } = databaseError(error);
-        // The store has a better error for that key.
-        if (BAD_KEY.test(code)) return undefined;
-        if (!TABLE_CHANGED.includes(code)) throw error;
-        tables = undefined;
-        return findRecord(key);
-      });
+      const other = await findUnlessLocked(key);
       if (other === undefined) return store.begin(key, run, options);
       throw new FenceUsageError(
         key,

@@ -141,7 +141,7 @@ export class LeaderLoop {
       const advice =
         maxMs === NO_LIMIT
           ? 'If it hangs, nobody takes over while it has its lease. Give its calls a timeout, or pass maxHoldMs to lead.'
-          : 'That is half of its maxHoldMs, so Pawl has asked it to finish. Make the steps shorter, or raise that limit.';
+          : 'That is half of its maxHoldMs, or of what it last gave to extendHold, so Pawl has asked it to finish. Make the steps shorter, or raise that limit.';
       this.#report(`has been in one step for ${slowMs} ms without calling extendHold. ${advice}`);
       if (maxMs !== NO_LIMIT) held.askToFinish();
     };
