@@ -107,15 +107,11 @@ describe('the documentation', { timeout: 180_000 }, () => {
     expect(CHECKOUT.list(FRAMES).filter((path) => !pages.some((page) => isFrameOf(page, path)))).toEqual([]);
   });
 
-  it('pages and messages name releases by their versions', () => {
+  it('no page, message or comment names a release by its commit', () => {
     const commit =
       /\b(4c317ed|e9f8702|811f433|1562bbf|c519c6a|638dca6|736cbad|13f8cbd|1ae82f8|feae8e4|843559a|bfa14a0|0e5bfee|fa984ef|a7877c0|4ffb71a|da68ac7|e36ee85|ff838fc|70cffb2)/;
     const texts = [...pages, ...globSync(['{examples,packages}/*/README.md', 'src/**/*.ts'], { cwd: root })];
-    const naming = texts.filter((path) => {
-      const text = readFileSync(join(root, path), 'utf8');
-      // Comments may tell the releases of 0.1.0 apart. Public docstrings are in the pages of the API.
-      return commit.test(path.endsWith('.ts') ? text.replaceAll(/^\s*(\/\/|\/?\*).*/gm, '') : text);
-    });
+    const naming = texts.filter((path) => commit.test(readFileSync(join(root, path), 'utf8')));
     expect(naming).toEqual([]);
   });
 

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { redisEngine } from '../../../src/engines/redis/index.ts';
+import { LockNode } from '../../../src/node/lock-node.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { RedisShard } from '../../support/servers/redis-shard.ts';
 import { disconnectLater, LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
@@ -71,30 +73,33 @@ describe.skipIf(!haveRedis())('after Redis has promoted a replica', () => {
     expect(await call).toMatchObject({ code: expect.stringMatching(/PAWL_ENGINE_UNAVAILABLE|PAWL_CLOSED/) });
   });
 
-  it('J1: jobs record their results, although their commits are shared with acquires', async () => {
-    const { redis, pawl } = await inUse();
-    const finish = Promise.withResolvers<void>();
-    const names = Array.from({ length: 20 }, (_, i) => `job-${i}`);
-    let started = 0;
-    const job = () => {
-      started += 1;
-      return finish.promise;
-    };
-    const jobs = Promise.all(names.map((name) => pawl.oncePer(name, TICK, job, LONG)));
-    await expect.poll(() => started, PATIENT).toBe(names.length);
+  it("J1: a job's result is accepted at the first attempt, although it shares its commit with an acquire", async () => {
+    const redis = await startRedis();
+    const engine = redisEngine({ client: redis.client() });
+    const node = new LockNode(engine);
+    onTestFinished(() => node.close().then(() => engine.close()));
+    const session = await node.ask({ method: 'openSession', ...LONG });
+    const acquire = (name: string, tick?: object) =>
+      node.ask({
+        method: 'acquire',
+        session,
+        request: name,
+        locks: [{ name, mode: 'exclusive', permits: null, tick }],
+        wait: false,
+        owner: {},
+        lockDelayMs: 0,
+        barging: false,
+      });
+    const { grants } = await acquire('report', { atMs: TICK.getTime(), takeOver: true });
     await redis.promote();
-    let isOver = false;
-    const crowd = Array.from({ length: 200 }, async (_, i) => {
-      while (!isOver) await pawl.tryAcquire(`order:${i}`, LONG).catch(() => {});
-    });
-    finish.resolve();
-    await jobs;
-    const outcomes = await Promise.all(
-      names.map(async (name) => (await pawl.inspect(name)).job.lastRun?.outcome),
-    );
-    isOver = true;
-    await Promise.all(crowd);
-    expect(outcomes).toEqual(names.map(() => 'succeeded'));
+    const result = { outcome: 'succeeded' };
+    expect(
+      await Promise.all([
+        acquire('invoice').catch((error) => error),
+        node.ask({ method: 'release', session, request: 'report', grants, forget: true, result }),
+      ]),
+    ).toMatchObject([SUSPENDED, { kind: 'released' }]);
+    expect((await node.ask({ method: 'inspect', name: 'report' })).job.lastRun).toMatchObject(result);
   });
 
   it('J1: a job records its result although a waiter is next in line', async () => {
