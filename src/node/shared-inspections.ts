@@ -33,9 +33,7 @@ export class SharedInspections {
   /** Each caller gets its own copy of the state. */
   inspect(name: string): Promise<Inspection> {
     return new Promise((answered, failed) => {
-      const callers = this.#waiting.get(name) ?? [];
-      callers.push({ answered, failed });
-      this.#waiting.set(name, callers);
+      this.#waiting.getOrInsert(name, []).push({ answered, failed });
       if (this.#isBusy) return;
       this.#isBusy = true;
       soon(() => this.#nextTurn());

@@ -18,8 +18,8 @@ export function groupsOf({ locks, complete }: Pick<Survey, 'locks' | 'complete'>
       ?.owner[INSTANCE_LABEL];
     const group = groupOfShard(name);
     if (id === undefined || group === undefined) continue;
-    const counts = held.get(group) ?? new Map<string, number>();
-    held.set(group, counts.set(id, (counts.get(id) ?? 0) + 1));
+    const counts = held.getOrInsertComputed(group, () => new Map());
+    counts.set(id, (counts.get(id) ?? 0) + 1);
   }
   const groups = locks.flatMap((lock): GroupRow[] => {
     const name = groupOfLock(lock.name);
