@@ -10,16 +10,16 @@ import { type SqliteEngineOptions, sqliteEngine } from '../../../src/engines/sql
 import { type Clock, systemClock, type Timer } from '../../../src/runtime/clock.ts';
 import { mustCommit, write } from '../../../src/testing/conformance/subject.ts';
 
-/** A directory for the running test. */
-export function newDirectory(): string {
+/** A directory for the running test. A concurrent test must pass its own hook, or another test's end removes the directory. */
+export function newDirectory(onFinished = onTestFinished): string {
   const directory = mkdtempSync(join(tmpdir(), 'pawl-sqlite-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  onFinished(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
 
 /** The path of a database that does not exist yet. */
-export function newPath(): string {
-  return join(newDirectory(), 'locks.db');
+export function newPath(onFinished = onTestFinished): string {
+  return join(newDirectory(onFinished), 'locks.db');
 }
 
 /** An engine that is closed at the end of the test. */
