@@ -10,7 +10,7 @@ COPY src src
 RUN npm ci --ignore-scripts
 RUN npm pack
 # Installs the server and the drivers of all stores, without the build tools.
-RUN npm install --prefix /app --ignore-scripts --omit=dev ./pawl-*.tgz @grpc/grpc-js@1 ioredis@6 mongodb@7 mysql2@3 pg@8
+RUN npm install --prefix /app --ignore-scripts --omit=dev ./pawl-*.tgz @grpc/grpc-js@1 ioredis@6 mongodb@8 mysql2@3 pg@8
 
 FROM node:26-slim
 # Node cannot reap the orphans that a command of pawl run leaves, so process 1 is an init.
