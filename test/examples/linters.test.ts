@@ -39,7 +39,8 @@ describe('the packages to publish', () => {
       [join(app.folder, lab), 'packages/lab/'],
     ]) {
       const files = list('tar', '-tzf', tarball).map((path) => path.slice('package/'.length));
-      const isBuilt = (path: string) => /^dist(-cjs)?\/.*(\.c?js|\.d\.ts|package\.json)$/.test(path);
+      const isBuilt = (path: string) =>
+        path.startsWith('dashboard/uplot/') || /^dist(-cjs)?\/.*(\.c?js|\.d\.ts|package\.json)$/.test(path);
       expect(files).toEqual(expect.arrayContaining(['LICENSE', 'README.md', 'dist/index.js']));
       expect(files.filter((path) => !isBuilt(path) && !tracked.has(folder + path))).toEqual([]);
       // The manual links to the README of the tests.

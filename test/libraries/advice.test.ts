@@ -95,8 +95,8 @@ describe.skipIf(!postgres.have())('on Postgres', () => {
     expect(await database.value()).toBe(1);
   });
 
-  it('Kysely survives a lost connection with the error listener (docs/reference/known-issues.md)', async () => {
-    const [listen] = /pool\.on\('connect'[^`]+/.exec(CHECKOUT.read('docs/reference/known-issues.md'));
+  it('Kysely survives a lost connection with the error listener (docs/databases/postgres.md)', async () => {
+    const [listen] = /pool\.on\('connect'.*/.exec(CHECKOUT.read('docs/databases/postgres.md'));
     const { client, db } = await setUp(postgres, (address) => {
       const pool = new Pool({ connectionString: address.url }).on('error', () => {});
       new Function('pool', listen)(pool);
