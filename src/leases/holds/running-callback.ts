@@ -17,6 +17,7 @@ export class RunningCallback {
   #root: Hold | undefined;
   #finishWatch: FinishWatch | undefined;
   #hasUsedFence = false;
+  #hasReadSignal = false;
   #report: RunReport | undefined;
 
   constructor(request: Request) {
@@ -31,6 +32,11 @@ export class RunningCallback {
   /** Whether the callback has used a fence or read a token, either of this lease or of a lock that it took inside. */
   get hasUsedFence(): boolean {
     return this.#hasUsedFence;
+  }
+
+  /** Whether the callback has read the `signal` or `state` of this lease or of a nested one, and so may have stopped early. */
+  get hasReadSignal(): boolean {
+    return this.#hasReadSignal;
   }
 
   /** For a job: how its run ended. It is sent to the store with the release. */
@@ -73,6 +79,10 @@ export class RunningCallback {
 
   noteFenceUse(): void {
     this.#hasUsedFence = true;
+  }
+
+  noteSignalRead(): void {
+    this.#hasReadSignal = true;
   }
 
   /** Call this before the release. */
