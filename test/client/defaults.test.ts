@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { memoryOnceStore } from '../../src/once/index.ts';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from './world.ts';
 
@@ -46,6 +47,18 @@ describe('defaults', () => {
       undefined,
       ['held'],
     ]);
+  });
+
+  it.each([
+    ['waits for it', {}, 'done'],
+    ["cuts it off at the call's own limit", { maxHoldMs: 1000 }, 'PAWL_LEASE_LOST'],
+  ])('C9: do not limit a compute with singleUse, so a shutdown %s', async (_, limit, result) => {
+    const { world, pawl, slow } = setup();
+    const singleUse = { store: memoryOnceStore(), input: () => 'refresh token' };
+    const call = codeOf(pawl.singleFlight('x', { read() {}, compute: slow, singleUse, ...limit }));
+    await world.advance(100);
+    await world.settle(pawl.close());
+    expect(await world.settle(call)).toBe(result);
   });
 
   it('C9: do not make tryAcquire, tryWithLock or oncePer wait, and do not limit the wait of a job with takeOver', async () => {

@@ -3,7 +3,7 @@ import { checkOptionsArgument } from '../../errors/call-arguments.ts';
 import { InvalidArgumentError } from '../../errors/index.ts';
 import { checkOptions } from '../../errors/unknown-option.ts';
 import type { Lease } from '../../leases/lease.ts';
-import type { AcquireSettings } from '../../leases/options.ts';
+import { type AcquireSettings, NO_LIMITS } from '../../leases/options.ts';
 import { checkFlag } from '../../protocol/arguments.ts';
 import { checkSingleUse, type SingleUse } from './single-use.ts';
 
@@ -79,6 +79,9 @@ export function lockSettingsOf(settings: AnyFlightSettings<unknown>): AcquireSet
       compute,
     );
   checkFlag('failOpen', failOpen);
-  if (singleUse !== undefined) checkSingleUse(singleUse);
-  return rest;
+  if (singleUse === undefined) return rest;
+  checkSingleUse(singleUse);
+  // Even a late result is the only valid one, so a limit that is meant for the client's other calls must not cut `compute` off.
+  const { maxHoldMs = NO_LIMITS.maxHoldMs } = rest;
+  return { ...rest, maxHoldMs };
 }
