@@ -62,7 +62,7 @@ class AcquireTimeoutError(NotGrantedError):
 
 
 class TickDoneError(PawlError):
-    """This tick of the job, or a later one, has already run, so there is nothing to do."""
+    """This tick of the job, or a later one, has already run, or the job is paused. So there is nothing to do."""
 
     code = "PAWL_TICK_DONE"
 
@@ -70,6 +70,11 @@ class TickDoneError(PawlError):
     def later_tick_ms(self) -> int | None:
         """The later tick that caused this one to be skipped, or None if this tick itself has already run."""
         return self.answer.get("laterTickMs")
+
+    @property
+    def paused(self) -> bool:
+        """Whether this tick was skipped because an operator has paused the job."""
+        return self.answer.get("paused") is True
 
 
 class QueueFullError(PawlError):

@@ -41,6 +41,19 @@ class JobsTest(unittest.TestCase):
     def state(self) -> Any:
         return json.loads(self.server.get(f"/v1/locks/{self.job}"))["job"]
 
+    def test_j9_a_paused_job_says_so_and_runs_again_after_it_is_resumed(self) -> None:
+        self.assertTrue(self.runs(tick=1))
+        with self.assertRaises(pawl.TickDoneError) as done:
+            self.client.acquire(self.job, tick=1)
+        self.assertFalse(done.exception.paused)
+        self.server.ask("POST", f"/v1/locks/{self.job}/pause-job", {})
+        for options in ({}, {"wait": 5}):
+            with self.assertRaisesRegex(pawl.TickDoneError, "paused") as skipped:
+                self.client.acquire(self.job, tick=2, **options)
+            self.assertTrue(skipped.exception.paused)
+        self.server.ask("POST", f"/v1/locks/{self.job}/resume-job", {})
+        self.assertTrue(self.runs(tick=2))
+
     def test_j1_one_of_several_runs_each_tick_of_an_interval(self) -> None:
         start = time.time()
         for minutes, expected in ((0, 1), (29, 0), (59, 1)):

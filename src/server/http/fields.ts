@@ -4,7 +4,7 @@ import { restate } from '../../errors/restate.ts';
 import { type Fields, rejectUnknownFields, type Values } from '../../protocol/codecs.ts';
 import { shortened } from '../../runtime/printable.ts';
 import type { Exchange } from './exchange.ts';
-import type { Route } from './routes.ts';
+import type { Route } from './route.ts';
 
 /**
  * Reads a call's fields from its path, and from the body of a POST or the query of any other method. Unknown or misplaced

@@ -9,7 +9,7 @@ import { fieldsOf } from './fields.ts';
 import { matchesPath, notFound } from './not-found.ts';
 import { checkOrigin } from './origin.ts';
 import { problemOf } from './problem.ts';
-import type { Route, RouteRequest } from './routes.ts';
+import type { Route, RouteRequest } from './route.ts';
 
 /** Who sent a request, once the server has found that out. */
 interface Caller {

@@ -1,0 +1,33 @@
+/** The server's log of who has changed a job. A job's own record only keeps its latest pause and request. */
+
+import type { CallOf, ResponseOf } from '../protocol/calls.ts';
+import { recordedAuthor } from '../protocol/recorded-author.ts';
+import type { Log } from './log.ts';
+import type { Principal } from './principal.ts';
+
+export function logReset(
+  log: Log,
+  principal: Principal,
+  { name: lock, doneTickMs }: CallOf<'resetJob'>,
+  response: ResponseOf<'resetJob'>,
+): void {
+  const { previousTickMs } = response;
+  log.note('info', 'jobReset', { lock, by: principal.name, previousTickMs, doneTickMs });
+}
+
+/** Logs a pause, a resumption or a request, unless it was refused. */
+export function logOperation(
+  log: Log,
+  principal: Principal,
+  { name: lock, action, by: claimed }: CallOf<'operateJob'>,
+  response: ResponseOf<'operateJob'>,
+): void {
+  if (response.kind === 'refused') return;
+  const note = (event: string, fields = {}) =>
+    log.note('info', event, { lock, by: recordedAuthor(principal.name, claimed), ...fields });
+  if (action.kind === 'pause')
+    note('jobPaused', { reason: action.reason, untilMs: response.job.pause?.untilMs });
+  else if (action.kind === 'resume') note('jobResumed');
+  else if (action.kind === 'run') note('jobRunRequested', { request: action.id, tickMs: action.tickMs });
+  else note('jobRunWithdrawn', { request: action.id });
+}
