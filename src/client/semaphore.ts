@@ -1,11 +1,11 @@
 import type { Resolved } from '../callbacks/resolved.ts';
-import type { LeaseCallback } from '../leases/holds/with-lock.ts';
+import type { LeaseCallback, TryResult } from '../leases/holds/with-lock.ts';
 import type { Lease } from '../leases/lease.ts';
 import type { AcquireSettings, LockSettings } from '../leases/options.ts';
 import { nullIfHeld } from '../leases/requests/acquisition.ts';
 import { checkName, checkPermits } from '../protocol/arguments.ts';
 
-/** A lock that up to `permits` holders can have at the same time. */
+/** A lock that several holders can have at the same time. Its calls get a permit when fewer than `permits` are held. */
 export interface Semaphore {
   readonly name: string;
   readonly permits: number;
@@ -16,6 +16,12 @@ export interface Semaphore {
   /** Waits for a permit, runs your callback, and releases the permit. It works like `Pawl.withLock`. */
   withPermit<T>(callback: LeaseCallback<T>): Promise<Resolved<T>>;
   withPermit<T>(settings: LockSettings, callback: LeaseCallback<T>): Promise<Resolved<T>>;
+  /**
+   * Like `withPermit`, but skips your callback if no permit is available. It works like `Pawl.tryWithLock`, so it doesn't wait
+   * unless you set `waitMs`.
+   */
+  tryWithPermit<T>(callback: LeaseCallback<T>): Promise<TryResult<Resolved<T>>>;
+  tryWithPermit<T>(settings: LockSettings, callback: LeaseCallback<T>): Promise<TryResult<Resolved<T>>>;
 }
 
 /**
@@ -26,7 +32,9 @@ export interface Semaphore {
 export function semaphoreOf(
   name: string,
   permits: number,
-  client: Pick<Semaphore, 'withPermit'> & { acquire(settings: AcquireSettings): Promise<Lease> },
+  client: Pick<Semaphore, 'withPermit' | 'tryWithPermit'> & {
+    acquire(settings: AcquireSettings): Promise<Lease>;
+  },
 ): Semaphore {
   checkName(name);
   checkPermits(permits);
@@ -36,5 +44,6 @@ export function semaphoreOf(
     acquire: (settings = {}) => client.acquire(settings),
     tryAcquire: async (settings = {}) => nullIfHeld(client.acquire({ ...settings, waitMs: 0 })),
     withPermit: client.withPermit,
+    tryWithPermit: client.tryWithPermit,
   };
 }

@@ -184,11 +184,11 @@ export class QuickPolls {
   /** Claims the grants that a read shows. If the oldest waiter has none, plans the next read. */
   #examine(watch: Watch, lock: Entry, request: Entry, front: Entry | undefined): void {
     const { clock, pollMs, onClaim } = this.#options;
-    const { holders, permits, waiting } = decodeLock(lock.key, lock.value, lock.version);
+    const { holders, waiting } = decodeLock(lock.key, lock.value, lock.version);
     for (const granted of holders.flatMap((holder) => watch.waiters.get(keyOf(holder)) ?? []))
       onClaim(granted);
     const { locks } = decodeRequest(request.key, request.value, request.version);
-    const { ticket = null, mode } = locks.find(({ name }) => name === watch.name) ?? {};
+    const { ticket = null, mode, permits } = locks.find(({ name }) => name === watch.name) ?? {};
     const waiter = watch.waiters.get(request.key);
     if (ticket === null || front === undefined || waiter === undefined) return;
 

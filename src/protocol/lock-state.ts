@@ -24,7 +24,10 @@ export interface HolderState {
 /** The state of a lock. An idle lock has no holders and no waiters. */
 export interface LockState {
   readonly name: string;
-  /** The number of permits if this is a semaphore. It is `null` for a lock, and for a name that isn't in use. */
+  /**
+   * For a semaphore, the limit of the call that got a permit last. A waiter may have asked for another. It is `null` for a lock,
+   * and for a name that isn't in use.
+   */
   readonly permits: number | null;
   readonly holders: readonly HolderState[];
   readonly waiting: number;

@@ -83,6 +83,7 @@ const LOCKS = {
   }),
   tryWithLock: call(({ pawl, work }) => pawl.tryWithLock('x', work).then(ran)),
   withPermit: call(({ pawl, work }) => pawl.semaphore('x', 2).withPermit(work)),
+  tryWithPermit: call(({ pawl, work }) => pawl.semaphore('x', 2).tryWithPermit(work).then(ran)),
   elect: call(({ pawl, work }) => pawl.elect('x', work)),
   oncePer: call(({ pawl, work }) => pawl.oncePer('x', { everyMs: 1000 }, work).then(ran)),
   singleFlight: call(({ pawl, work }) => pawl.singleFlight('x', { read, compute: work })),

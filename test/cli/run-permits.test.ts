@@ -76,8 +76,16 @@ with client.acquire("pool", permits=2, ttl=60):
     expect(stderr).toContain('is held by the outer pawl run');
   });
 
-  it('exits with 64 if the name is in use with another number of permits, even with -E', async () => {
+  it('S12: counts against its own number, whatever the holders have asked for', async () => {
     await (await client(bench.db)).semaphore('pool', 3).acquire(LONG);
+    const run = (permits: string) =>
+      bench.run('run', 'pool', '--permits', permits, '--wait', '0', '--', 'true');
+    expect([(await run('1')).code, (await run('2')).code]).toEqual([75, 0]);
+    expect((await bench.run('inspect', 'pool')).stdout).toContain('(semaphore of 2)');
+  });
+
+  it('exits with 64 if the name is in use as a lock, even with -E', async () => {
+    await (await client(bench.db)).acquire('pool', LONG);
     expect(await bench.run(...POOL, '-E', '0', '--', 'true')).toMatchObject({
       code: 64,
       stderr: expect.stringContaining('must agree on the kind of lock'),

@@ -81,14 +81,11 @@ describe('granting a lock', () => {
     expect(world.lock('x')?.permits).toBe(3);
   });
 
-  it('rejects a different number of permits while the lock is in use, and accepts it once the lock is idle', () => {
+  it('rejects a lock while its name is in use as a semaphore, and accepts it once the name is idle', () => {
     const world = worldWith('ab');
     world.run(acquire('a', 'r', [{ name: 'x', permits: 2 }]));
     expect(world.run(acquire('b', 'r', 'x'))).toEqual({ kind: 'shape', name: 'x', present: 2, asked: null });
-    expect(world.run(acquire('b', 'r', ['y', { name: 'x', permits: 3 }]))).toMatchObject({
-      name: 'x',
-      asked: 3,
-    });
+    expect(world.run(acquire('b', 'r', ['y', 'x']))).toMatchObject({ kind: 'shape', name: 'x' });
     expect(world.lock('y')).toBeUndefined();
     world.run(release(world, 'a', 'r'));
     expect(world.run(acquire('b', 'r', 'x')).kind).toBe('granted');

@@ -19,6 +19,8 @@ export class Watcher {
   readonly #grants = new Map<string, bigint>();
   /** The scheduled time that each request for a job named, by session, request and job. */
   readonly #ticks = new Map<string, Tick>();
+  /** The limit that each request for a permit named, by session, request and semaphore. */
+  readonly #limits = new Map<string, number>();
   /** The last tick of each job that is done. */
   readonly #doneTicks = new Map<string, number>();
   /** Holders after the previous step. */
@@ -38,8 +40,10 @@ export class Watcher {
   }
 
   asked({ session, request, locks }: AcquireCommand): void {
-    for (const { name, tick } of locks)
+    for (const { name, tick, permits } of locks) {
       if (tick !== undefined) this.#ticks.set(`${session}/${request}/${name}`, tick);
+      if (permits !== null) this.#limits.set(`${session}/${request}/${name}`, permits);
+    }
   }
 
   /** Call this when the work for a tick is done, and its lock was released. */
@@ -64,6 +68,7 @@ export class Watcher {
         if (!this.#held.has(id) && !holder.lost) {
           this.#checkGrant(name, holder, id);
           this.#checkTick(name, holder);
+          this.#checkLimit(name, holder, lock.holders.indexOf(holder));
         }
       }
       const queue = this.#world.queue(name);
@@ -112,6 +117,13 @@ export class Watcher {
       }
     }
     this.#last.set(sequence, { token: maxToken(token, last?.token) ?? token, id });
+  }
+
+  /** @param earlier how many of the holders got their permits before this one */
+  #checkLimit(name: string, { session, request, slot }: Holder, earlier: number): void {
+    const limit = this.#limits.get(`${session}/${request}/${name}`);
+    if (limit !== undefined && Math.max(earlier, slot) >= limit)
+      throw new Violation(`S12: ${name}: a limit of ${limit} got slot ${slot} next to ${earlier} holders`);
   }
 
   /** J1: each tick is granted only once. With `takeOver`, it may be granted again until it is done. */

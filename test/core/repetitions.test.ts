@@ -11,7 +11,7 @@ function breakOf(world: World, name: string, session: string, request: string) {
 }
 
 describe('an acquire that is retried with the same request ID', () => {
-  it('S5: is a mismatch if it asks for other locks, another mode or other permits', () => {
+  it('S5: is a mismatch if it asks for other locks, another mode or a semaphore', () => {
     const world = worldWith('a');
     world.run(acquire('a', 'r1', 'x'));
     for (const asked of [

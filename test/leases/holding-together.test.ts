@@ -82,11 +82,10 @@ describe('a semaphore', () => {
     expect(await pool.tryAcquire()).toBeNull();
   });
 
-  it('rejects a different permit count while in use, shared mode, and invalid permit counts', async () => {
+  it('rejects a lock of the same name while in use, shared mode, and invalid permit counts', async () => {
     const world = new World();
     const { pawl } = world.process();
     const lease = await pawl.semaphore('pool', 3).acquire();
-    await expect(pawl.semaphore('pool', 4).acquire()).rejects.toThrow(code('PAWL_LOCK_SHAPE'));
     await expect(pawl.acquire('pool')).rejects.toThrow(code('PAWL_LOCK_SHAPE'));
     await lease.release();
     await (await pawl.acquire('pool')).release();

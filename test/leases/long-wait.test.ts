@@ -39,6 +39,16 @@ describe('the log entry longWait', () => {
     expect(await world.settle(call)).toBe('ran');
   });
 
+  it('C7: is not logged for a wait for a permit, whose timeout still names the held lock', async () => {
+    const { world, a, b } = setup();
+    await world.settle(b.pawl.semaphore('renders', 1).acquire());
+    const call = a.pawl.withLock('x', () =>
+      a.pawl.semaphore('renders', 1).withPermit({ waitMs: 45_000 }, hang),
+    );
+    expect((await world.failure(call, 50_000)).message).toContain('was holding "x"');
+    expect(a.entries).toEqual([]);
+  });
+
   it('C7: describes each side of a deadlock within one client', async () => {
     const { world, nest, a } = setup();
     ignore(nest(a, 'x', 'y'));

@@ -215,7 +215,7 @@ describe('reentrant calls that share a lease', () => {
     expect(await pawl.withLock('x', { mode: 'shared' }, shared)).toBe('in');
     expect(await pawl.withLock('x', shared)).toBe('in');
     await expect(pawl.semaphore('x', 2).withPermit({}, inner)).rejects.toThrow(refused);
-    await expect(pawl.semaphore('x', 2).withPermit({}, permit(3))).rejects.toThrow(refused);
+    await expect(pawl.withLock('x', permit(2))).rejects.toThrow(refused);
     expect(await pawl.semaphore('x', 2).withPermit({}, permit(2))).toBe('in');
   });
 });

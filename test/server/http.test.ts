@@ -194,7 +194,8 @@ describe('the HTTP lock API', () => {
     ];
     expect(slots.map(({ body }) => body.slot)).toEqual([0, 1]);
     expect((await acquire('s', { request: 'c', permits: 2 })).status).toBe(409);
-    expect((await acquire('s', { request: 'd', permits: 3 })).body.code).toBe('PAWL_LOCK_SHAPE');
+    expect((await acquire('s', { request: 'd', permits: 3 })).body.slot).toBe(2);
+    expect((await acquire('s', { request: 'lock' })).body.code).toBe('PAWL_LOCK_SHAPE');
     const readers = [
       await acquire('r', { request: 'e', mode: 'shared' }),
       await acquire('r', { request: 'f', mode: 'shared' }),

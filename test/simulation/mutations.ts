@@ -40,6 +40,18 @@ const OF_THE_LOCKS: readonly Mutation[] = [
     to: '',
   },
   {
+    defect: "a request for a permit counts against the latest holder's limit",
+    file: 'core/holders.ts',
+    from: 'return lock.holders.length < permits;',
+    to: 'return lock.holders.length < lock.permits;',
+  },
+  {
+    defect: 'a waiter forgets its limit',
+    file: 'core/acquire.ts',
+    from: 'permits: permits ?? undefined,',
+    to: '',
+  },
+  {
     defect: 'shared holders of one run have tokens of their own',
     file: 'core/holders.ts',
     from: 'joinsSharedLock ? first.token : undefined',

@@ -12,7 +12,7 @@ import type { Granted, WatchedStore } from './stored-acquires.ts';
 import { type Timeline, Violation } from './timeline.ts';
 
 export const LOCKS = ['a', 'b', 'c', 'd', 'shared'] as const;
-/** The number of permits of the semaphore "permits". */
+/** The highest limit that a call of the semaphore "permits" asks for. */
 export const PERMITS = 3;
 export const TTLS_MS = [1000, 2000, 3000] as const;
 export const LOCK_DELAY_MS = 500;
@@ -251,9 +251,10 @@ export class Workload {
 
   async #permit(process: SimulatedProcess, client: string): Promise<void> {
     const { chance } = this.#options;
-    const seen = this.observations.asked(client, ['permits'], { permits: PERMITS, waits: true });
+    const permits = chance.from(1, PERMITS + 1);
+    const seen = this.observations.asked(client, ['permits'], { permits, waits: true });
     const settings = { ttlMs: 2000, waitMs: 3000, maxWaiters: this.#maxWaiters(), owner: seen.owner };
-    const lease = await seen.answered(process.pawl.semaphore('permits', PERMITS).acquire(settings), grantOf);
+    const lease = await seen.answered(process.pawl.semaphore('permits', permits).acquire(settings), grantOf);
     await sleep(process.clock, chance.from(1, 300));
     this.#checkLease(client, 'permits', lease, seen, settings.ttlMs);
     await seen.release(() => lease.release());

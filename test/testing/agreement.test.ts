@@ -52,6 +52,18 @@ const SHAPES: [string, fc.Arbitrary<Operation>][] = [
     ),
   ],
   ['holders of two slots', anything(fc.record({ permits: fc.constant(2), slot, waits: fc.boolean() }), true)],
+  [
+    'holders with different limits',
+    anything(
+      fc.record({
+        permits: fc.integer({ min: 1, max: 3 }),
+        slot: fc.nat(1),
+        waits: fc.boolean(),
+        barging: fc.boolean(),
+      }),
+      true,
+    ),
+  ],
   ['some who barge', anything(fc.record({ waits: fc.boolean(), barging: fc.boolean() }), false)],
 ];
 

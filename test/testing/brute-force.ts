@@ -172,6 +172,7 @@ function acquired(lock: Lock, operation: AcquireOperation): Lock[] {
     const isRight = waits ? lock.queue.includes(operation) : mustWait(lock, operation);
     return isRight ? [{ ...left, holders }] : [];
   }
+  if (permits !== undefined && lock.holders.length >= permits) return [];
   const after: Lock[] = [];
   const all = Array.from({ length: permits ?? 1 }, (_, slot) => slot);
   const slots =

@@ -64,6 +64,23 @@ export const GOOD_IN_MODES: [string, Operation[]][] = [
     ],
   ],
   [
+    'a higher limit that is granted where a lower one is refused',
+    [
+      ask('a', { permits: 1, slot: 0 }, 1n, [0, 1]),
+      ask('b', { permits: 1 }, 'refused', [2, 3]),
+      ask('c', slotOf(1), 2n, [4, 5]),
+    ],
+  ],
+  [
+    'an unknown grant that leaves the low slot to a lower limit',
+    [
+      ask('a', { permits: 3 }, 'unknown', [0, 1]),
+      ask('b', slotOf(), 'unknown', [2, 3]),
+      ask('c', { permits: 3, slot: 0 }, 1n, [4, 5]),
+      ask('d', { permits: 3 }, 'refused', [6, 7]),
+    ],
+  ],
+  [
     'two slots of one session, with equal tokens',
     [
       ask('a', slotOf(0), 1n, [0, 1]),
@@ -180,6 +197,16 @@ export const BAD_IN_MODES: [promise: string, string, Operation[]][] = [
     [ask('a', SHARED, 1n, [0, 1]), ask('b', SHARED, 'refused', [2, 3])],
   ],
   ['S2', 'two holders of one slot', [ask('a', slotOf(0), 1n, [0, 1]), ask('b', slotOf(0), 2n, [2, 3])]],
+  [
+    'S12',
+    'a free slot for a request whose own limit is reached',
+    [ask('a', slotOf(1), 1n, [0, 1]), ask('b', { permits: 1, slot: 0 }, 2n, [2, 3])],
+  ],
+  [
+    'S12',
+    "a refusal by the holder's limit instead of the request's",
+    [ask('a', { permits: 1, slot: 0 }, 1n, [0, 1]), ask('b', slotOf(), 'refused', [2, 3])],
+  ],
   ['S2', 'a slot beyond the last', [ask('a', slotOf(2), 1n, [0, 1])]],
   [
     'S2',

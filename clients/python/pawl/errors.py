@@ -90,7 +90,7 @@ class LimitError(PawlError):
 
 
 class LockShapeError(PawlError):
-    """The name is already in use with a different number of `permits`."""
+    """The name is in use as a lock but was requested with `permits`, or the other way around."""
 
     code = "PAWL_LOCK_SHAPE"
 

@@ -92,7 +92,7 @@ const fenceModel: Model<FencedOperation, Token> = {
  * @param operations the history's operations, in any order.
  * @returns the contradictions, or an empty array if the history is linearizable.
  * @throws HistoryUndecidedError if the search needed more than `maxStates` states and found no contradiction elsewhere.
- * @throws InvalidArgumentError if an operation is invalid, or if acquires of the same lock have different `permits`.
+ * @throws InvalidArgumentError if an operation is invalid, or if only some acquires of a lock have `permits`.
  */
 export function checkLinearizable(
   operations: readonly Operation[],
@@ -138,12 +138,12 @@ function byLock(operations: readonly Operation[]): Map<string, LockStep[]> {
   );
   const locks = new Map<string, LockStep[]>();
   for (const [lock, own] of Map.groupBy(asked, (each) => each.lock)) {
-    const shapes = new Set(own.flatMap((each) => (each.kind === 'acquire' ? [each.permits] : [])));
-    if (shapes.size > 1) {
+    const limits = new Set(own.flatMap((each) => (each.kind === 'acquire' ? [each.permits] : [])));
+    if (limits.size > 1 && limits.has(undefined)) {
       throw new InvalidArgumentError(
         'permits',
-        `the same for all acquires of "${lock}"`,
-        [...shapes].join(' and '),
+        `set in all acquires of "${lock}" or in none`,
+        [...limits].map(String).join(' and '),
       );
     }
     const sessions = new Set(own.map(({ session }) => session));

@@ -1,5 +1,4 @@
 import { MAX_HOLDERS } from '../../core/holders.ts';
-import type { Mode } from '../../core/records.ts';
 import {
   describeState,
   type LockState,
@@ -47,6 +46,7 @@ export type LockStep = LockOperation | CleanUp | Departure;
  * - S3: a session that has ended gets no lock.
  * - S4: only the holder can release the lock.
  * - S6: a request that timed out had to wait before.
+ * - S12: a request only gets a permit while fewer than its own limit are held, and its slot is below that limit.
  *
  * A request that does not wait may be refused if there is no room, or if another request waits. A request that waits joins the
  * queue as soon as it cannot be granted. It stays in the queue until it is granted or its time is over.
@@ -55,8 +55,9 @@ export type LockStep = LockOperation | CleanUp | Departure;
  */
 export class LockModel implements Model<LockStep, LockState> {
   readonly initial: LockState = { sequences: [], ended: [], queued: new Set(), mayHaveHiddenHolder: false };
-  readonly #permits: number | undefined;
-  /** The slots that appear in the history. All other slots are interchangeable, so the model tries only one of them. */
+  /** The limits that the acquires of a semaphore have asked for, in ascending order. A lock has none. */
+  readonly #limits: readonly number[];
+  /** The slots that appear in the history. */
   readonly #namedSlots: ReadonlySet<number>;
   /** Each acquire has a number, which `key` uses. */
   readonly #ids: ReadonlyMap<LockStep, number>;
@@ -71,7 +72,7 @@ export class LockModel implements Model<LockStep, LockState> {
   /** @param operations all operations of the history. */
   constructor(operations: readonly LockStep[]) {
     const acquires = operations.filter((each) => each.kind === 'acquire');
-    this.#permits = acquires.find(({ permits }) => permits !== undefined)?.permits;
+    this.#limits = [...new Set(acquires.flatMap(({ permits }) => permits ?? []))].sort((a, b) => a - b);
     const slots = operations.map((each) => ('slot' in each ? each.slot : undefined));
     this.#namedSlots = new Set(slots.filter((slot) => slot !== undefined));
     const left = acquires.filter(({ reply, leftAtMs }) => reply === 'refused' && leftAtMs !== undefined);
@@ -88,7 +89,7 @@ export class LockModel implements Model<LockStep, LockState> {
       case 'acquire':
         return operation.reply === 'refused' ? this.#refuse(state, operation) : this.#grant(state, operation);
       case 'release':
-        return release(state, operation, this.#permits);
+        return release(state, operation, this.#limits.length > 0);
       case 'end':
         return this.#end(state, operation);
       case 'cleanUp':
@@ -132,7 +133,7 @@ export class LockModel implements Model<LockStep, LockState> {
   }
 
   describe(state: LockState): string {
-    return describeState(state, this.#permits);
+    return describeState(state, this.#limits.at(-1));
   }
 
   /**
@@ -153,33 +154,26 @@ export class LockModel implements Model<LockStep, LockState> {
     return left !== undefined && state.queued.has(left) ? [withoutQueued(state, left)] : [];
   }
 
-  #mayRefuse(state: LockState, { mode = 'exclusive', barging = false }: AcquireOperation): boolean {
-    if (!this.#hasRoom(state, mode)) return true;
+  #mayRefuse(state: LockState, operation: AcquireOperation): boolean {
+    if (!hasRoom(state, operation)) return true;
     const queued = [...state.queued];
-    if (!barging) return queued.length > 0;
-    return queued.some((waiter) => waiter.barging !== true) || this.#mayBeFilled(state, mode, queued);
+    if (operation.barging !== true) return queued.length > 0;
+    return queued.some((waiter) => waiter.barging !== true) || this.#mayBeFilled(state, operation, queued);
   }
 
   /**
    * Whether requests that timed out can be a reason to refuse a request with barging. Each of them may have got the lock at the
    * last moment, and may not have released it yet (S6).
    */
-  #mayBeFilled(state: LockState, asked: Mode, queued: readonly AcquireOperation[]): boolean {
-    const unseen = queued.filter(
-      ({ reply, mode = 'exclusive' }) => reply === 'refused' && this.#hasRoom(state, mode),
-    );
-    if (this.#permits !== undefined) return holderCount(state) + unseen.length >= this.#permits;
-    return unseen.some(({ mode }) => mode !== 'shared' || asked !== 'shared');
-  }
-
-  #hasRoom(state: LockState, mode: Mode): boolean {
-    const count = holderCount(state);
-    if (this.#permits !== undefined) return count < this.#permits;
-    return count === 0 || (mode === 'shared' && state.sequences[0]?.mode === 'shared' && count < MAX_HOLDERS);
+  #mayBeFilled(state: LockState, asked: AcquireOperation, queued: readonly AcquireOperation[]): boolean {
+    const unseen = queued.filter(({ reply }) => reply === 'refused');
+    if (asked.permits !== undefined) return holderCount(state) + unseen.length >= asked.permits;
+    return unseen.some((each) => hasRoom(state, each) && (each.mode !== 'shared' || asked.mode !== 'shared'));
   }
 
   #grant(state: LockState, operation: AcquireOperation): LockState[] {
     if (state.ended.includes(operation.session)) return [];
+    if (operation.permits !== undefined && liveHolderCount(state) >= operation.permits) return [];
     const left = withoutQueued(state, operation);
     return this.#slots(state, operation).flatMap((slot) =>
       enter(sequenceOf(state, slot), operation, state.mayHaveHiddenHolder).map((entered) =>
@@ -189,17 +183,16 @@ export class LockModel implements Model<LockStep, LockState> {
   }
 
   /**
-   * The slots that a grant can have. If the slot is unknown, this can be any slot. All slots that no operation names are alike,
-   * so one of them is enough.
+   * The slots that a grant can have. If the slot is unknown, this can be any slot below its limit. Slots that no operation
+   * names are alike if the same requests can get them, so one between each limit and the next is enough.
    */
-  #slots({ sequences }: LockState, { reply, slot = 0 }: AcquireOperation): readonly number[] {
-    const permits = this.#permits;
+  #slots({ sequences }: LockState, { reply, permits, slot = 0 }: AcquireOperation): readonly number[] {
     if (permits === undefined) return [0];
     if (reply !== 'unknown') return slot < permits ? [slot] : [];
     const known = new Set([...this.#namedSlots, ...sequences.map((each) => each.slot)]);
-    let untouched = 0;
-    while (known.has(untouched)) untouched += 1;
-    return [...known, untouched].filter((each) => each < permits).sort((a, b) => a - b);
+    const untouchedFrom = (first: number): number => (known.has(first) ? untouchedFrom(first + 1) : first);
+    const untouched = [0, ...this.#limits].map(untouchedFrom);
+    return [...new Set([...known, ...untouched])].filter((each) => each < permits).sort((a, b) => a - b);
   }
 
   #end(state: LockState, { session, returnedAtMs }: EndOperation): LockState[] {
@@ -224,6 +217,17 @@ export class LockModel implements Model<LockStep, LockState> {
 /** How many clients hold the lock, or a slot of the semaphore. */
 function holderCount({ sequences }: LockState): number {
   return sequences.reduce((sum, { holds }) => sum + holds.length, 0);
+}
+
+/** Like {@link holderCount}, but without the holders whose sessions have ended, which a grant can replace. */
+function liveHolderCount({ sequences }: LockState): number {
+  return sequences.flatMap(({ holds }) => holds).filter(({ isOver }) => !isOver).length;
+}
+
+function hasRoom(state: LockState, { mode, permits }: AcquireOperation): boolean {
+  const count = holderCount(state);
+  if (permits !== undefined) return count < permits;
+  return count === 0 || (mode === 'shared' && state.sequences[0]?.mode === 'shared' && count < MAX_HOLDERS);
 }
 
 function isLive(hold: { readonly session: string; readonly isOver: boolean }, session: string): boolean {
@@ -261,9 +265,9 @@ function enter(
 function release(
   state: LockState,
   { session, token, slot, reply }: ReleaseOperation,
-  permits: number | undefined,
+  isSemaphore: boolean,
 ): LockState[] {
-  const isMeant = (each: Sequence) => permits === undefined || slot === undefined || each.slot === slot;
+  const isMeant = (each: Sequence) => !isSemaphore || slot === undefined || each.slot === slot;
   const held = state.sequences.filter(
     (each) => isMeant(each) && each.holds.some((hold) => isLive(hold, session)),
   );

@@ -34,7 +34,7 @@ export interface AcquireOperation extends OperationTimes {
   readonly session: string;
   /** Default: exclusive. */
   readonly mode?: Mode;
-  /** The number of slots of a semaphore. It must be the same in all acquires of this semaphore. Not set for a lock. */
+  /** The limit that this acquire of a semaphore counts against. Other acquires may have another. Not set for a lock. */
   readonly permits?: number;
   /** The slot of the semaphore that was granted. Not set for a lock. */
   readonly slot?: number;
