@@ -1,6 +1,7 @@
 import { COMMANDS, type CommandName, type CommandSpec, isCommandName, type OptionSpec } from '../options.ts';
 import { EXIT, EXIT_MEANINGS, EXITS } from '../output/exit-codes.ts';
 import { paint, wrap } from '../output/terminal.ts';
+import { jobCommandFor } from './job-verbs.ts';
 import { db, json, schema, server } from './option-spec.ts';
 import { usage, withValue } from './usage.ts';
 import { UsageError } from './usage-error.ts';
@@ -9,6 +10,8 @@ import { UsageError } from './usage-error.ts';
 const WIDTH = 80;
 
 const COMMAND_EXITS = 'the exit code of the command, or 128 + n if signal n ended it';
+
+const COMMON_EXITS: readonly string[] = ['ok', 'usage', 'internal'];
 
 /** Options that many commands have. The reference page explains them only once, and not for each command. */
 const COMMON: Readonly<Record<string, OptionSpec>> = { db, schema, server, json };
@@ -31,6 +34,9 @@ export function helpText(command: string | undefined, markdown: boolean): string
 
 /** The error for an unknown command. It lists the commands that exist. */
 export function noCommand(name: string): UsageError {
+  const meant = jobCommandFor(name);
+  if (meant !== undefined)
+    return new UsageError(`There is no command "${name}". Did you mean pawl ${meant}?`);
   const order = name.startsWith('-') ? ' Write options after the command.' : '';
   return new UsageError(
     `There is no command "${name}".${order} The commands are: ${names.join(', ')}. Run pawl help to see what each does.`,
@@ -70,7 +76,11 @@ function commandHelp(name: CommandName): string {
     paragraphs.push([paint('bold', 'Examples:'), ...examples].join('\n'));
   }
   const codes = exitsOf(spec).map((exit) =>
-    entry(`  ${String(EXIT[exit]).padStart(3)}`, 7, EXIT_MEANINGS[exit]),
+    entry(
+      `  ${String(EXIT[exit]).padStart(3)}`,
+      7,
+      (exit === 'failed' && spec.failsIf) || EXIT_MEANINGS[exit],
+    ),
   );
   const own = spec.takesCommand === true ? [`       ${COMMAND_EXITS}`] : [];
   paragraphs.push([paint('bold', 'Exit codes:'), ...own, ...codes].join('\n'));
@@ -128,6 +138,7 @@ function section(name: CommandName): string[] {
     `${capitalize(spec.meaning)}.`,
     '',
     ...(spec.details === undefined ? [] : [spec.details, '']),
+    ...(spec.failsIf === undefined ? [] : [`It exits with 1 if ${spec.failsIf}.`, '']),
     ...(own.length === 0 ? [] : optionTable(own)),
     ...(common.length === 0
       ? []
@@ -144,8 +155,8 @@ function optionTable(options: readonly (readonly [string, OptionSpec])[]): strin
 }
 
 function exitsOf(spec: CommandSpec): (keyof typeof EXIT)[] {
-  return EXITS.filter(
-    (exit) => exit === 'ok' || exit === 'usage' || exit === 'internal' || spec.exits?.includes(exit),
+  return EXITS.filter((exit) =>
+    exit === 'failed' ? spec.failsIf !== undefined : [...COMMON_EXITS, ...(spec.exits ?? [])].includes(exit),
   );
 }
 

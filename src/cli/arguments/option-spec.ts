@@ -56,7 +56,9 @@ export interface CommandSpec {
   readonly takesCommand?: true;
   readonly examples?: readonly string[];
   /** The exit codes of this command, besides `ok`, `usage` and `internal`. Every command has those three. */
-  readonly exits?: readonly (keyof typeof EXIT)[];
+  readonly exits?: readonly Exclude<keyof typeof EXIT, 'failed'>[];
+  /** When the command exits with 1, if it can. */
+  readonly failsIf?: string;
   readonly options: Readonly<Record<string, OptionSpec>>;
 }
 
