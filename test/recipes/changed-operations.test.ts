@@ -1,0 +1,26 @@
+import { describe, expect, it } from 'vitest';
+import { World } from '../client/world.ts';
+import { DAY, dailyAt, scene } from './schedule-scene.ts';
+
+describe('a job with catchUpMs that moves from 03:00 to 04:00', () => {
+  const [three, four] = [3, 4].map((hour) => ({ when: dailyAt(hour), catchUpMs: 7 * DAY }));
+
+  it("J7: doesn't run a day again if the old schedule has run it since the new one read the record", async () => {
+    const { runs, start, until } = await scene(new World());
+    const [old, moved] = [await start('repeat', three), await start('repeat', four)];
+    // The old instance hangs until the new one has chosen 04:00, and the new one's acquire is slow.
+    old.clock.stall();
+    await until(3.9);
+    moved.faults.onCall = (method) => {
+      if (method !== 'commit') return undefined;
+      moved.faults.onCall = undefined;
+      old.clock.resume();
+      return { delayMs: 1000 };
+    };
+    await until(4.5);
+    expect(runs).toEqual([3]);
+    await old.close();
+    await until(29);
+    expect(runs).toEqual([3, 28]);
+  });
+});
