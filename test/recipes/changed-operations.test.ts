@@ -23,4 +23,18 @@ describe('a job with catchUpMs that moves from 03:00 to 04:00', () => {
     await until(29);
     expect(runs).toEqual([3, 28]);
   });
+
+  it.each([
+    ['by default', () => ({})],
+    ['if the request names it', (at) => ({ tick: at(3) })],
+  ])('J7: runs its last tick again under the old time %s', async (_, settingsOf) => {
+    const { world, runs, start, at, until } = await scene(new World());
+    const old = await start('repeat', three);
+    await until(12);
+    await old.close();
+    const { pawl } = await start('repeat', four);
+    await world.settle(pawl.runJob('job', settingsOf(at)));
+    await until(29);
+    expect(runs).toEqual([3, 3, 28]);
+  });
 });
