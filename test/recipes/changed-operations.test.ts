@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { World } from '../client/world.ts';
-import { DAY, dailyAt, scene } from './schedule-scene.ts';
+import { DAY, dailyAt, MINUTE, scene } from './schedule-scene.ts';
 
 describe('a job with catchUpMs that moves from 03:00 to 04:00', () => {
   const [three, four] = [3, 4].map((hour) => ({ when: dailyAt(hour), catchUpMs: 7 * DAY }));
@@ -36,5 +36,36 @@ describe('a job with catchUpMs that moves from 03:00 to 04:00', () => {
     await world.settle(pawl.runJob('job', settingsOf(at)));
     await until(29);
     expect(runs).toEqual([3, 3, 28]);
+  });
+});
+
+describe('a new job whose first tick a pause has skipped', () => {
+  /** Pauses a job of 03:00 from 01:00 to 05:00. Its instance stops at this hour. */
+  async function pausedAndStoppedAt(hour: number) {
+    const all = await scene(new World());
+    const { pawl, close } = await all.start('repeat', { when: dailyAt(3) });
+    await all.until(1);
+    await all.world.settle(pawl.pauseJob('job', { forMs: 240 * MINUTE }));
+    await all.until(hour);
+    await close();
+    await all.until(29);
+    return all;
+  }
+
+  it.each([2, 6])(
+    'J4: runs its second tick late if its instance was down from %i:00 until after that',
+    async (hour) => {
+      const { runs, start, logged } = await pausedAndStoppedAt(hour);
+      await start('repeat', { when: dailyAt(3) });
+      expect([runs, logged('jobFailed')]).toEqual([[27], '']);
+      expect(logged('jobMissed')).not.toContain('has changed');
+    },
+  );
+
+  it('J4: waits for its next tick if it comes back with another schedule', async () => {
+    const { runs, start, until } = await pausedAndStoppedAt(6);
+    await start('repeat', { when: dailyAt(4) });
+    await until(53);
+    expect(runs).toEqual([52]);
   });
 });
