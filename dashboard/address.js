@@ -3,9 +3,9 @@
 /**
  * @typedef {object} View
  * @property {string | undefined} lock the lock to show; `undefined` for the overview
- * @property {boolean} jobs whether to show the jobs instead of the locks
+ * @property {'locks' | 'jobs' | 'once'} tab
  * @property {string} find the text in the search field
- * @property {number} from how many locks or jobs to skip
+ * @property {number} from how many rows to skip
  */
 
 /**
@@ -15,9 +15,10 @@
 export function viewAt(hash) {
   const fields = new URLSearchParams(hash.slice(1));
   const from = Number(fields.get('from') ?? 0);
+  const tab = fields.get('view');
   return {
     lock: fields.get('lock') || undefined,
-    jobs: fields.get('view') === 'jobs',
+    tab: tab === 'jobs' || tab === 'once' ? tab : 'locks',
     find: fields.get('find') ?? '',
     from: Number.isSafeInteger(from) && from > 0 ? from : 0,
   };
@@ -27,10 +28,10 @@ export function viewAt(hash) {
  * @param {Partial<View>} view
  * @returns {string} a link to this view. It begins with `#`.
  */
-export function linkTo({ lock, jobs = false, find = '', from = 0 }) {
+export function linkTo({ lock, tab = 'locks', find = '', from = 0 }) {
   const fields = new URLSearchParams();
   if (lock !== undefined) fields.set('lock', lock);
-  if (jobs) fields.set('view', 'jobs');
+  if (tab !== 'locks') fields.set('view', tab);
   if (find !== '') fields.set('find', find);
   if (from > 0) fields.set('from', String(from));
   return `#${fields.size === 0 ? 'all' : fields}`;

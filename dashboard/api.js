@@ -1,5 +1,5 @@
 /**
- * The types of the responses of `/v1/overview`, `/v1/overview/jobs`, `/v1/timeline` and `/v1/activity`. Times are in ms since the epoch. Tokens are
+ * The types of the responses of `/v1/overview`, `/v1/overview/jobs`, `/v1/once`, `/v1/timeline` and `/v1/activity`. Times are in ms since the epoch. Tokens are
  * text.
  *
  * @typedef {Readonly<Record<string, string>>} Owner
@@ -57,6 +57,29 @@
  * @property {number} [nextTickMs]
  *
  * @typedef {{ nowMs: number, readsAll: boolean, found: number, jobs: readonly Job[] }} JobsPage
+ *
+ * @typedef {object} OnceRun
+ * @property {string} key
+ * @property {string} run
+ * @property {'unfinished' | 'hanging' | 'running'} state
+ * @property {string | null} host
+ * @property {number | null} pid
+ * @property {number | null} startedAtMs
+ * @property {number | null} keepMs
+ * @property {string} [error]
+ * @property {boolean} mayBreak
+ *
+ * @typedef {object} OncePage
+ * @property {number} nowMs
+ * @property {'complete' | 'partial' | 'reading' | 'absent' | 'unreadable'} state
+ * @property {string} [problem]
+ * @property {number | null} readAtMs
+ * @property {boolean} readsAll
+ * @property {number} unfinished
+ * @property {number} hanging
+ * @property {string | null} you
+ * @property {number} found
+ * @property {readonly OnceRun[]} runs
  *
  * @typedef {object} Group
  * @property {string} name

@@ -3,7 +3,7 @@
 import { byId, element, setText, show } from './dom.js';
 import { cell, cellOr, lockLink } from './lock-table.js';
 import { age, due } from './running.js';
-import { danger, who } from './sentences.js';
+import { danger, errorPart, who } from './sentences.js';
 import { ageText, countText, measuredText, ownerText, printable, shortened } from './text.js';
 
 /** @import { Job, JobsPage } from './api.js' */
@@ -13,16 +13,22 @@ const MAX_ERROR_LENGTH = 160;
 const PARTIAL_NOTE = 'Your access token only covers some names, so other jobs may be failing.';
 const OUTCOMES = { succeeded: 'Succeeded', failed: 'Failed', lost: 'Lost its lock', unknown: 'Finished' };
 
-/** @param {JobsPage} page */
-export function showJobs({ found, jobs, readsAll }) {
+/**
+ * @param {JobsPage} page
+ * @param {string} search
+ */
+export function showJobs({ found, jobs, readsAll }, search) {
   show(byId('job-rows', HTMLElement), ...jobs.map(rowOf));
   byId('job-table', HTMLElement).hidden = jobs.length === 0;
   const empty = byId('no-jobs', HTMLElement);
   empty.hidden = found > 0;
-  show(
-    empty,
-    ...(readsAll ? firstJobHint() : [element('h3', {}, 'No job that you may read has run'), PARTIAL_NOTE]),
-  );
+  if (search !== '')
+    show(empty, `No job matches “${printable(search)}”.${readsAll ? '' : ` ${PARTIAL_NOTE}`}`);
+  else
+    show(
+      empty,
+      ...(readsAll ? firstJobHint() : [element('h3', {}, 'No job that you may read has run'), PARTIAL_NOTE]),
+    );
   const count = `${countText(found, 'job')}${readsAll ? '' : `. ${PARTIAL_NOTE}`}`;
   setText(byId('job-count', HTMLElement), found === 0 ? '' : count);
 }
@@ -112,11 +118,6 @@ export function jobPart(job) {
     element('h2', {}, 'Job'),
     ...parts,
   );
-}
-
-/** @param {string} error */
-function errorPart(error) {
-  return element('p', { class: 'error' }, element('bdi', {}, printable(error.replace(/\s+/g, ' '))));
 }
 
 /** @param {Job} job */

@@ -4,22 +4,25 @@ import { linkTo } from './address.js';
 import { byId, element, setText, show } from './dom.js';
 import { showGroups } from './groups.js';
 import { showRows } from './lock-table.js';
+import { onceNote } from './once.js';
 import { countText, printable, scopeText } from './text.js';
 import { showWarnings } from './warnings.js';
 
 /** @import { View } from './address.js' */
-/** @import { Overview } from './api.js' */
+/** @import { OncePage, Overview } from './api.js' */
 
 /** How many locks the table shows on one page. */
 export const ROWS = 50;
 
 /**
  * @param {Overview} overview
+ * @param {OncePage} once
  * @param {View} view
  */
-export function showOverview(overview, view) {
+export function showOverview(overview, once, view) {
   const { nowMs, inUse, waiting, found, locks, complete, readsAll } = overview;
-  showWarnings(overview);
+  showWarnings(overview, once);
+  show(byId('once-note', HTMLElement), ...onceNote(once));
   showGroups(overview.groups);
   setText(
     byId('summary', HTMLElement),

@@ -1,14 +1,16 @@
 /** The main module of the dashboard. It polls the server every 1 or 2 seconds, and renders the responses. */
 
 import { linkTo, viewAt } from './address.js';
-import { BreakDialog } from './break-dialog.js';
+import { openBreakDialog } from './break-dialog.js';
 import { Figures } from './charts.js';
 import { byId, element, setText, show } from './dom.js';
 import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
+import { showOnce } from './once.js';
 import { ROWS, showOverview, showPagination } from './overview.js';
 import { setClock, updateTimes } from './running.js';
 import { Server } from './server.js';
+import { openSettleDialog } from './settle-dialog.js';
 import { lockText } from './text.js';
 import { actionFailureText, Trouble, troubleText } from './trouble.js';
 import { onWarningClick } from './warnings.js';
@@ -27,13 +29,20 @@ const authentication = byId('authentication', HTMLFormElement);
 const token = byId('token', HTMLInputElement);
 const forget = byId('forget', HTMLButtonElement);
 const overview = byId('overview', HTMLElement);
-const jobs = byId('jobs', HTMLElement);
 const lockSection = byId('lock', HTMLElement);
-const find = byId('find', HTMLInputElement);
+/** The parts of each tab, and the title of the window while it shows that tab. */
+const TABS = {
+  locks: { section: overview, find: byId('find', HTMLInputElement), title: undefined },
+  jobs: { section: byId('jobs', HTMLElement), find: byId('find-job', HTMLInputElement), title: 'Jobs' },
+  once: {
+    section: byId('once', HTMLElement),
+    find: byId('find-run', HTMLInputElement),
+    title: 'Runs of once',
+  },
+};
 
 const server = new Server();
 const figures = new Figures(byId('figures', HTMLElement));
-const dialog = new BreakDialog((name, grant) => server.breakLock(name, grant), report);
 
 let view = viewAt(location.hash);
 /** A link to the overview that the user saw last. The page of a lock shows this link. */
@@ -83,34 +92,35 @@ async function refresh() {
 async function fetchAndRender(isLatest) {
   // Send this request before the others, so that the server rejects and logs only one if it requires an access token.
   if (!knowsGuarantees) showGuarantees(await server.json('v1/guarantees'));
-  const { lock, find: search, from } = view;
+  const { lock, tab, find: search, from } = view;
   if (lock !== undefined) {
     const page = await server.json(`v1/timeline?${new URLSearchParams({ lock })}`);
     const { job } = await server.json(`v1/lock?${new URLSearchParams({ name: lock })}`);
     if (isLatest()) showLock(page, job);
     return;
   }
-  if (view.jobs) {
-    const page = await server.json(`v1/overview/jobs?from=${from}&limit=${ROWS}`);
+  const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
+  if (tab !== 'locks') {
+    const page = await server.json(`${tab === 'jobs' ? 'v1/overview/jobs' : 'v1/once'}?${query}`);
     if (!isLatest() || leaveMissingPage(page.found)) return;
     setClock(page.nowMs);
-    reveal(jobs);
-    showJobs(page);
-    showPagination(byId('job-pages', HTMLElement), page.found, true, view);
+    reveal(TABS[tab].section);
+    (tab === 'jobs' ? showJobs : showOnce)(page, search);
+    showPagination(byId(tab === 'jobs' ? 'job-pages' : 'once-pages', HTMLElement), page.found, true, view);
     return;
   }
-  const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
   const [summary, activity] = await Promise.allSettled([
-    server.json(`v1/overview?${query}`),
+    Promise.all([server.json(`v1/overview?${query}`), server.json('v1/once?limit=1')]),
     server.json('v1/activity'),
   ]);
   if (summary.status === 'rejected' && summary.reason.status === 403) throw summary.reason;
   if (isLatest() && summary.status === 'fulfilled') {
-    if (leaveMissingPage(summary.value.found)) return;
-    setClock(summary.value.nowMs);
+    const [page, once] = summary.value;
+    if (leaveMissingPage(page.found)) return;
+    setClock(page.nowMs);
     reveal(overview);
-    showOverview(summary.value, view);
-    lastOverview = summary.value;
+    showOverview(page, once, view);
+    lastOverview = page;
   }
   // The server can report its activity even if it cannot reach its store.
   if (isLatest() && activity.status === 'fulfilled') {
@@ -151,12 +161,13 @@ function showLock(page, job) {
 function showView() {
   const { lock } = view;
   lockSection.hidden = lock === undefined;
-  overview.hidden = lock !== undefined || view.jobs || !loaded.has(overview);
-  jobs.hidden = lock !== undefined || !view.jobs || !loaded.has(jobs);
-  byId('to-locks', HTMLElement).ariaCurrent = view.jobs ? null : 'page';
-  byId('to-jobs', HTMLElement).ariaCurrent = view.jobs ? 'page' : null;
+  for (const [tab, { section }] of Object.entries(TABS)) {
+    section.hidden = lock !== undefined || tab !== view.tab || !loaded.has(section);
+    byId(`to-${tab}`, HTMLElement).ariaCurrent = tab === view.tab ? 'page' : null;
+  }
   if (lock === undefined) {
-    if (view.jobs) document.title = 'Jobs – Pawl';
+    const { title } = TABS[view.tab];
+    if (title !== undefined) document.title = `${title} – Pawl`;
     lockSection.replaceChildren();
     return;
   }
@@ -165,7 +176,7 @@ function showView() {
     element(
       'a',
       { id: 'leave', class: 'leave', href: overviewLink },
-      viewAt(overviewLink).jobs ? '← All jobs' : '← All locks',
+      viewAt(overviewLink).tab === 'jobs' ? '← All jobs' : '← All locks',
     ),
     element(
       'h1',
@@ -240,16 +251,17 @@ function showError(error) {
 function clearData() {
   lastOverview = undefined;
   loaded.clear();
-  dialog.close();
+  for (const dialog of document.querySelectorAll('dialog')) dialog.close();
   if (view.lock === undefined) document.title = 'Pawl';
-  overview.hidden = true;
-  jobs.hidden = true;
+  for (const { section } of Object.values(TABS)) section.hidden = true;
   byId('attention', HTMLElement).classList.remove('calm');
   setText(byId('attention-title', HTMLElement), 'Loading …');
   for (const id of [
     'lock-parts',
     'outcome',
-
+    'once-outcome',
+    'once-rows',
+    'once-note',
     'summary',
     'reasons',
     'groups',
@@ -278,21 +290,24 @@ token.addEventListener('input', () => {
 });
 forget.addEventListener('click', () => useToken(''));
 
-find.addEventListener('input', () => {
-  clearTimeout(timer);
-  timer = setTimeout(() => {
-    // Replace the history entry, so that the back button doesn't undo the search letter by letter.
-    history.replaceState(null, '', linkTo({ find: find.value }));
-    updateViewFromUrl();
-    void refresh();
-  }, DEBOUNCE_MS);
-});
+for (const { find } of Object.values(TABS))
+  find.addEventListener('input', () => {
+    const link = linkTo({ tab: view.tab, find: find.value });
+    clearTimeout(timer);
+    timer = setTimeout(() => {
+      // Replace the history entry, so that the back button doesn't undo the search letter by letter.
+      history.replaceState(null, '', link);
+      updateViewFromUrl();
+      void refresh();
+    }, DEBOUNCE_MS);
+  });
 
 /** @returns {import('./address.js').View} the view before this one */
 function updateViewFromUrl() {
   const before = view;
   view = viewAt(location.hash);
   if (view.lock === undefined) overviewLink = linkTo(view);
+  const { find } = TABS[view.tab];
   if (document.activeElement !== find) find.value = view.find;
   return before;
 }
@@ -310,27 +325,44 @@ window.addEventListener('hashchange', async () => {
   if (before.lock !== undefined) {
     scrollTo(0, overviewScrollY);
     const link = linkTo({ lock: before.lock });
-    const links = [...(view.jobs ? jobs : overview).querySelectorAll('a')].filter(
+    const links = [...TABS[view.tab].section.querySelectorAll('a')].filter(
       (each) => each.getAttribute('href') === link,
     );
     links.at(0)?.focus({ preventScroll: true });
-  } else if (before.jobs === view.jobs && (before.from !== view.from || before.find !== view.find)) {
-    const title = byId(view.jobs ? 'jobs-title' : 'locks-title', HTMLElement);
+  } else if (before.tab === view.tab && (before.from !== view.from || before.find !== view.find)) {
+    const title = byId(`${view.tab}-title`, HTMLElement);
     title.scrollIntoView();
     title.focus({ preventScroll: true });
   }
 });
 
 document.addEventListener('keydown', (event) => {
-  const isTyping = event.target instanceof HTMLInputElement;
-  if (event.key === '/' && !isTyping && !overview.hidden) {
+  // A dialog gets all keys. Escape only closes it, and its result may contain a slash.
+  if (document.querySelector('dialog[open]') !== null) return;
+  const { section, find } = TABS[view.tab];
+  if (event.key === '/' && !(event.target instanceof HTMLInputElement) && !section.hidden) {
     event.preventDefault();
     find.focus();
   }
-  // If a dialog is open, Escape closes only the dialog.
-  if (event.key === 'Escape' && view.lock !== undefined && document.querySelector('dialog[open]') === null)
-    location.hash = overviewLink;
+  if (event.key === 'Escape' && view.lock !== undefined) location.hash = overviewLink;
 });
+
+/**
+ * Returns a function that says what came of an action in the current view. The text stays until the user leaves the page, because
+ * its subject may be gone by the next poll. It also takes the focus, which must not pass to the buttons of the next holder or run.
+ *
+ * @returns {(text: string) => void}
+ */
+function reporter() {
+  const { lock } = view;
+  return (text) => {
+    if (view.lock !== lock || !authentication.hidden) return;
+    const outcome = byId(lock === undefined ? 'once-outcome' : 'outcome', HTMLElement);
+    setText(outcome, text);
+    outcome.focus({ preventScroll: lock !== undefined });
+    void refresh();
+  };
+}
 
 /**
  * @param {string} name
@@ -338,34 +370,22 @@ document.addEventListener('keydown', (event) => {
  */
 async function askToFinish(name, button) {
   const { token = '', slot, holder } = button.dataset;
+  const report = reporter();
   try {
-    const asked = await server.requestFinish(name, { token, slot: Number(slot) });
-    report(name, asked > 0 ? `You have asked ${holder} to finish.` : `${holder} no longer has the lock.`);
+    const { asked } = await server.post('v1/lock/request-finish', { name, token, slot: Number(slot) });
+    report(asked > 0 ? `You have asked ${holder} to finish.` : `${holder} no longer has the lock.`);
   } catch (error) {
-    report(name, actionFailureText(`Asking ${holder} to finish`, error));
+    report(actionFailureText(`Asking ${holder} to finish`, error));
   }
-}
-
-/**
- * Says what came of a click. The text stays until the user leaves the page, because the holder may be gone by the next poll. It
- * also takes the focus, which must not pass to the next holder's buttons.
- *
- * @param {string} name of the lock
- * @param {string} text
- */
-function report(name, text) {
-  if (view.lock !== name || !authentication.hidden) return;
-  const outcome = byId('outcome', HTMLElement);
-  setText(outcome, text);
-  outcome.focus({ preventScroll: true });
-  void refresh();
 }
 
 document.addEventListener('click', async ({ target }) => {
   if (!(target instanceof HTMLElement)) return;
   onWarningClick(target);
   updateTimes();
-  if (target.matches('.break') && view.lock !== undefined) dialog.open(view.lock, target);
+  if (target.matches('.settle')) openSettleDialog(server, target, reporter());
+  if (target.matches('.break') && view.lock !== undefined)
+    openBreakDialog(server, view.lock, target, reporter());
   if (target.matches('.finish[aria-disabled="false"]') && view.lock !== undefined)
     await askToFinish(view.lock, target);
   if (target.id !== 'copy') return;
@@ -380,7 +400,7 @@ document.addEventListener('visibilitychange', () => {
   if (!document.hidden) void refresh();
 });
 
-find.value = view.find;
+updateViewFromUrl();
 showView();
 setInterval(updateTimes, ANIMATION_MS);
 void refresh();

@@ -207,6 +207,11 @@ export function explainLosses({ trouble, locks, processes, unheard }) {
   ];
 }
 
+/** @param {string} error what a user's code has thrown */
+export function errorPart(error) {
+  return element('p', { class: 'error' }, element('bdi', {}, printable(error.replace(/\s+/g, ' '))));
+}
+
 /** @param {...(Node | string)} text */
 export function danger(...text) {
   return element('p', { class: 'risk' }, ...text);

@@ -48,33 +48,12 @@ export class Server {
   }
 
   /**
-   * Takes a lock away from its holder.
-   *
-   * @param {string} name
-   * @param {{ token: string, slot: number, by: string, reason: string }} grant
-   * @throws {Trouble}
-   */
-  breakLock(name, grant) {
-    return this.#post('v1/lock/break', { ...grant, name });
-  }
-
-  /**
-   * Asks one holder to finish.
-   *
-   * @param {string} name
-   * @param {{ token: string, slot: number }} grant
-   * @returns {Promise<number>} how many holders were asked
-   * @throws {Trouble}
-   */
-  async requestFinish(name, grant) {
-    return (await this.#post('v1/lock/request-finish', { ...grant, name })).asked;
-  }
-
-  /**
    * @param {string} path
    * @param {object} fields
+   * @returns {Promise<any>}
+   * @throws {Trouble}
    */
-  async #post(path, fields) {
+  async post(path, fields) {
     const { status, body, headers } = await send(path, {
       method: 'POST',
       headers: { ...this.#headers(), 'content-type': 'application/json' },

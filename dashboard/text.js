@@ -35,6 +35,16 @@ export function lockText(name) {
   return printable(name).replace(/^\s|\s(?=\s|$)/g, codeOf);
 }
 
+/**
+ * Like {@link lockText}, but short enough for a sentence or a dialog.
+ *
+ * @param {string} name
+ * @returns {string}
+ */
+export function titleText(name) {
+  return abridged(lockText(name), 80);
+}
+
 /** @param {string} character */
 function codeOf(character) {
   return `\\u{${character.codePointAt(0)?.toString(16)}}`;

@@ -1,5 +1,7 @@
 /** Errors of requests to the server, and what the user can do about them. */
 
+import { printable } from './text.js';
+
 /** The server rejected a request, or did not respond. `status` is 0 if it did not respond, even if its proxy did. */
 export class Trouble extends Error {
   /**
@@ -56,15 +58,16 @@ export function troubleText({ status, message }, hasToken) {
 }
 
 /**
- * Explains why a button's request has failed. Such a request names one token, so repeating it can't reach a later holder.
+ * Explains why a button's request has failed.
  *
  * @param {string} action such as "Breaking the lock"
  * @param {unknown} error
+ * @param {string} [retryAdvice] most requests name one token or run, so repeating them can't reach a later one
  * @returns {string}
  */
-export function actionFailureText(action, error) {
-  const isRejected = error instanceof Trouble && error.status >= 400 && error.status < 500;
-  return isRejected
-    ? `${action} has failed. ${error.message}`
-    : `${action} may or may not have worked, because the server didn’t confirm it. It is safe to try again.`;
+export function actionFailureText(action, error, retryAdvice = 'It is safe to try again.') {
+  const { status = 0, message = '' } = error instanceof Trouble ? error : {};
+  if (status >= 400 && status < 500) return `${action} has failed. ${printable(message)}`;
+  const cause = status >= 500 ? ` ${printable(message)}` : '';
+  return `${action} may or may not have worked, because the server didn’t confirm it.${cause} ${retryAdvice}`;
 }

@@ -5,10 +5,11 @@ import { byId, element, setText, show } from './dom.js';
 import { explainGroup } from './groups.js';
 import { explainJob, hasFailed } from './jobs.js';
 import { lockLink } from './lock-table.js';
+import { onceWarnings } from './once.js';
 import { danger, explain, explainKnownLoss, explainLosses, WARNING_EXPIRY_NOTE } from './sentences.js';
 import { countText, printable, scopeText } from './text.js';
 
-/** @import { Group, Overview, Warning } from './api.js' */
+/** @import { Group, OncePage, Overview, Warning } from './api.js' */
 
 /** How many warnings the page shows at once. */
 const MAX_SHOWN = 8;
@@ -17,13 +18,16 @@ const DISMISSED_MS = 24 * 3_600_000;
 /** The prefix of the `localStorage` keys of dismissed warnings. Each value is the time at which the warning reappears. */
 const KEY_PREFIX = 'pawl-dismissed-';
 
-/** @type {Overview | undefined} */
-let lastOverview;
+/** @type {[Overview, OncePage] | undefined} */
+let lastShown;
 let showsAll = false;
 
-/** @param {Overview} overview */
-export function showWarnings(overview) {
-  lastOverview = overview;
+/**
+ * @param {Overview} overview
+ * @param {OncePage} once
+ */
+export function showWarnings(overview, once) {
+  lastShown = [overview, once];
   const all = [
     ...overview.warnings.map((warning) => lockWarning(warning, overview.nowMs)),
     ...overview.jobWarnings.map(({ id, job }) =>
@@ -35,10 +39,12 @@ export function showWarnings(overview) {
   );
   const dismissed = all.length - open.length;
   open.unshift(...overview.groups.filter(({ unowned }) => unowned).map(groupWarning));
+  open.unshift(...onceWarnings(once));
   if (overview.storeProblem !== undefined) open.unshift(storeWarning(overview.storeProblem));
   const count = open.length + overview.moreWarnings;
   byId('attention', HTMLElement).classList.toggle('calm', count === 0);
-  const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scopeText(overview)}`;
+  const scope = scopeText(overview) || (once.state === 'reading' ? ' among the locks and jobs' : '');
+  const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scope}`;
   setText(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
   document.title = count === 0 ? 'Pawl' : `(${count}) Pawl`;
 
@@ -72,7 +78,7 @@ function plainButton(id, label) {
  */
 export function onWarningClick(target) {
   const isRestore = target.id === 'restore';
-  if (lastOverview === undefined || !target.matches('#restore, #expand, .dismiss')) return;
+  if (lastShown === undefined || !target.matches('#restore, #expand, .dismiss')) return;
   showsAll ||= target.id === 'expand';
   for (const key of Object.keys(localStorage))
     if (key.startsWith(KEY_PREFIX) && (isRestore || Number(localStorage.getItem(key)) < Date.now()))
@@ -80,7 +86,7 @@ export function onWarningClick(target) {
   const { key, dismissMs = DISMISSED_MS } = target.closest('li')?.dataset ?? {};
   if (target.matches('.dismiss'))
     localStorage.setItem(KEY_PREFIX + key, String(Date.now() + Number(dismissMs)));
-  showWarnings(lastOverview);
+  showWarnings(...lastShown);
   // The button is gone, and a keyboard user must not lose their place.
   byId('attention-title', HTMLElement).focus({ preventScroll: true });
 }

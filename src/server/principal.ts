@@ -8,8 +8,8 @@ import type { Clock } from '../runtime/clock.ts';
  * A permission that a client can have.
  *
  * - `acquire` lets it acquire, release and hand over locks.
- * - `read` lets it inspect, list and watch locks.
- * - `break` lets it take a lock away from its holder, ask a holder to finish, and reset a job.
+ * - `read` lets it inspect, list and watch locks, and list the runs of `once`.
+ * - `break` lets it take a lock away from its holder, ask a holder to finish, reset a job, and settle a run of `once`.
  * - `admin` lets it do everything.
  */
 export type Right = 'acquire' | 'read' | 'break' | 'admin';
@@ -46,6 +46,11 @@ export class Principal {
 
   get name(): string {
     return this.#rights.name;
+  }
+
+  /** The name, or `null` on a server without authentication. */
+  get verifiedName(): string | null {
+    return this === ANYBODY ? null : this.name;
   }
 
   /** A hash of the name, which marks this client as the owner in its session ids. `undefined` without authentication. */

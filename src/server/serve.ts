@@ -13,6 +13,7 @@ import { Router } from './http/router.ts';
 import { routesOf } from './http/routes.ts';
 import { Watches } from './http/watches.ts';
 import { httpServer, listen } from './listener.ts';
+import type { OnceSource } from './once/source.ts';
 import { checkServeOptions, type ServeOptions } from './options.ts';
 import { WebSockets } from './web-sockets.ts';
 
@@ -48,11 +49,16 @@ const CLOSE_TIMEOUT_MS = 100;
  * @throws EngineUnavailableError if the store is unavailable.
  * @throws Node's own error if the server can't listen, for example with the code `EADDRINUSE`.
  */
-export async function serve(options: ServeOptions): Promise<PawlServer> {
+export function serve(options: ServeOptions): Promise<PawlServer> {
+  return serveWithOnce(options);
+}
+
+/** Like {@link serve}, and also shows the runs of `once` in `onceSource`. */
+export async function serveWithOnce(options: ServeOptions, onceSource?: OnceSource): Promise<PawlServer> {
   const checked = checkServeOptions(options);
   const ws = await loadWs();
   const { engine, clock, host, port, log, graceMs } = checked;
-  const context = serverContext(checked);
+  const context = serverContext(checked, onceSource);
   const health = new Health(context);
   const polls = new LongPolls(engine, context);
   const fixedLeases = new FixedLeases(engine, context, polls);

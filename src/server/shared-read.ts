@@ -1,7 +1,5 @@
 import type { Clock } from '../runtime/clock.ts';
 
-/** The minimum time for which a result is cached. */
-const MIN_CACHE_MS = 500;
 /** A read's cost is estimated as the fastest of this many recent reads. A large store slows all of them, but a stall only a few. */
 const READS_COMPARED = 3;
 
@@ -17,7 +15,12 @@ export interface SharedRead<T> {
  *
  * @param cacheFactor a result is cached for this many times the duration of a read, so that reads can't overload a large store
  */
-export function sharedRead<T>(clock: Clock, cacheFactor: number, read: () => Promise<T>): SharedRead<T> {
+export function sharedRead<T>(
+  clock: Clock,
+  cacheFactor: number,
+  read: () => Promise<T>,
+  minCacheMs = 500,
+): SharedRead<T> {
   const tookMs: number[] = Array(READS_COMPARED).fill(0);
   let reading: Promise<T> | undefined;
   let cachedUntilMs = 0;
@@ -34,7 +37,7 @@ export function sharedRead<T>(clock: Clock, cacheFactor: number, read: () => Pro
         const nowMs = clock.monotonicMs();
         tookMs.shift();
         tookMs.push(nowMs - fromMs);
-        cachedUntilMs = nowMs + Math.max(MIN_CACHE_MS, cacheFactor * Math.min(...tookMs));
+        cachedUntilMs = nowMs + Math.max(minCacheMs, cacheFactor * Math.min(...tookMs));
       },
       () => {
         cachedUntilMs = Number.NEGATIVE_INFINITY;

@@ -234,3 +234,51 @@ tests:
         eval_time: 40m
         exp_samples:
           - { labels: '{alertname="PawlClientsRefused"}', value: 1 }
+
+  - name: PawlOnceOutcomeUnknown fires once, and ends
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="unfinished"}', values: 1x10 0x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="b", state="unfinished"}', values: 1x10 0x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="running"}', values: 7x20 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlOnceOutcomeUnknown"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
+  - name: PawlOnceRunHangs fires once, and ends
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="hanging"}', values: 1x10 0x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="b", state="hanging"}', values: 1x10 0x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="running"}', values: 7x20 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlOnceRunHangs"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
+  - name: PawlOnceUnreadable fires once, and ends
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - { series: 'pawl_once_up{job="pawl", instance="a"}', values: 0x10 1x10 }
+      - { series: 'pawl_once_up{job="pawl", instance="b"}', values: 0x10 1x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="running"}', values: 7x20 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="PawlOnceUnreadable"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []

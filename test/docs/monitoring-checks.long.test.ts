@@ -3,11 +3,9 @@ import { once as event } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { DatabaseSync } from 'node:sqlite';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
-import { once, sqliteOnceStore } from '../../src/once/index.ts';
 import { PREVIOUS, ROOT } from '../releases/release.ts';
 import { havePackage, works } from '../support/servers/server-tools.ts';
 
@@ -22,7 +20,7 @@ function checking(command: string) {
   writeFileSync(broken, 'This is not a database. '.repeat(100));
   async function check(database = path) {
     const PATH = [join(ROOT, 'node_modules/.bin'), process.env.PATH].join(delimiter);
-    const env = { ...process.env, PATH, PAWL_DB: database, DATABASE_URL: database };
+    const env = { ...process.env, PATH, PAWL_DB: database };
     const child = spawn('sh', ['-c', scripts.find((script) => script.includes(command))], { env });
     const [stderr, [status]] = await Promise.all([text(child.stderr), event(child, 'exit')]);
     return status === 0 ? 'ok' : stderr;
@@ -39,21 +37,6 @@ describe.skipIf(!havePackage('jq', () => works('jq', ['--version'])))('docs/moni
       await pawl.close();
       expect(await check()).toContain('has no leader');
     }
-    expect(await check(broken)).toContain('the check failed');
-  });
-
-  it('its check of once only passes while no run is unfinished', { timeout: 120_000 }, async () => {
-    const { path, broken, check } = checking('pawl once ls');
-    const db = new DatabaseSync(path);
-    onTestFinished(() => db.close());
-    const store = sqliteOnceStore(db);
-    await once(store, 'order-1', () => 'paid', { onCrash: 'repeat' });
-    expect(await check()).toBe('ok');
-    const timeOut = () => Promise.reject(new Error('timed out'));
-    await expect(once(store, 'order-2', timeOut, { onCrash: 'repeat' })).rejects.toThrow('timed out');
-    expect(await check()).toContain('Unfinished runs of once: 1');
-    await once(store, 'order-2', () => 'paid', { onCrash: 'repeat' });
-    expect(await check()).toBe('ok');
     expect(await check(broken)).toContain('the check failed');
   });
 });

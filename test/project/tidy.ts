@@ -56,7 +56,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'fences',
     'errors',
   ],
-  server: ['input', 'core', 'engines', 'node', 'protocol', 'leases', 'client', 'errors'],
+  server: ['input', 'core', 'engines', 'node', 'protocol', 'leases', 'client', 'once', 'errors'],
   nest: ['protocol', 'leases', 'recipes', 'client', 'errors'],
   testing: ['database', 'adapters', 'core', 'engines', 'fences', 'leases', 'client', 'errors'],
   cli: [

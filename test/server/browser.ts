@@ -95,7 +95,8 @@ export class BrowserPage {
   /** Presses and releases a key, such as `Escape`. */
   async press(key: string): Promise<void> {
     const windowsVirtualKeyCode =
-      { Escape: 27, Enter: 13, ArrowLeft: 37, ArrowRight: 39 }[key] ?? key.toUpperCase().charCodeAt(0);
+      { Tab: 9, Escape: 27, Enter: 13, ArrowLeft: 37, ArrowRight: 39 }[key] ??
+      key.toUpperCase().charCodeAt(0);
     const text = key === 'Enter' ? '\r' : key.length === 1 ? key : undefined;
     for (const type of ['keyDown', 'keyUp'])
       await this.#send('Input.dispatchKeyEvent', { type, key, code: key, windowsVirtualKeyCode, text });

@@ -23,16 +23,16 @@ describe("the dashboard's URL hash", () => {
     'round-trips the lock name %j',
     (lock) => {
       const link = linkTo({ lock });
-      expect(viewAt(link)).toEqual({ lock, jobs: false, find: '', from: 0 });
+      expect(viewAt(link)).toEqual({ lock, tab: 'locks', find: '', from: 0 });
       expect(link).not.toMatch(/[<>"\s]/);
     },
   );
 
   it('round-trips the search and the page offset, and falls back to the first page if invalid', () => {
-    const view = { lock: undefined, jobs: true, find: 'x & y', from: 50 };
+    const view = { lock: undefined, tab: 'jobs', find: 'x & y', from: 50 };
     expect(viewAt(linkTo(view))).toEqual(view);
     for (const hash of ['', '#', '#all', '#from=-1', '#from=x', '#from=1.5', '#lock='])
-      expect(viewAt(hash)).toEqual({ lock: undefined, jobs: false, find: '', from: 0 });
+      expect(viewAt(hash)).toEqual({ lock: undefined, tab: 'locks', find: '', from: 0 });
   });
 });
 

@@ -77,6 +77,19 @@ export const SERVICE_COMMANDS = {
       hint: { type: 'flag', meaning: 'print example commands to try' },
       db,
       schema,
+      once: {
+        type: 'text',
+        value: 'DATABASE',
+        meaning:
+          'the database with the records of once, for the dashboard and the metrics: a SQLite file, postgres://…, mysql://… or mongodb://…',
+        otherwise: 'the store that holds the locks',
+      },
+      'once-table': {
+        type: 'text',
+        value: 'NAME',
+        meaning: 'the table with those records, with or without its schema, or their collection in MongoDB',
+        otherwise: 'pawl_once',
+      },
     },
   },
   token: {

@@ -1,17 +1,19 @@
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { isPawlError, StoreUnusableError } from '../../errors/index.ts';
 import { messageOf } from '../../errors/message-of.ts';
-import { type Address, readAddress, wrongAddress } from '../../input/address.ts';
+import { readAddress, wrongAddress } from '../../input/address.ts';
 import { systemClock, within } from '../../runtime/clock.ts';
 import { mongodbAt } from '../mongodb/connections.ts';
 import { sharedDatabaseIn } from '../mongodb/which-database.ts';
 import { mysqlAt } from '../mysql/connections.ts';
+import { LIMIT } from '../open-runs.ts';
 import { type Database, END_TIMEOUT_MS } from '../own/connections.ts';
 import { postgresAt } from '../postgres/connections.ts';
-import { DEFAULT_TABLE } from '../sql/table.ts';
+import { postgresTableOf } from '../postgres/existing.ts';
+import { DEFAULT_TABLE, tableOf } from '../sql/table.ts';
 import { existingSqliteFile } from '../sqlite/existing.ts';
 import { StatementQueue } from '../statement-queue.ts';
-import type { DatabaseOnceStore } from '../store.ts';
+import type { DatabaseOnceStore, ListedRun } from '../store.ts';
 import type { ExistingRecords } from './records.ts';
 
 /** An operator's view of the records of `once`. A database's error becomes a StoreUnusableError. */
@@ -20,6 +22,8 @@ export interface ExistingOnceStore
     AsyncDisposable {
   /** Why the list of runs may be incomplete. */
   readonly caution: string | undefined;
+  /** Like `list`, but leaves out some runs if there are more than `limit`. */
+  listAtMost(limit: number): Promise<ListedRun[]>;
 }
 
 /** An open database, in which the records may or may not exist. */
@@ -41,7 +45,7 @@ export async function existingOnceStore(
   address: string,
   { table, onlyReads = false }: { readonly table?: string | undefined; readonly onlyReads?: boolean } = {},
 ): Promise<ExistingOnceStore | undefined> {
-  const { findExisting, end } = await explained(() => open(readAddress('db', address), table, onlyReads));
+  const { findExisting, end } = await explained(() => openerFor('db', address, table)(onlyReads));
   const close = async () =>
     void (await within(
       systemClock,
@@ -59,20 +63,36 @@ export async function existingOnceStore(
   return {
     caution,
     list: (...args) => explained(() => store.list(...args)),
+    listAtMost: (limit) => explained(() => store.list({ [LIMIT]: limit } as object)),
     settle: (...args) => explained(() => store.settle(...args)),
     deleteOlderThan: (ageMs) => explained(() => store.deleteOlderThan(ageMs)),
     [Symbol.asyncDispose]: close,
   };
 }
 
-function open(address: Address, table: string | undefined, onlyReads: boolean): Opened | Promise<Opened> {
-  const connect = ({ open, limits }: Database) =>
-    open(new StatementQueue(systemClock, { ...limits, abandons: false }), true);
+/**
+ * Checks where the records are supposed to be, without connecting.
+ *
+ * @param parameter what errors call the address
+ * @throws InvalidArgumentError, FenceUsageError
+ */
+export function openerFor(
+  parameter: string,
+  text: string,
+  table: string | undefined,
+): (onlyReads: boolean) => Opened | Promise<Opened> {
+  const address = readAddress(parameter, text);
+  const connect =
+    ({ open, limits }: Database) =>
+    () =>
+      open(new StatementQueue(systemClock, { ...limits, abandons: false }), true);
   switch (address.scheme) {
     case undefined:
-      return existingSqliteFile(address.path, onlyReads);
+      tableOf({ table: table ?? DEFAULT_TABLE });
+      return (onlyReads) => existingSqliteFile(address.path, onlyReads);
     case 'postgres':
     case 'postgresql':
+      postgresTableOf(table);
       // Only `findExisting` gets the table, because it also accepts quoted names.
       return connect(postgresAt(address, undefined));
     case 'mysql':
@@ -91,7 +111,7 @@ function open(address: Address, table: string | undefined, onlyReads: boolean): 
     }
     default:
       throw wrongAddress(
-        'db',
+        parameter,
         'the database that has the records of once: an existing SQLite file, postgres://…, mysql://… or mongodb://…',
         address.url,
       );

@@ -13,9 +13,11 @@ export function mysqlOpenRuns(
   const changes = async (statement: string, { key, run }: UnfinishedRun) =>
     (await write(statement, `${matchesRun(key, run)} AND until_ms <= ${NOW}`)) > 0;
   return {
-    async find(key) {
+    async find(key, limit) {
       const where = key === undefined ? 'done = 0' : `done = 0 AND id = ${idOf(key)}`;
-      const rows = await select(['id', 'run', 'value', IS_OVER, 'COALESCE(until_ms, 0)'], where);
+      const from =
+        limit === undefined ? table : `(SELECT * FROM ${table} WHERE ${where} LIMIT ${limit}) AS limited`;
+      const rows = await select(['id', 'run', 'value', IS_OVER, 'COALESCE(until_ms, 0)'], where, from);
       return rows.map(([key = '', run = '', value = '', over, until]) => ({
         key,
         run,

@@ -17,6 +17,11 @@ import { hasHadRecords, ignoredSchemaIn, otherTables } from './which-table.ts';
  */
 const IN_QUOTED_SCHEMA = /^"[^"'\\?$\0]{1,63}"\.[A-Za-z_]\w{0,62}$/;
 
+/** Checks the name that an operator has given. @throws FenceUsageError */
+export function postgresTableOf(given = DEFAULT_TABLE): string {
+  return IN_QUOTED_SCHEMA.test(given) ? given : tableOf({ table: given });
+}
+
 /**
  * Finds the records of `once` in Postgres, and creates nothing. If a schema tool has dropped Pawl's view, they are still in the table
  * behind it.
@@ -29,9 +34,7 @@ export async function existingInPostgres(
   sender: PostgresSender,
   given: string | undefined,
 ): Promise<ExistingRecords | undefined> {
-  const table = IN_QUOTED_SCHEMA.test(given ?? '')
-    ? String(given)
-    : tableOf({ table: given ?? DEFAULT_TABLE });
+  const table = postgresTableOf(given);
   const [found] =
     await client.rows(`SELECT oid::regclass::text AS name, nspname AS schema, comment, row_security_active(oid) AS filtered,
       relkind = 'r' AND nspname = 'public' AND NOT relrowsecurity AND comment LIKE 'pawl format 1 %' AND ${HAS_BACKING_TABLE} AS replaces_view

@@ -152,8 +152,9 @@ export interface StatementRunner {
 export function openRunsIn(sql: OnceStatements, { rows, change }: StatementRunner): OpenRuns {
   type Row = { quoted: string; run: string; value: string | null; until: unknown; over: unknown };
   return {
-    async find(key) {
-      const found = await (key === undefined ? rows(sql.open) : rows(`${sql.open} AND key = ?`, key));
+    async find(key, limit) {
+      const all = limit === undefined ? sql.open : `${sql.open} LIMIT ${limit}`;
+      const found = await (key === undefined ? rows(all) : rows(`${sql.open} AND key = ?`, key));
       return (found as Row[]).map(({ quoted, run, value, until, over }) => ({
         key: JSON.parse(quoted),
         run,

@@ -10,6 +10,7 @@ const TYPES = {
 };
 
 const SCRIPTS = [
+  'action-dialog.js',
   'address.js',
   'api.js',
   'break-dialog.js',
@@ -19,11 +20,13 @@ const SCRIPTS = [
   'jobs.js',
   'lock-page.js',
   'lock-table.js',
+  'once.js',
   'overview.js',
   'page.js',
   'running.js',
   'sentences.js',
   'server.js',
+  'settle-dialog.js',
   'text.js',
   'trouble.js',
   'warnings.js',

@@ -1,22 +1,43 @@
+import type { JobState } from '../../core/jobs.ts';
 import type { Owner } from '../../core/records.ts';
 import type { LockWithIncidents } from './warnings.ts';
 
 /**
- * Returns a test of whether a lock matches the dashboard's search. Operators paste text from the page, so it accepts names,
- * tokens and labels in the forms that `dashboard/text.js` gives them.
+ * Returns a test of whether a row with these strings and owners matches the dashboard's search. Operators paste text from the
+ * page, so it accepts names and labels in the forms that `dashboard/text.js` gives them.
  */
+export function searchIn(search: string): (strings: readonly string[], owners: readonly Owner[]) => boolean {
+  const texts = formsOf(search);
+  return (strings, owners) =>
+    texts.some(
+      (text) =>
+        strings.some((each) => contains(each, text)) || owners.some((owner) => matchesOwner(owner, text)),
+    );
+}
+
+/** Like {@link searchIn} for a lock, which its tokens find too. */
 export function searchFor(search: string): (lock: LockWithIncidents, waiters: readonly Owner[]) => boolean {
-  const texts = [...new Set([search, unescaped(search)])].map((text) => text.toLowerCase());
+  const [texts, matches] = [formsOf(search), searchIn(search)];
   return ({ lock, troubles }, waiters) => {
     const grants = [...lock.holders, ...troubles.filter((incident) => incident.kind === 'lost')];
-    const owners = [...grants.map(({ owner }) => owner), ...waiters];
-    return texts.some(
-      (text) =>
-        contains(lock.name, text) ||
-        grants.some(({ token }) => text === String(token) || text === `token ${token}`) ||
-        owners.some((owner) => matchesOwner(owner, text)),
+    return (
+      matches([lock.name], [...grants.map(({ owner }) => owner), ...waiters]) ||
+      grants.some(({ token }) => texts.includes(String(token)) || texts.includes(`token ${token}`))
     );
   };
+}
+
+/** Like {@link searchIn} for a job. */
+export function searchForJob(search: string): (job: JobState) => boolean {
+  const matches = searchIn(search);
+  return ({ name, running, lastRun }) =>
+    matches([name, lastRun?.error ?? ''], [running?.owner ?? {}, lastRun?.owner ?? {}]);
+}
+
+function formsOf(search: string): string[] {
+  // A name that was copied from a log often has spaces around it.
+  const text = search.trim() || search;
+  return [...new Set([text, unescaped(text)])].map((each) => each.toLowerCase());
 }
 
 /** The page shows invisible characters by their codes, as in `\u{200b}`. */

@@ -1,0 +1,106 @@
+import { EngineUnavailableError, ForbiddenError, isPawlError } from '../../errors/index.ts';
+import { invalidArgument } from '../../errors/invalid-argument.ts';
+import { messageOf } from '../../errors/message-of.ts';
+import { parseResult } from '../../once/existing/runs.ts';
+import { recordedAuthor } from '../../protocol/recorded-author.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Log } from '../log.ts';
+import type { OverviewQuery } from '../overview/overview.ts';
+import { searchIn } from '../overview/search.ts';
+import type { Principal } from '../principal.ts';
+import type { OncePage } from './responses.ts';
+import type { OnceSource } from './source.ts';
+import type { OnceWatch } from './watch.ts';
+
+/** What an operator has found out about a run. */
+interface Settlement {
+  readonly key: string;
+  readonly run: string;
+  readonly happened: boolean;
+  /** The result as JSON, or `''` for `undefined`. */
+  readonly valueJson?: string | undefined;
+  readonly by?: string | undefined;
+}
+
+/** The errors with which a store says that it has changed nothing. */
+const REJECTIONS = ['PAWL_FENCE_USAGE', 'PAWL_ONCE_RUNNING'];
+
+/** Lets clients list and settle the runs of `once`. Their permissions apply to keys as they do to the names of locks. */
+export class OnceRuns {
+  readonly #source: OnceSource;
+  readonly #watch: OnceWatch;
+  readonly #clock: Clock;
+  readonly #log: Log;
+
+  constructor(source: OnceSource, watch: OnceWatch, clock: Clock, log: Log) {
+    this.#source = source;
+    this.#watch = watch;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** @throws UnauthenticatedError if the client's permissions have expired */
+  async page(principal: Principal, { search, from, limit }: OverviewQuery): Promise<OncePage> {
+    principal.checkValid(this.#clock);
+    const { runs: all, ...view } = await this.#watch.view();
+    const runs = all.filter(({ key }) => principal.may('read', key));
+    const matches = searchIn(search);
+    const found = runs.filter(({ key, run, error = '', host, pid }) =>
+      matches([key, run, error], [{ host: host ?? '', pid: String(pid ?? '') }]),
+    );
+    return {
+      ...view,
+      nowMs: this.#clock.wallMs(),
+      readsAll: principal.may('read', ''),
+      unfinished: runs.filter(({ state }) => state === 'unfinished').length,
+      hanging: runs.filter(({ state }) => state === 'hanging').length,
+      you: principal.verifiedName,
+      found: found.length,
+      runs: found
+        .slice(from, from + limit)
+        .map((run) => ({ ...run, mayBreak: principal.may('break', run.key) })),
+    };
+  }
+
+  /**
+   * @throws FenceUsageError if the key has no such run; OnceRunningError; EngineUnavailableError if the database has failed;
+   *   InvalidArgumentError; ForbiddenError; UnauthenticatedError
+   */
+  async settle(principal: Principal, settlement: Settlement): Promise<void> {
+    const { key, run, happened, by = principal.name } = settlement;
+    principal.checkValid(this.#clock);
+    if (!principal.may('break', key)) throw new ForbiddenError('settle', `the key ${JSON.stringify(key)}`);
+    const outcome = outcomeOf(settlement);
+    // The value stays out of the log, because a result can be a secret.
+    const entry = { key, run, happened, by: recordedAuthor(principal.name, by) };
+    try {
+      await this.#source.settle(key, outcome);
+    } catch (cause) {
+      this.#watch.expire();
+      if (isPawlError(cause) && REJECTIONS.includes(cause.code)) throw cause;
+      this.#log.note('warn', 'onceMaybeSettled', { ...entry, problem: messageOf(cause) });
+      throw new EngineUnavailableError(messageOf(cause), 'indefinite', { cause });
+    }
+    this.#watch.noteSettled({ key, run });
+    this.#log.note('info', 'onceSettled', entry);
+  }
+}
+
+function outcomeOf({ run, happened, valueJson }: Settlement): Parameters<OnceSource['settle']>[1] {
+  if (happened !== (valueJson !== undefined))
+    throw invalidArgument(
+      'valueJson',
+      happened
+        ? 'An operation that happened needs valueJson, which your application gets as its result. Send "" if the operation returns nothing.'
+        : 'An operation that did not happen has no result, so leave out valueJson.',
+    );
+  if (!happened) return { run, happened };
+  try {
+    return { run, happened, value: valueJson ? parseResult(valueJson) : undefined };
+  } catch (cause) {
+    throw invalidArgument(
+      'valueJson',
+      `The result must be JSON, such as {"id":"ch_1"}, or "sent" with its quotes for a string (${messageOf(cause)}).`,
+    );
+  }
+}
