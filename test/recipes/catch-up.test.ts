@@ -98,20 +98,23 @@ describe('every with catchUpMs', () => {
     expect(runs).toEqual(expected);
   });
 
-  it.each([2, 4])('J7: repeats the failed run of 03:00 once if the job moves to %i:00', async (hour) => {
-    const { runs, start, until } = await scene(new World());
-    const old = await start('repeat', {
-      catchUpMs: DAY,
-      when: dailyAt(3),
-      work: () => runs.length > 1 && fail(),
-    });
-    await until(29);
-    await old.close();
-    const before = runs.length;
-    await start('repeat', { catchUpMs: DAY, when: dailyAt(hour) });
-    await until(53);
-    expect(runs.slice(before)).toEqual([24 + hour, 48 + hour]);
-  });
+  it.each([2, 4])(
+    'J7: repeats the failed run of 03:00 under that time if the job moves to %i:00',
+    async (hour) => {
+      const { runs, start, until } = await scene(new World());
+      const old = await start('repeat', {
+        catchUpMs: DAY,
+        when: dailyAt(3),
+        work: () => runs.length > 1 && fail(),
+      });
+      await until(29);
+      await old.close();
+      const before = runs.length;
+      await start('repeat', { catchUpMs: DAY, when: dailyAt(hour) });
+      await until(53);
+      expect(runs.slice(before)).toEqual([27, 48 + hour]);
+    },
+  );
 
   it('J7: repeats no earlier day if two schedules keep failing next to each other', async () => {
     const { world, runs, start, at, until } = await scene(new World());
@@ -122,7 +125,7 @@ describe('every with catchUpMs', () => {
     await world.advance(30 * MINUTE);
     await old.close();
     await until(53);
-    expect([...new Set(runs)]).toEqual([3, 27, 28, 52]);
+    expect([...new Set(runs)]).toEqual([3, 27, 52]);
   });
 
   it('J7: continues after a reset if its limit is shorter than ten minutes', async () => {

@@ -17,7 +17,6 @@ export class RunningCallback {
   #root: Hold | undefined;
   #finishWatch: FinishWatch | undefined;
   #hasUsedFence = false;
-  #hasReadSignal = false;
   #report: RunReport | undefined;
 
   constructor(request: Request) {
@@ -34,9 +33,9 @@ export class RunningCallback {
     return this.#hasUsedFence;
   }
 
-  /** Whether the callback has read the `signal` or `state` of this lease or of a nested one, and so may have stopped early. */
-  get hasReadSignal(): boolean {
-    return this.#hasReadSignal;
+  /** For a job: whether it could have noticed that its lease was at risk, and may have returned early for that. */
+  get hasReadState(): boolean {
+    return this.#finishWatch?.hasReadState === true;
   }
 
   /** For a job: how its run ended. It is sent to the store with the release. */
@@ -81,8 +80,9 @@ export class RunningCallback {
     this.#hasUsedFence = true;
   }
 
-  noteSignalRead(): void {
-    this.#hasReadSignal = true;
+  /** Call this when the user's code reads the lease's `signal` or `state`. */
+  noteStateRead(): void {
+    this.#finishWatch?.noteStateRead();
   }
 
   /** Call this before the release. */

@@ -1,0 +1,63 @@
+/** Stores what the labels of a new holder say about its schedule. That marks no tick as done, so it takes none from anybody. */
+
+import type { DraftLock } from './draft.ts';
+import { gapsUpTo } from './job-gaps.ts';
+import type { JobRecord, ScheduleFacts } from './job-record.ts';
+import { isScheduleFacts } from './job-shapes.ts';
+import { skippedUntil } from './pauses.ts';
+import type { Owner } from './records.ts';
+import {
+  AFTER_LABEL,
+  lastStartOf,
+  NEXT_LABEL,
+  notesSchedule,
+  SCHEDULE_LABEL,
+  SKIPPED_LABEL,
+  STOPPED_LABEL,
+  timeIn,
+} from './schedules.ts';
+import { lastDoneTick } from './ticks.ts';
+
+export function noteSchedule(lock: DraftLock, owner: Owner, nowMs: number): void {
+  if (!notesSchedule(owner)) return;
+  const job = lock.job ?? { firstMs: nowMs, takeOver: false };
+  const noted = notedIn(owner, job, lastDoneTick(lock), Math.floor(nowMs));
+  const facts = owner[SCHEDULE_LABEL];
+  if (facts !== undefined) lock.job = { ...job, ...noted, schedule: scheduleIn(facts) };
+  else if (noted !== undefined) lock.job = { ...job, ...noted };
+}
+
+function notedIn(
+  owner: Owner,
+  job: JobRecord,
+  doneTickMs: number | undefined,
+  nowMs: number,
+): Partial<JobRecord> | undefined {
+  const lastStartMs = lastStartOf(job);
+  const stoppedMs = timeIn(owner, STOPPED_LABEL);
+  if (stoppedMs !== undefined) return { stopped: { nextMs: stoppedMs, lastStartMs } };
+  if (SKIPPED_LABEL in owner && job.pause !== undefined) {
+    const nextMs = timeIn(owner, SKIPPED_LABEL);
+    const endMs = Math.min(skippedUntil(job.pause, job.schedule, nowMs), (nextMs ?? Infinity) - 1);
+    return { pause: { ...job.pause, nextMs, notedMs: nowMs }, gaps: gapsUpTo(job, doneTickMs, endMs, nowMs) };
+  }
+  const afterMs = timeIn(owner, AFTER_LABEL);
+  const nextMs = timeIn(owner, NEXT_LABEL);
+  if (afterMs === undefined || nextMs === undefined) return undefined;
+  return {
+    registered: { afterMs, nextMs, lastStartMs },
+    stopped: undefined,
+    // The tick that was noted here is the previous schedule's.
+    pause: job.pause && { ...job.pause, nextMs: undefined, notedMs: nowMs },
+    gaps: gapsUpTo(job, doneTickMs, Math.min(afterMs, nowMs), nowMs),
+  };
+}
+
+function scheduleIn(text: string): ScheduleFacts | undefined {
+  try {
+    const facts: unknown = JSON.parse(text);
+    return isScheduleFacts(facts) ? (facts as ScheduleFacts) : undefined;
+  } catch {
+    return undefined;
+  }
+}
