@@ -7,11 +7,19 @@ import { World } from './world.ts';
 const LONG = [
   'at-any-moment',
   'catch-up',
+  'changing-functions',
+  'cron',
   'drain',
+  'half-done-ticks',
   'holding-together',
   'job-outages',
+  'job-history',
   'job-intervals',
+  'job-pauses',
+  'job-requests',
+  'job-status',
   'jobs',
+  'late-ticks',
   'lead',
   'reconciling',
   'schedule-changes',
@@ -26,7 +34,7 @@ const suites = ['../client/', '../leases/', '../recipes/']
       .filter((file) => file.endsWith('.test.ts') && !file.startsWith('over-a-server'))
       .map((file) => ({ name: file.replace('.test.ts', ''), url: new URL(file, folder) })),
   )
-  .filter(({ url }) => readFileSync(url, 'utf8').includes("/world.ts'"));
+  .filter(({ url }) => /\/(world|operator-scene)\.ts'/.test(readFileSync(url, 'utf8')));
 
 /**
  * Runs all tests that use `World` again, but with clients that connect to a server.

@@ -357,6 +357,8 @@ class Plain {
 @Injectable() class Tenant { constructor(@Inject(REQUEST) readonly request: unknown) {} }
 @Injectable() class Dependent extends Plain { constructor(readonly tenant: Tenant) { super(); } }
 class InSeconds { @Every('job', 60, { onCrash: 'skip' }) run() {} }
+class CronString { @Every('job', '* * * * * *', { onCrash: 'skip', timezone: 'Europe/Berlin' }) run() { onRun('cron'); } }
+class FromQuartz { @Every('job', '0 0 12 ? * 2-6', { onCrash: 'skip' }) run() {} }
 class WithCron { @Cron('0 3 * * *') @Every('job', 1000, { onCrash: 'skip' }) run() {} }
 class IntervalAbove { @Interval(1000) @OncePer('job', { everyMs: 1000 }) run() {} }
 class IntervalBelow { @OncePer('job', { everyMs: 1000 }) @Interval(1000) run() {} }
@@ -388,6 +390,8 @@ async function main() {
     useValue: [{ providers: [{ provide: Plain, useValue: new Plain() }] }],
     lazy: [{}, Lazy],
     inSeconds: [{ providers: [InSeconds] }],
+    cronString: [{ providers: [CronString] }],
+    fromQuartz: [{ providers: [FromQuartz] }],
     withCron: [{ providers: [WithCron] }],
     intervalAbove: [{ providers: [IntervalAbove] }],
     intervalBelow: [{ providers: [IntervalBelow] }],
@@ -414,6 +418,8 @@ main();
       useValue: rejected('did not construct'),
       lazy: rejected('lazy-loaded'),
       inSeconds: rejected('whole ms'),
+      cronString: 'cron',
+      fromQuartz: rejected('Write names instead'),
       withCron: rejected('Remove its @Cron'),
       intervalAbove: rejected('both @OncePer and @Interval'),
       intervalBelow: rejected('both @OncePer and @Interval'),
