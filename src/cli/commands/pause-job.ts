@@ -1,4 +1,4 @@
-import type { JobState } from '../../core/jobs.ts';
+import type { JobState } from '../../core/job-state.ts';
 import { lockNamed } from '../arguments/copied-name.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT } from '../output/exit-codes.ts';
