@@ -2,8 +2,7 @@
 
 import type { DraftLock } from './draft.ts';
 import { gapsUpTo } from './job-gaps.ts';
-import type { JobRecord, ScheduleFacts } from './job-record.ts';
-import { isScheduleFacts } from './job-shapes.ts';
+import type { JobRecord } from './job-record.ts';
 import { skippedUntil } from './pauses.ts';
 import type { Owner } from './records.ts';
 import {
@@ -14,6 +13,7 @@ import {
   SCHEDULE_LABEL,
   SKIPPED_LABEL,
   STOPPED_LABEL,
+  scheduleIn,
   timeIn,
 } from './schedules.ts';
 import { lastDoneTick } from './ticks.ts';
@@ -51,13 +51,4 @@ function notedIn(
     pause: job.pause && { ...job.pause, nextMs: undefined, notedMs: nowMs },
     gaps: gapsUpTo(job, doneTickMs, Math.min(afterMs, nowMs), nowMs),
   };
-}
-
-function scheduleIn(text: string): ScheduleFacts | undefined {
-  try {
-    const facts: unknown = JSON.parse(text);
-    return isScheduleFacts(facts) ? (facts as ScheduleFacts) : undefined;
-  } catch {
-    return undefined;
-  }
 }

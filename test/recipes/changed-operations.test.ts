@@ -39,6 +39,21 @@ describe('a job with catchUpMs that moves from 03:00 to 04:00', () => {
   });
 });
 
+it("J9: an instance that stalls after its read doesn't run a tick from a pause that has ended meanwhile", async () => {
+  const { world, runs, start, client, until } = await scene(new World());
+  const { faults } = await start('skip');
+  const { pawl } = client();
+  faults.onCall = (method) => {
+    if (method !== 'read') return undefined;
+    faults.onCall = undefined;
+    return { replyDelayMs: 90 * MINUTE };
+  };
+  await until(1.2);
+  await world.settle(pawl.pauseJob('job', { forMs: 60 * MINUTE }));
+  await until(3.5);
+  expect(runs).toEqual([3]);
+});
+
 describe('a new job whose first tick a pause has skipped', () => {
   /** Pauses a job of 03:00 from 01:00 to 05:00. Its instance stops at this hour. */
   async function pausedAndStoppedAt(hour: number) {
