@@ -36,6 +36,8 @@ export class World {
   readonly servers: PawlServer[] = [];
   /** Set this if the scenario can leave a session to expire even without a fault. */
   mayAbandonSession = false;
+  /** Further properties of each node's engine, such as `commitsAtOnce`. */
+  engineHints = {};
   readonly #setup: (typeof SETUPS)[SetupName];
   readonly #store: Process;
   readonly #processes: Process[] = [];
@@ -151,7 +153,7 @@ export class World {
   #newEngine(process: Process): Engine {
     const inner = memoryEngine({ store: this.checks.store, clock: this.#store.clock });
     this.#engines.push(inner);
-    return remoteEngine(this.scheduler, process, this.#store, inner);
+    return Object.assign(remoteEngine(this.scheduler, process, this.#store, inner), this.engineHints);
   }
 
   async #startServers(): Promise<void> {

@@ -12,6 +12,8 @@ import { WatchedStore } from './stored-acquires.ts';
 import { Timeline, Violation } from './timeline.ts';
 import { Workload } from './workload.ts';
 
+const POSTGRES_HINTS = { commitsAtOnce: 3, openConnections: 2, maxOfOneKind: 2 };
+
 export interface RunOptions {
   /** A whole number from 0 to 2^32 - 1. The same seed gives the same run. */
   readonly seed: number;
@@ -163,6 +165,8 @@ class Run {
       timeline: this.#timeline,
       isFrugal,
       hasFastPath: (this.#started + this.#options.seed) % 3 > 0,
+      // Every other process batches its commands as it would on Postgres.
+      extendEngine: (engine) => this.#started % 2 === 0 && Object.assign(engine, POSTGRES_HINTS),
     });
   }
 
