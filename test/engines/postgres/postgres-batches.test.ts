@@ -48,6 +48,8 @@ describe.skipIf(!havePostgres())('many callers of free locks on Postgres', () =>
   it.each([1, 2])('C10: keep getting locks on %i open connections while new ones hang', async (open) => {
     const { gateway, engine, takeLocks } = await start();
     await takeLocks(1, 1);
+    // Renewals keep a connection for themselves, which they would otherwise take from these.
+    await engine.keepAlive(['nobody']);
     await Promise.all(Array.from({ length: open }, () => engine.sql.run('SELECT pg_sleep(0.05)')));
     gateway.hangsNewConnections = true;
     // A call that waited for a new connection would fail with its timeout.
