@@ -71,13 +71,33 @@ export class BrowserPage {
     return result?.result?.value as T;
   }
 
-  /** Drags the mouse from one point of the page to another. */
-  async drag(from: Point, to: Point): Promise<void> {
-    const mouse = (type: string, point: Point) =>
-      this.#send('Input.dispatchMouseEvent', { type, ...point, button: 'left', buttons: 1, clickCount: 1 });
-    await mouse('mousePressed', from);
-    await mouse('mouseMoved', to);
-    await mouse('mouseReleased', to);
+  /** Drags the mouse from one point of the page through the others, and lets the page draw itself at each. */
+  async drag(from: Point, ...through: Point[]): Promise<void> {
+    await this.#mouse('mousePressed', from);
+    for (const point of through) {
+      await this.#mouse('mouseMoved', point);
+      await this.evaluate('new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)))');
+    }
+    await this.#mouse('mouseReleased', through.at(-1) ?? from);
+  }
+
+  /** Moves the mouse to the middle of an element. @returns that point */
+  async aimAt(selector: string): Promise<Point> {
+    const point = await this.evaluate<Point>(`{
+      const { x, y, width, height } = document.querySelector(${JSON.stringify(selector)}).getBoundingClientRect();
+      ({ x: x + width / 2, y: y + height / 2 })
+    }`);
+    await this.#send('Input.dispatchMouseEvent', { type: 'mouseMoved', ...point });
+    return point;
+  }
+
+  /** Clicks whatever is at this point. @param clickCount 2 for the second click of a double click */
+  async clickAt(point: Point, clickCount = 1): Promise<void> {
+    for (const type of ['mousePressed', 'mouseReleased']) await this.#mouse(type, point, clickCount);
+  }
+
+  #mouse(type: string, point: Point, clickCount = 1): Promise<Message> {
+    return this.#send('Input.dispatchMouseEvent', { type, ...point, button: 'left', buttons: 1, clickCount });
   }
 
   /** Sets the width of the screen, in CSS pixels. */

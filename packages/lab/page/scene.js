@@ -34,6 +34,8 @@ import { find, make, say } from './elements.js';
  * question.
  */
 export function scene(place, { questions, current = () => 0, functions, draw, predicted }) {
+  // After Back, the browser would restore the controls without an event, and they would then disagree with the picture.
+  for (const input of place.querySelectorAll('input')) input.autocomplete = 'off';
   const known = new Set();
   const showCall = showCode(find(place, '.code', HTMLElement), functions);
   const asked = questions.map((question, i) => {

@@ -57,6 +57,52 @@ describe.skipIf(CHROMIUM === undefined)('the page, as one file in a browser', ()
     },
   );
 
+  it.for([400, 1200])(
+    'keeps following the mouse while a drag changes the result, in a window of %i px',
+    async (width) => {
+      const page = await open();
+      await page.resize(width);
+      for (const id of await page.evaluate<string[]>(
+        `[...document.querySelectorAll('[type=range]:not(#write)')].map(({ id }) => id)`,
+      )) {
+        const slider = `document.querySelector('#${id}')`;
+        const { left, right, y } = await page.evaluate<DOMRect>(`{
+        ${slider}.scrollIntoView({ block: 'center', behavior: 'instant' });
+        const { left, right, top, height } = ${slider}.getBoundingClientRect();
+        ({ left, right, y: top + height / 2 })
+      }`);
+        const [from, ...through] = [0.9, 0.7, 0.5, 0.3, 0.1, 0].map((share) => ({
+          x: left + share * (right - left),
+          y,
+        }));
+        await page.drag(from, ...through);
+        expect(await page.evaluate(`${slider}.value - ${slider}.min`), id).toBe(id === 'ttl' ? 1 : 0);
+      }
+    },
+  );
+
+  it('shows the results of its controls after going back to it', async () => {
+    const page = await open();
+    const state = `JSON.stringify([...document.querySelectorAll('input')].map(({ value, checked }) => [value, checked]))`;
+    const initial = await page.evaluate(state);
+    for (const control of ['[value=fence]', '#turns [type=checkbox]']) await page.click(control);
+    await page.evaluate(`document.querySelector('#crashed').focus()`);
+    await page.press('ArrowRight');
+    // A listener for `unload` keeps the page out of the cache that would restore its scripts too.
+    await page.evaluate(
+      `addEventListener('unload', () => {}); location.href = '${pathToFileURL(folder).href}'`,
+    );
+    await until(async () => (await page.evaluate<string>('document.body?.innerText'))?.includes('lab.html'));
+    await page.evaluate('history.back()');
+    await until(
+      async () =>
+        (await page.text('#herd .verdict')) !== '' &&
+        (await page.evaluate('document.readyState')) === 'complete',
+    );
+    expect(await page.text('#late .verdict')).toMatch(/Answer first/);
+    expect(await page.evaluate(state)).toBe(initial);
+  });
+
   it("S7: dragging A's pause past the TTL loses B's update, unless the fence is on", async () => {
     const page = await open();
     /** The position on the screen of a time on the slider for A's pause. */
