@@ -39,6 +39,7 @@
  * @property {readonly Lease[]} holders
  * @property {number} waiting
  * @property {number | null} waitingSinceMs
+ * @property {{ waiting: number, waitingSinceMs: number | null }} [besidesStandbys] in an election, the other waiters
  *
  * @typedef {Lock & { held: number, troubles: readonly Trouble[], mayBreak: boolean }} Row
  *
@@ -101,6 +102,7 @@
  * @property {readonly Group[]} groups
  * @property {readonly number[]} lostAtMs
  * @property {number} found
+ * @property {number} foundJobs
  * @property {readonly Row[]} locks
  *
  * @typedef {object} LockEvent
@@ -131,13 +133,23 @@
  */
 
 /**
- * Says how many clients share a lock, in words.
+ * Says what kind of lock this is, and how many clients share it.
  *
  * @param {Lock} lock
  * @param {number} held how many clients hold the lock
- * @returns {string} `''` if only one client can hold the lock
+ * @returns {string} `''` for an ordinary exclusive lock
  */
 export function kindOf({ permits, holders }, held) {
   if (permits !== null) return `${held} of ${permits} permits in use`;
+  if (holders.some(({ owner }) => isCandidate(owner))) return 'leader election';
   return holders[0]?.mode === 'shared' ? `shared by ${held}` : '';
+}
+
+/**
+ * Whether this holder is an elected leader, or this waiter is a standby. The label is `ELECTION_LABEL` in the server's code.
+ *
+ * @param {Owner} owner
+ */
+export function isCandidate(owner) {
+  return owner['pawl.election'] !== undefined;
 }

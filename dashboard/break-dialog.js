@@ -7,6 +7,25 @@ import { Trouble } from './trouble.js';
 
 /** @import { Server } from './server.js' */
 
+/** @typedef {{ label: string, busyLabel: string, name: string, effect: string, done: (token: string) => string }} Words */
+/** @type {Words} */
+const BREAKING = {
+  label: 'Break the lock',
+  busyLabel: 'Breaking …',
+  name: 'Breaking the lock',
+  effect: 'This forces a release. Use it if the holder hangs. The first waiter gets the lock immediately.',
+  done: (token) => `The holder with token ${token} has lost the lock. Its process may still be running.`,
+};
+/** @type {Words} */
+const ENDING_DELAY = {
+  label: 'End the lock-delay',
+  busyLabel: 'Ending …',
+  name: 'Ending the lock-delay',
+  effect:
+    'This holder has already lost the lock, and the lock-delay gives its work time to stop. If you end the delay, the first waiter gets the lock immediately.',
+  done: (token) => `The lock-delay of token ${token} has ended. Its process may still be running.`,
+};
+
 const dialog = new ActionDialog('break');
 const by = byId('break-by', HTMLInputElement);
 const reason = byId('break-reason', HTMLInputElement);
@@ -20,6 +39,9 @@ reason.addEventListener('input', () => dialog.reject(reason, reasonProblem(reaso
  */
 export function openBreakDialog(server, name, { dataset }, onDone) {
   const { token = '', slot, holder = '', process = 'it', you = '' } = dataset;
+  const { effect, done, ...words } = dataset.lockDelay === 'true' ? ENDING_DELAY : BREAKING;
+  setText(byId('break-title', HTMLElement), words.label);
+  setText(byId('break-effect', HTMLElement), effect);
   setText(byId('break-lock', HTMLElement), titleText(name));
   setText(byId('break-holder', HTMLElement), holder);
   setText(byId('break-token', HTMLElement), `token ${token}`);
@@ -31,15 +53,12 @@ export function openBreakDialog(server, name, { dataset }, onDone) {
     const grant = { name, token, slot: Number(slot), by: by.value.trim(), reason: reason.value.trim() };
     try {
       await server.post('v1/lock/break', grant);
-      return `The holder with token ${token} has lost the lock. Its process may still be running.`;
+      return done(token);
     } catch (error) {
       // An earlier attempt may have worked although its response was lost.
       if (!(error instanceof Trouble && error.code === 'PAWL_NOT_HELD')) throw error;
       return `The holder with token ${token} no longer has the lock.`;
     }
   };
-  dialog.open(
-    { label: 'Break the lock', busyLabel: 'Breaking …', name: 'Breaking the lock', perform, onDone },
-    by.value === '' ? by : reason,
-  );
+  dialog.open({ ...words, perform, onDone }, by.value === '' ? by : reason);
 }

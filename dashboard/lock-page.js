@@ -1,6 +1,6 @@
 /** The page of one lock: its holders, its queue and its history. */
 
-import { kindOf } from './api.js';
+import { isCandidate, kindOf } from './api.js';
 import { element } from './dom.js';
 import { jobPart } from './jobs.js';
 import { isRenewed, leaseOf } from './lock-table.js';
@@ -70,7 +70,14 @@ const HISTORY_NOTE =
 
 /** @param {LockPage['waiters'][number]} waiter */
 function waiterPart({ mode, owner, sinceMs }) {
-  return element('li', {}, who(owner), mode === 'shared' ? ' (shared)' : '', ', for ', age(sinceMs));
+  return element(
+    'li',
+    {},
+    who(owner),
+    isCandidate(owner) ? ' (standby)' : mode === 'shared' ? ' (shared)' : '',
+    ', for ',
+    age(sinceMs),
+  );
 }
 
 /**
@@ -102,6 +109,7 @@ function holderPart(holder, you, nowMs) {
     'data-slot': String(slot),
     'data-holder': shortOwnerText(owner),
     'data-you': you,
+    'data-lock-delay': String(lockDelay),
   };
   const label = lockDelay ? 'End the lock-delay …' : `Break the lock of ${nameText(owner)} …`;
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
@@ -111,7 +119,7 @@ function holderPart(holder, you, nowMs) {
   const finish = element(
     'button',
     { type: 'button', class: 'finish', 'aria-disabled': String(finishRequested === true), ...grant },
-    'Ask to finish',
+    'Ask to finish …',
   );
   part.append(element('div', { class: 'actions' }, ...(lockDelay ? [] : [finish]), button));
   return part;

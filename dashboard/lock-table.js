@@ -23,10 +23,13 @@ export function showRows(body, rows, nowMs) {
  * @param {number} nowMs
  */
 function rowOf(row, nowMs) {
-  const { name, held, holders, waiting, waitingSinceMs, troubles } = row;
+  const { name, held, holders, troubles } = row;
+  // The standbys of an election are supposed to wait.
+  const { waiting, waitingSinceMs } = row.besidesStandbys ?? row;
+  const standbys = row.waiting - waiting;
   const [first] = holders;
   const [incident] = troubles;
-  const kind = kindOf(row, held);
+  const kind = kindOf(row, held) + (standbys > 0 ? ` with ${countText(standbys, 'standby')}` : '');
   const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
   if (kind !== '') title.append(element('span', { class: 'kind' }, kind));
   if (incident !== undefined)

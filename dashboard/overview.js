@@ -20,7 +20,7 @@ export const ROWS = 50;
  * @param {View} view
  */
 export function showOverview(overview, once, view) {
-  const { nowMs, inUse, waiting, found, locks, complete, readsAll } = overview;
+  const { nowMs, inUse, waiting, found, foundJobs, locks, complete, readsAll } = overview;
   showWarnings(overview, once);
   show(byId('once-note', HTMLElement), ...onceNote(once));
   showGroups(overview.groups);
@@ -36,7 +36,13 @@ export function showOverview(overview, once, view) {
     byId('count', HTMLElement),
     isAll ? '' : countText(found, 'match', 'matches') + scopeText(overview),
   );
-  byId('find', HTMLElement).hidden = isAll && found === 0;
+  const jobsLink = element(
+    'a',
+    { href: linkTo({ tab: 'jobs', find: view.find }) },
+    `${countText(foundJobs, 'job matches', 'jobs match')} this search`,
+  );
+  show(byId('found-jobs', HTMLElement), ...(isAll || foundJobs === 0 ? [] : [jobsLink]));
+  byId('find', HTMLElement).hidden = isAll && found + foundJobs === 0;
   const empty = byId('empty', HTMLElement);
   empty.hidden = locks.length > 0;
   if (locks.length === 0)

@@ -3,7 +3,9 @@
 import { linkTo, viewAt } from './address.js';
 import { openBreakDialog } from './break-dialog.js';
 import { Figures } from './charts.js';
+import { guardButtons, noteUpdate } from './clicks.js';
 import { byId, element, setText, show } from './dom.js';
+import { openFinishDialog } from './finish-dialog.js';
 import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
 import { showOnce } from './once.js';
@@ -12,7 +14,7 @@ import { setClock, updateTimes } from './running.js';
 import { Server } from './server.js';
 import { openSettleDialog } from './settle-dialog.js';
 import { lockText } from './text.js';
-import { actionFailureText, Trouble, troubleText } from './trouble.js';
+import { Trouble, troubleText } from './trouble.js';
 import { onWarningClick } from './warnings.js';
 
 /** @import { Job, LockPage, Overview } from './api.js' */
@@ -82,6 +84,7 @@ async function refresh() {
   }
   showError(failure);
   updateTimes();
+  noteUpdate();
   if (!document.hidden) timer = setTimeout(refresh, view.lock === undefined ? OVERVIEW_MS : LOCK_MS);
 }
 
@@ -235,7 +238,7 @@ function showError(error) {
   const isShown = error !== undefined && !wantsToken;
   setText(errorBanner, isShown ? troubleText(error, server.hasToken) : '');
   errorBanner.hidden = !isShown;
-  document.body.classList.toggle('old', isShown && (error.status <= 0 || error.status >= 500));
+  document.body.classList.toggle('old', isShown);
   forget.hidden = !server.hasToken || wantsToken;
   byId('footer', HTMLElement).hidden = !knowsGuarantees;
   if (wantsToken || error?.status === 403) clearData();
@@ -262,6 +265,7 @@ function clearData() {
     'once-outcome',
     'once-rows',
     'once-note',
+    'found-jobs',
     'summary',
     'reasons',
     'groups',
@@ -364,30 +368,16 @@ function reporter() {
   };
 }
 
-/**
- * @param {string} name
- * @param {HTMLElement} button
- */
-async function askToFinish(name, button) {
-  const { token = '', slot, holder } = button.dataset;
-  const report = reporter();
-  try {
-    const { asked } = await server.post('v1/lock/request-finish', { name, token, slot: Number(slot) });
-    report(asked > 0 ? `You have asked ${holder} to finish.` : `${holder} no longer has the lock.`);
-  } catch (error) {
-    report(actionFailureText(`Asking ${holder} to finish`, error));
-  }
-}
-
 document.addEventListener('click', async ({ target }) => {
   if (!(target instanceof HTMLElement)) return;
   onWarningClick(target);
   updateTimes();
+  noteUpdate();
   if (target.matches('.settle')) openSettleDialog(server, target, reporter());
   if (target.matches('.break') && view.lock !== undefined)
     openBreakDialog(server, view.lock, target, reporter());
   if (target.matches('.finish[aria-disabled="false"]') && view.lock !== undefined)
-    await askToFinish(view.lock, target);
+    openFinishDialog(server, view.lock, target, reporter());
   if (target.id !== 'copy') return;
   const command = byId('command', HTMLElement);
   getSelection()?.selectAllChildren(command);
@@ -400,6 +390,7 @@ document.addEventListener('visibilitychange', () => {
   if (!document.hidden) void refresh();
 });
 
+guardButtons();
 updateViewFromUrl();
 showView();
 setInterval(updateTimes, ANIMATION_MS);

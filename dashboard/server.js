@@ -1,4 +1,4 @@
-import { Trouble, troubleIn } from './trouble.js';
+import { FROM_PROXY, Trouble, troubleIn } from './trouble.js';
 
 /** Timeout of a request, in ms. */
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -39,8 +39,8 @@ export class Server {
     const token = this.#token;
     const { status, body, headers } = await send(path, { headers: this.#headers() });
     if (isSuccess(status, headers)) return JSON.parse(body);
-    const error = troubleIn(status, body);
-    if (token === this.#token) {
+    const error = troubleIn(status, body, headers);
+    if (token === this.#token && error.code !== FROM_PROXY) {
       if (status === 401) this.#unauthenticated = error;
       if (status === 403) this.#forbidden.set(path, error);
     }
@@ -59,7 +59,7 @@ export class Server {
       headers: { ...this.#headers(), 'content-type': 'application/json' },
       body: JSON.stringify(fields),
     });
-    if (!isSuccess(status, headers)) throw troubleIn(status, body);
+    if (!isSuccess(status, headers)) throw troubleIn(status, body, headers);
     return JSON.parse(body);
   }
 

@@ -2,6 +2,9 @@
 
 import { printable } from './text.js';
 
+/** The `code` of a response that is not from the server. It says nothing about the next request. */
+export const FROM_PROXY = 'proxy';
+
 /** The server rejected a request, or did not respond. `status` is 0 if it did not respond, even if its proxy did. */
 export class Trouble extends Error {
   /**
@@ -17,22 +20,23 @@ export class Trouble extends Error {
 }
 
 /**
- * Reads the error from the server's response.
+ * Reads the error from a response.
  *
  * @param {number} status
  * @param {string} body
+ * @param {Headers} [headers]
  * @returns {Trouble}
  */
-export function troubleIn(status, body) {
+export function troubleIn(status, body, headers) {
   try {
     const { detail, code } = JSON.parse(body);
-    if (typeof detail === 'string') return new Trouble(status, detail, code);
+    if (typeof detail === 'string' && code.startsWith('PAWL_')) return new Trouble(status, detail, code);
   } catch {
-    // The response is not JSON, so it came from a proxy and not from the server.
+    // The response is not one of Pawl's errors, so it came from a proxy and not from the server.
   }
-  // A proxy says in one of these ways that it has no server to ask: with a maintenance page, "not found", or an error.
-  const isDown = status === 200 || status === 404 || status >= 500;
-  return new Trouble(isDown ? 0 : status, `HTTP status ${status}.`);
+  // A proxy may replace the body of the server's own request for an access token.
+  const wantsToken = status === 401 && /^Bearer\b/i.test(headers?.get('www-authenticate') ?? '');
+  return new Trouble(wantsToken ? 401 : 0, `A proxy responded with HTTP status ${status}.`, FROM_PROXY);
 }
 
 /**
@@ -40,20 +44,20 @@ export function troubleIn(status, body) {
  * @param {boolean} hasToken whether a token was sent
  * @returns {string}
  */
-export function troubleText({ status, message }, hasToken) {
+export function troubleText({ status, message, code }, hasToken) {
   switch (status) {
     case 0:
-      return 'The server cannot be reached. The data is stale. Retrying …';
+      return `The server cannot be reached. ${code === FROM_PROXY ? `${message} ` : ''}The data is stale. Retrying …`;
     case 401:
       return hasToken
         ? `The server does not accept this access token. ${message}`
         : 'This server requires authentication. Enter an access token with the read permission.';
     case 403:
       return `${message} To use another access token, sign out.`;
-    case 503:
-      return `The server responded with an error: ${message} The data is stale. Retrying …`;
-    default:
+    case -1:
       return message;
+    default:
+      return `The server responded with an error: ${message} The data is stale. Retrying …`;
   }
 }
 

@@ -21,7 +21,17 @@ export interface Loss extends LostGrant {
 /** Reads the records of all grants that their holders lost, in the order of the locks' names. */
 export async function readLosses(engine: Engine): Promise<Loss[]> {
   const lost = await listAll(engine, LOST_PREFIX);
-  return lossesOf(lost, lost.length === 0 ? [] : await listAll(engine, REFUSED_PREFIX));
+  return onePerGrant(lossesOf(lost, lost.length === 0 ? [] : await listAll(engine, REFUSED_PREFIX)));
+}
+
+/** Ending a lock-delay records a forced release of a grant that has already expired. That is still only one loss. */
+export function onePerGrant(losses: readonly Loss[]): Loss[] {
+  const expired = new Set(losses.filter(({ by }) => by === null).map(grantOf));
+  return losses.filter((loss) => loss.by === null || !expired.has(grantOf(loss)));
+}
+
+function grantOf({ name, token, slot }: Loss): string {
+  return `${token} ${slot} ${name}`;
 }
 
 /** Joins the records of lost grants with those of their rejected writes. */
@@ -44,8 +54,7 @@ export function withUnrecorded(
   ended: ReadonlySet<string>,
   wallMs: number,
 ): Loss[] {
-  const keyOf = ({ name, token, slot }: Loss) => `${token} ${slot} ${name}`;
-  const known = new Set(recorded.map(keyOf));
+  const known = new Set(recorded.map(grantOf));
   const noticed = { atMs: Math.floor(wallMs), by: null, reason: null, refusedAtMs: null };
   const found = records.flatMap(([name, { holders }]) =>
     holders.flatMap(({ session, lost, token, slot, owner, sinceMs }) =>
@@ -54,7 +63,7 @@ export function withUnrecorded(
         : { name, token, slot, owner, sinceMs, ...noticed },
     ),
   );
-  return [...found.filter((loss) => !known.has(keyOf(loss))), ...recorded];
+  return [...found.filter((loss) => !known.has(grantOf(loss))), ...recorded];
 }
 
 /** Reads the time from the record of a rejected write. */

@@ -143,6 +143,9 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard states only what it knows
     await waitForText(page, '#holders', 'Ask to finish');
     proxy.outage = [504, 'text/html', 'Gateway Timeout'];
     await page.click('.finish');
+    await page.evaluate(
+      "document.querySelector('#finish-submit').click(); document.querySelector('#finish').close()",
+    );
     expect(await waitForText(page, '#outcome', 'may or may not')).not.toContain('failed');
     proxy.outage = undefined;
     await page.click('#forget');

@@ -100,6 +100,7 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard doesn't mislead an operat
     const [button, card] = [await rectOf(page, '.finish'), await rectOf(page, '#holders')];
     expect([button.left >= 0, button.right <= 320, card.right <= 320]).toEqual([true, true, true]);
     await page.evaluate("document.querySelector('.finish').focus()");
+    for (const key of ['Enter', 'Tab']) await page.press(key);
     await Promise.all([page.press('Enter'), once(lease.finishRequested, 'abort')]);
     await waitForText(page, '#holders', 'was asked to finish', 'Ask to finish');
     await lease.release();

@@ -66,6 +66,7 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     const page = await BrowserPage.open(`${server.url}/#lock=import`);
     await waitForText(page, '#holders', 'Ask to finish');
     await page.click('.finish');
+    await page.click('#finish-submit');
     await waitForText(page, '#holders', 'was asked to finish');
     await until(() => lease.finishRequested.aborted);
     expect(lease.held).toBe(true);

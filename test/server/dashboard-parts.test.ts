@@ -95,7 +95,7 @@ describe("the dashboard's text formatting", () => {
   });
 
   it('explains each kind of failed request', () => {
-    const detail = troubleIn(403, '{"detail":"This token has no right."}');
+    const detail = troubleIn(403, '{"detail":"This token has no right.","code":"PAWL_FORBIDDEN"}');
     expect(troubleText(detail, true)).toMatch(
       /^This token has no right\. To use another access token, sign out/,
     );

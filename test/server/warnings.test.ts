@@ -69,7 +69,7 @@ it('groups an outage into one warning, which lists only the processes not seen s
   expect(warningsOf([...judged, noticedLater], () => true)).toMatchObject([{ processes: 4, unheard: [] }]);
 });
 
-it('assumes that a process knows it lost a lease once it has acquired or renewed another', () => {
+it('assumes that a process knows it lost a lease once it has renewed another, but not after a mere grant', () => {
   const [loss] = lost('x', A, { atMs: 5000 }).troubles;
   const isKnown = (holder, trouble = loss) => {
     const signs = new SignsOfLife();
@@ -77,13 +77,14 @@ it('assumes that a process knows it lost a lease once it has acquired or renewed
     for (const locks of [[{ holders }], []]) signs.note({ locks, losses: [trouble], jobs: [] }, 6000);
     return signs.isKnown(trouble);
   };
-  expect([{ sinceMs: 5000 }, { leftMs: 9500 }].map((each) => isKnown(each))).toEqual([true, true]);
+  expect([{ ttlMs: 1000 }, { leftMs: 9500 }].map((each) => isKnown(each))).toEqual([true, true]);
   const noSigns = [
     {},
     { leftMs: 8000 },
-    { sinceMs: 5500, lockDelay: true },
-    { sinceMs: 5500, owner: { ...A, pid: '2' } },
+    { sinceMs: 5500, leftMs: 8000 },
+    { leftMs: 9500, lockDelay: true },
+    { leftMs: 9500, owner: { ...A, pid: '2' } },
   ];
   expect(noSigns.filter((each) => isKnown(each))).toEqual([]);
-  expect(isKnown({ sinceMs: 5500 }, { ...loss, by: 'ops' })).toBe(false);
+  expect(isKnown({ leftMs: 9500 }, { ...loss, by: 'ops' })).toBe(false);
 });

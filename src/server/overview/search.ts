@@ -9,6 +9,7 @@ import type { LockWithIncidents } from './warnings.ts';
 export function searchIn(search: string): (strings: readonly string[], owners: readonly Owner[]) => boolean {
   const texts = formsOf(search);
   return (strings, owners) =>
+    search === '' ||
     texts.some(
       (text) =>
         strings.some((each) => contains(each, text)) || owners.some((owner) => matchesOwner(owner, text)),

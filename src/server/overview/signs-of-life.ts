@@ -20,12 +20,11 @@ export class SignsOfLife {
       const name = processName(owner);
       if (atMs > (lastMs.get(name) ?? atMs)) lastMs.set(name, atMs);
     };
-    for (const { owner, sinceMs, ttlMs, leftMs, lockDelay } of locks.flatMap(({ holders }) => holders)) {
-      if (lockDelay) continue;
-      markActive(owner, sinceMs);
-      if (leftMs !== null) markActive(owner, surveyedAtMs - (ttlMs - leftMs));
-    }
-    for (const { lastRun } of jobs) if (lastRun !== null) markActive(lastRun.owner, lastRun.startMs);
+    // A grant is no sign of life, because the store also passes a lock to a waiter that has died. Only renewals and results are.
+    for (const { owner, ttlMs, leftMs, lockDelay } of locks.flatMap(({ holders }) => holders))
+      if (!lockDelay) markActive(owner, surveyedAtMs - (ttlMs - (leftMs ?? 0)));
+    for (const { lastRun } of jobs)
+      if (lastRun?.durationMs != null) markActive(lastRun.owner, lastRun.startMs + lastRun.durationMs);
     this.#lastActiveMs = lastMs;
   }
 
