@@ -5,7 +5,7 @@
  *   npm run bench -- [SUITE…] [--previous] [--quick] [--database NAME]
  *
  * A suite is a file in `bench/suites`. `--previous` adds the previous release as a contestant. `--quick` only shows that each
- * suite works. `--database` limits the suites `busy`, `guards`, `mysql`, `listings` and those of `once` to some databases, such as
+ * suite works. `--database` limits the suites `busy`, `dashboard`, `guards`, `mysql`, `listings` and those of `once` to some databases, such as
  * `mariadb` or `postgres,pgbouncer`.
  * After one run, `node --cpu-prof bench/suites/NAME.ts` profiles a suite with the same build.
  */

@@ -45,17 +45,36 @@
  *
  * @typedef {{ id: string, trouble: Trouble, lock: Row, locks: number, search: string, processes: number, unheard: readonly string[] }} Warning
  *
- * @typedef {{ owner: Owner, startMs: number }} Run
- * @typedef {Run & { outcome: 'succeeded' | 'failed' | 'lost' | 'unknown', durationMs: number | null, error?: string }} EndedRun
+ * @typedef {{ tickMs: number, owner: Owner, startMs: number }} Run
+ * @typedef {Run & { outcome: 'succeeded' | 'failed' | 'lost' | 'unknown', durationMs: number | null, error?: string, repaired?: boolean }} EndedRun
  *
  * @typedef {object} Job
  * @property {string} name
+ * @property {string} status
+ * @property {boolean} needsAttention
+ * @property {{ status: string, schedule: string, owed: string, outlook: string, advice?: string, loss?: string }} words
  * @property {Run | null} running
  * @property {EndedRun | null} lastRun
  * @property {number | null} lastSuccessMs
  * @property {number | null} overdueAfterMs
  * @property {boolean} overdue
  * @property {number} [nextTickMs]
+ * @property {{ catchUpMs?: number, maxLateMs?: number }} [schedule]
+ * @property {{ sinceMs: number, untilMs?: number, by: string, reason?: string }} [pause]
+ * @property {{ by: string, atMs: number, untilMs: number }} [request]
+ * @property {Run} [extraRun]
+ * @property {EndedRun} [failedExtraRun]
+ *
+ * @typedef {object} PastTick
+ * @property {number} tickMs
+ * @property {number} [untilMs] only for a range of ticks that have not run
+ * @property {EndedRun['outcome'] | 'running' | 'dropped' | 'missed' | 'paused' | 'reset'} outcome
+ * @property {number} attempts
+ * @property {number | null} durationMs
+ * @property {Owner} owner
+ * @property {{ by: string }} [request]
+ * @property {string} [error]
+ * @property {string} [reason]
  *
  * @typedef {{ nowMs: number, readsAll: boolean, found: number, jobs: readonly Job[] }} JobsPage
  *
@@ -123,6 +142,8 @@
  * @property {boolean} mayBreak
  * @property {string | null} you the user's name, if the server knows it
  * @property {readonly LockEvent[]} events
+ * @property {Job} [job]
+ * @property {readonly PastTick[]} [history]
  *
  * @typedef {object} Activity
  * @property {number} everyMs

@@ -4,14 +4,42 @@ import { byId, element, setText, show } from './dom.js';
 import { cell, cellOr, lockLink } from './lock-table.js';
 import { age, due } from './running.js';
 import { danger, errorPart, who } from './sentences.js';
-import { ageText, countText, measuredText, ownerText, printable, shortened } from './text.js';
+import {
+  ageText,
+  authorText,
+  countText,
+  measuredText,
+  ownerText,
+  printable,
+  sentenceCase,
+  shortened,
+  tickText,
+} from './text.js';
 
-/** @import { Job, JobsPage } from './api.js' */
+/** @import { Job, JobsPage, PastTick } from './api.js' */
 
 /** A warning truncates an error after this many characters. The table shows all of it. */
 const MAX_ERROR_LENGTH = 160;
 const PARTIAL_NOTE = 'Your access token only covers some names, so other jobs may be failing.';
-const OUTCOMES = { succeeded: 'Succeeded', failed: 'Failed', lost: 'Lost its lock', unknown: 'Finished' };
+/** @type {Readonly<Record<PastTick['outcome'], string>>} */
+export const OUTCOMES = {
+  running: 'running',
+  succeeded: 'succeeded',
+  failed: 'failed',
+  lost: 'lost its lock',
+  unknown: 'finished',
+  dropped: 'dropped as too late',
+  missed: 'missed',
+  paused: 'skipped by a pause',
+  reset: 'skipped by a reset',
+};
+/** @type {Readonly<Record<string, string>>} */
+const HEADLINES = {
+  stopped: 'This job has stopped.',
+  late: 'This job is late.',
+  paused: 'This job has been paused for over a day.',
+  retrying: 'This job has failed, and is being retried.',
+};
 
 /**
  * @param {JobsPage} page
@@ -52,100 +80,130 @@ function firstJobHint() {
   ];
 }
 
-/** @param {Job} job */
-export function hasFailed({ lastRun }) {
-  return lastRun?.outcome === 'failed' || lastRun?.outcome === 'lost';
+/**
+ * The status comes from the server, in the words of `pawl jobs`.
+ *
+ * @param {Job} job
+ */
+export function statusPart({ status, needsAttention, words }) {
+  const tone = !needsAttention ? '' : status === 'late' || status === 'paused' ? 'overdue' : 'risk';
+  return element('span', { class: `status ${tone}` }, sentenceCase(words.status));
 }
 
 /**
- * Explains why a job needs attention.
+ * Explains why a job needs attention, and what to do.
  *
  * @param {Job} job
  * @param {number} [maxErrorLength]
  * @returns {HTMLElement[]}
  */
 export function explainJob(job, maxErrorLength = MAX_ERROR_LENGTH) {
-  const { lastRun, running, overdue, overdueAfterMs, lastSuccessMs } = job;
-  const parts = [];
-  if (lastRun !== null && hasFailed(job)) {
+  const { status, lastRun, running, overdue, lastSuccessMs, words } = job;
+  const parts = [danger(HEADLINES[status] ?? 'The last run of this job failed.')];
+  if (status === 'paused') parts.push(pausePart(job));
+  else if (lastRun !== null && hasFailed(job)) {
     const { outcome, owner, startMs, error } = lastRun;
-    const what =
-      outcome === 'lost' ? 'The last run of this job lost its lock' : 'The last run of this job failed';
-    parts.push(
-      danger(what, overdue ? ', and the job is overdue.' : '.'),
-      element('p', {}, who(owner), ' started it ', age(startMs), ' ago.'),
-    );
+    const ending =
+      outcome === 'lost'
+        ? ` ago, which lost its lock. ${printable(words.loss ?? '')}`
+        : ' ago, which failed.';
+    parts.push(element('p', {}, who(owner), ' started a run ', age(startMs), ending));
     if (error !== undefined) parts.push(errorPart(shortened(error, maxErrorLength)));
-  } else parts.push(danger('This job is overdue.'));
+  }
   if (overdue) {
     const last =
-      lastSuccessMs === null
-        ? ['It has never succeeded.']
-        : ['It last succeeded ', age(lastSuccessMs), ' ago.'];
-    parts.push(
-      element('p', {}, ...last, ` It should succeed at least every ${ageText(overdueAfterMs ?? 0)}.`),
-    );
+      lastSuccessMs === null ? ['It has never succeeded.'] : ['It last succeeded ', ago(lastSuccessMs), '.'];
+    const { nextTickMs, overdueAfterMs } = job;
+    const limit =
+      overdueAfterMs === null || status === 'paused'
+        ? ''
+        : ` It should succeed at least every ${ageText(overdueAfterMs)}.`;
+    const owed =
+      words.owed === '' || nextTickMs === undefined
+        ? ''
+        : ` It owes ${owedText(job)}, from ${tickText(nextTickMs)}.`;
+    parts.push(element('p', {}, ...last, owed || limit));
   }
   if (running !== null)
     parts.push(element('p', {}, who(running.owner), ' has been running it for ', age(running.startMs), '.'));
+  if (words.advice !== undefined) parts.push(element('p', { class: 'advice' }, words.advice));
   return parts;
 }
 
+/** @param {Job} job */
+function hasFailed({ lastRun }) {
+  return (lastRun?.outcome === 'failed' || lastRun?.outcome === 'lost') && lastRun.repaired !== true;
+}
+
+/** @param {Job} job a paused one */
+export function pausePart({ pause }) {
+  const { by = '', sinceMs = 0, untilMs, reason } = pause ?? {};
+  return element(
+    'p',
+    { class: 'advice' },
+    element('bdi', {}, authorText(by)),
+    ' paused it ',
+    ago(sinceMs),
+    ...(reason === undefined ? ['. '] : [': “', element('bdi', {}, printable(reason)), '”. ']),
+    ...(untilMs === undefined ? ['The pause has no end.'] : ['The pause ends ', due(untilMs), '.']),
+  );
+}
+
+/** @param {Job} job one that owes ticks */
+function owedText({ words: { owed } }) {
+  return owed === '?' ? 'an unknown number of ticks' : `${owed} ${owed === '1' ? 'tick' : 'ticks'}`;
+}
+
 /**
- * Describes a job on the page of its lock, which is otherwise empty between two runs.
+ * How many ticks a job owes, or else when its next one is.
  *
  * @param {Job} job
+ * @returns {HTMLElement | undefined}
  */
-export function jobPart(job) {
-  const { lastRun, overdue, nextTickMs } = job;
-  const lastRunPart =
-    lastRun === null
-      ? element('p', {}, 'No run has finished yet.')
-      : element(
-          'p',
-          {},
-          `Last run: ${OUTCOMES[lastRun.outcome]}. `,
-          who(lastRun.owner),
-          ' started it ',
-          ago(lastRun.startMs),
-          '.',
-        );
-  const parts = overdue || hasFailed(job) ? explainJob(job, Number.POSITIVE_INFINITY) : [lastRunPart];
-  if (nextTickMs !== undefined) parts.push(element('p', {}, 'Next tick: ', due(nextTickMs), '.'));
-  return element(
-    'section',
-    { id: 'job', class: 'card', 'data-key': 'job' },
-    element('h2', {}, 'Job'),
-    ...parts,
-  );
+export function nextTickPart(job) {
+  const { status, nextTickMs, words } = job;
+  if (words.owed !== '') return element('span', {}, `${owedText(job)} owed`);
+  return nextTickMs === undefined || status === 'paused' ? undefined : due(nextTickMs);
 }
 
 /** @param {Job} job */
 function rowOf(job) {
-  const { name, running, lastRun, lastSuccessMs, overdue, nextTickMs } = job;
+  const { name, status, running, lastRun, lastSuccessMs, needsAttention, words } = job;
   const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
-  if (lastRun?.error !== undefined) title.append(errorPart(lastRun.error));
-  const state = element('span', { class: 'states' });
-  if (running !== null) state.append(element('span', {}, 'Running'));
-  if (lastRun !== null && (hasFailed(job) || (running === null && !overdue)))
-    state.append(element('span', { class: hasFailed(job) ? 'risk' : 'safe' }, OUTCOMES[lastRun.outcome]));
-  if (running === null && lastRun === null) state.append(element('span', {}, 'Not run yet'));
-  if (overdue) state.append(element('span', { class: 'overdue' }, 'Overdue'));
-  const run = running ?? lastRun;
-  const holder = ownerText(run?.owner ?? null);
-  const durationMs = lastRun?.durationMs ?? null;
-  const duration =
-    running !== null ? age(running.startMs) : durationMs === null ? undefined : measuredText(durationMs);
+  if (words.schedule !== '') title.append(element('p', { class: 'kind' }, printable(words.schedule)));
+  if (lastRun?.error !== undefined && hasFailed(job)) title.append(errorPart(lastRun.error));
+  const state = element('div', {}, statusPart(job));
+  if (status === 'paused') state.append(pausePart(job));
+  for (const text of [hasFailed(job) ? words.loss : undefined, words.advice])
+    if (text !== undefined) state.append(element('p', { class: 'advice' }, printable(text)));
   return element(
     'tr',
-    { 'data-key': name, class: overdue || hasFailed(job) ? '' : 'calm' },
+    { 'data-key': name, class: needsAttention ? '' : 'calm' },
     title,
-    cell('state', 'State', state),
-    cellOr('holder', 'Run by', run === null ? undefined : element('bdi', {}, holder)),
-    cellOr('number', 'Started', run === null ? undefined : ago(run.startMs)),
-    cellOr('number', 'Duration', duration),
+    cell('state', 'Status', state),
+    cellOr('holder', 'Latest run', runPart(running, lastRun)),
     cell('number', 'Last success', lastSuccessMs === null ? 'never' : ago(lastSuccessMs)),
-    cellOr('number', 'Next tick', nextTickMs === undefined ? undefined : due(nextTickMs)),
+    cellOr('number', 'Next tick', nextTickPart(job)),
+  );
+}
+
+/**
+ * @param {Job['running']} running
+ * @param {Job['lastRun']} lastRun
+ */
+function runPart(running, lastRun) {
+  const run = running ?? lastRun;
+  if (run === null) return undefined;
+  const facts = ['started ', ago(run.startMs)];
+  if (running === null && lastRun !== null) {
+    const { outcome, durationMs } = lastRun;
+    facts.push(`, ${OUTCOMES[outcome]}${durationMs === null ? '' : ` after ${measuredText(durationMs)}`}`);
+  }
+  return element(
+    'div',
+    {},
+    element('bdi', {}, ownerText(run.owner)),
+    element('p', { class: 'kind' }, ...facts),
   );
 }
 

@@ -2,22 +2,33 @@
 
 import { isCandidate, kindOf } from './api.js';
 import { element } from './dom.js';
-import { jobPart } from './jobs.js';
+import { jobParts } from './job-page.js';
 import { isRenewed, leaseOf } from './lock-table.js';
 import { age, left } from './running.js';
 import { describeForcedRelease, explain, explainKnownLoss, WARNING_EXPIRY_NOTE, who } from './sentences.js';
 import { countText, leftText, nameText, ownerText, processText, shortOwnerText, timeText } from './text.js';
 
-/** @import { Job, Lease, LockEvent, LockPage } from './api.js' */
+/** @import { Lease, LockEvent, LockPage } from './api.js' */
 
 /**
  * @param {LockPage} page
- * @param {Job | undefined} job if the lock is a job
  * @returns {HTMLElement[]}
  */
-export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you, events, nowMs }, job) {
+export function lockParts({
+  lock,
+  waiters,
+  troubles,
+  knownLosses,
+  mayBreak,
+  you,
+  events,
+  nowMs,
+  job,
+  history = [],
+}) {
   const { holders, waiting } = lock;
   const kind = kindOf(lock, holders.length);
+  const [jobPart, ticksPart] = job === undefined ? [] : jobParts(job, history, mayBreak);
   const behind = waiting - waiters.length;
   const warnings = troubles.map((incident) =>
     incident.kind === 'lost' && !incident.refusedAtMs && knownLosses.includes(incident.token)
@@ -35,7 +46,7 @@ export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you,
     element(
       'div',
       { class: 'column' },
-      ...(job === undefined ? [] : [jobPart(job)]),
+      ...(jobPart === undefined ? [] : [jobPart]),
       element(
         'section',
         { id: 'holders', class: 'card' },
@@ -52,15 +63,25 @@ export function lockParts({ lock, waiters, troubles, knownLosses, mayBreak, you,
       ),
     ),
     element(
-      'section',
-      { id: 'timeline', class: 'card timeline' },
-      element('h2', {}, 'History', element('span', { class: 'quiet' }, 'newest first')),
+      'div',
+      { class: 'column' },
+      ...(ticksPart === undefined ? [] : [ticksPart]),
       element(
-        'ol',
-        {},
-        ...events.flatMap((event, i) => [eventPart(event, nowMs), ...gapPart(event, events[i + 1])]),
+        'section',
+        { id: 'timeline', class: 'card timeline' },
+        element(
+          'h2',
+          {},
+          job === undefined ? 'History' : 'History of its lock',
+          element('span', { class: 'quiet' }, 'newest first'),
+        ),
+        element(
+          'ol',
+          {},
+          ...events.flatMap((event, i) => [eventPart(event, nowMs), ...gapPart(event, events[i + 1])]),
+        ),
+        element('p', { class: 'quiet' }, events.length === 0 ? 'No events. ' : '', HISTORY_NOTE),
       ),
-      element('p', { class: 'quiet' }, events.length === 0 ? 'No events. ' : '', HISTORY_NOTE),
     ),
   ];
 }

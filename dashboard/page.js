@@ -6,6 +6,7 @@ import { Figures } from './charts.js';
 import { guardButtons, noteUpdate } from './clicks.js';
 import { byId, element, setText, show } from './dom.js';
 import { openFinishDialog } from './finish-dialog.js';
+import { openJobDialog } from './job-dialog.js';
 import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
 import { showOnce } from './once.js';
@@ -17,7 +18,7 @@ import { lockText } from './text.js';
 import { Trouble, troubleText } from './trouble.js';
 import { onWarningClick } from './warnings.js';
 
-/** @import { Job, LockPage, Overview } from './api.js' */
+/** @import { LockPage, Overview } from './api.js' */
 
 /** Time between two updates, in ms: for the overview, for the page of a lock, and for ages and countdowns. */
 const OVERVIEW_MS = 2000;
@@ -52,6 +53,8 @@ let overviewLink = linkTo({ ...view, lock: undefined });
 let overviewScrollY = 0;
 /** @type {Overview | undefined} */
 let lastOverview;
+/** @type {LockPage | undefined} */
+let shownLock;
 /** The number of the latest refresh. Responses to earlier ones are ignored. */
 let latestRefresh = 0;
 /** @type {number | undefined} */
@@ -98,8 +101,7 @@ async function fetchAndRender(isLatest) {
   const { lock, tab, find: search, from } = view;
   if (lock !== undefined) {
     const page = await server.json(`v1/timeline?${new URLSearchParams({ lock })}`);
-    const { job } = await server.json(`v1/lock?${new URLSearchParams({ name: lock })}`);
-    if (isLatest()) showLock(page, job);
+    if (isLatest()) showLock(page);
     return;
   }
   const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
@@ -151,13 +153,11 @@ function leaveMissingPage(found) {
   return true;
 }
 
-/**
- * @param {LockPage} page
- * @param {Job | undefined} job
- */
-function showLock(page, job) {
+/** @param {LockPage} page */
+function showLock(page) {
+  shownLock = page;
   setClock(page.nowMs);
-  show(byId('lock-parts', HTMLElement), ...lockParts(page, job));
+  show(byId('lock-parts', HTMLElement), ...lockParts(page));
 }
 
 /** Shows the page for the current URL, with the data that it had last. The server's next response updates it. */
@@ -373,6 +373,8 @@ document.addEventListener('click', async ({ target }) => {
   onWarningClick(target);
   updateTimes();
   noteUpdate();
+  if (target.matches('.operate') && shownLock !== undefined)
+    openJobDialog(server, shownLock, target.dataset.action, reporter());
   if (target.matches('.settle')) openSettleDialog(server, target, reporter());
   if (target.matches('.break') && view.lock !== undefined)
     openBreakDialog(server, view.lock, target, reporter());

@@ -6,6 +6,9 @@ export const NOTHING = '–';
 /** A host in a sentence is shortened to this many characters, which leaves room for the pid. */
 const MAX_HOST_LENGTH = 80;
 
+/** The ticks that are times in ms. This must agree with `unitOf` in the server's code. */
+const [MIN_TIME, MAX_TIME] = [1e11, 1e14];
+
 /** Control characters, and characters that are drawn as nothing. */
 const INVISIBLE = /[\p{Cc}\p{Default_Ignorable_Code_Point}\u2028\u2029\u2800]/gu;
 /** Matches the joiners and the variation selector where they shape an emoji or a word, as in Persian. */
@@ -210,4 +213,23 @@ export function timeText(atMs, nowMs) {
   if (Number.isNaN(at.getTime())) return String(atMs);
   const isToday = at.toDateString() === new Date(nowMs).toDateString();
   return isToday ? at.toLocaleTimeString() : at.toLocaleString();
+}
+
+/**
+ * Formats a job's tick in UTC, as the commands do. A tick that the caller has numbered itself stays a number.
+ *
+ * @param {number} tick
+ * @returns {string}
+ */
+export function tickText(tick) {
+  if (tick < MIN_TIME || tick >= MAX_TIME) return String(tick);
+  return new Date(tick)
+    .toISOString()
+    .replace('T', ' ')
+    .replace(/(:00)?\.000Z$|Z$/, ' UTC');
+}
+
+/** @param {string} text */
+export function sentenceCase(text) {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -3,7 +3,7 @@
 import { linkTo } from './address.js';
 import { byId, element, setText, show } from './dom.js';
 import { explainGroup } from './groups.js';
-import { explainJob, hasFailed } from './jobs.js';
+import { explainJob } from './jobs.js';
 import { lockLink } from './lock-table.js';
 import { onceWarnings } from './once.js';
 import { danger, explain, explainKnownLoss, explainLosses, WARNING_EXPIRY_NOTE } from './sentences.js';
@@ -31,7 +31,13 @@ export function showWarnings(overview, once) {
   const all = [
     ...overview.warnings.map((warning) => lockWarning(warning, overview.nowMs)),
     ...overview.jobWarnings.map(({ id, job }) =>
-      item(id, hasFailed(job) ? 'failed' : 'queue', job.name, [], explainJob(job)),
+      item(
+        id,
+        job.status === 'late' || job.status === 'paused' ? 'queue' : 'failed',
+        job.name,
+        [],
+        explainJob(job),
+      ),
     ),
   ];
   const open = all.filter(

@@ -1,4 +1,4 @@
-import { LOST_PREFIX, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
+import { LOST_PREFIX, lostPrefix, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
 import { decodeLost, type LockRecord, type LostGrant, parse } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -22,6 +22,11 @@ export interface Loss extends LostGrant {
 export async function readLosses(engine: Engine): Promise<Loss[]> {
   const lost = await listAll(engine, LOST_PREFIX);
   return onePerGrant(lossesOf(lost, lost.length === 0 ? [] : await listAll(engine, REFUSED_PREFIX)));
+}
+
+/** Reads all records of one lock's lost grants, without their rejected writes. */
+export async function readLossesOf(engine: Engine, name: string): Promise<Loss[]> {
+  return lossesOf(await listAll(engine, lostPrefix(name)), []);
 }
 
 /** Ending a lock-delay records a forced release of a grant that has already expired. That is still only one loss. */

@@ -1,22 +1,22 @@
 import { remember } from '../collections/caches.ts';
 import { isPawlError } from '../errors/index.ts';
 import { Activity } from './overview/activity.ts';
+import { ANYBODY, type Principal } from './principal.ts';
 
-/**
- * A Prometheus metric. A label may only have a few fixed values. The name of a lock is never a label, since clients choose the
- * names.
- */
+type Labels = Readonly<Record<string, string>>;
+
+/** A Prometheus metric. Its number of series must have a limit that doesn't depend on the names that clients choose. */
 class Metric {
   readonly #head: string;
-  readonly #samples: () => readonly string[];
+  readonly #samples: (reader: Principal) => readonly string[];
 
-  constructor(name: string, help: string, type: string, samples: () => readonly string[]) {
+  constructor(name: string, help: string, type: string, samples: (reader: Principal) => readonly string[]) {
     this.#head = `# HELP ${name} ${help}\n# TYPE ${name} ${type}`;
     this.#samples = samples;
   }
 
-  text(): string {
-    return [this.#head, ...this.#samples()].join('\n');
+  text(reader: Principal): string {
+    return [this.#head, ...this.#samples(reader)].join('\n');
   }
 }
 
@@ -178,14 +178,32 @@ export class ServerMetrics {
 
   /** Adds a gauge that has a value for each `state`. */
   addStateGauge(name: string, help: string, read: () => Readonly<Record<string, number>> | undefined): void {
-    const samples = () =>
-      Object.entries(read() ?? {}).map(([state, value]) => `${name}{state="${state}"} ${value}`);
+    this.addLabeledGauge(name, help, () =>
+      Object.entries(read() ?? {}).map(([state, value]) => [{ state }, value]),
+    );
+  }
+
+  /** Adds a gauge whose series may depend on who scrapes it. */
+  addLabeledGauge(
+    name: string,
+    help: string,
+    read: (reader: Principal) => readonly [Labels, number][],
+  ): void {
+    const samples = (reader: Principal) =>
+      read(reader).map(([labels, value]) => `${name}${labelsText(labels)} ${value}`);
     this.#gauges.push(new Metric(name, help, 'gauge', samples));
   }
 
   /** All metrics in the text format of Prometheus, version 0.0.4. */
-  text(): string {
+  text(reader = ANYBODY): string {
     const metrics = Object.values(this).filter((value) => value instanceof Metric);
-    return `${[...metrics, ...this.#gauges].map((metric) => metric.text()).join('\n')}\n`;
+    return `${[...metrics, ...this.#gauges].map((metric) => metric.text(reader)).join('\n')}\n`;
   }
+}
+
+function labelsText(labels: Labels): string {
+  const pairs = Object.entries(labels).map(
+    ([label, value]) => `${label}="${value.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')}"`,
+  );
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }

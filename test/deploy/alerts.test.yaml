@@ -9,8 +9,7 @@ tests:
       - { series: 'pawl_store_longest_ordinary_hold_seconds{job="pawl", instance="a"}', values: 3500x30 }
       - { series: 'pawl_store_longest_ordinary_wait_seconds{job="pawl", instance="a"}', values: 290x30 }
       - { series: 'pawl_store_lost_leases{job="pawl", instance="a"}', values: 0x30 }
-      - { series: 'pawl_store_jobs_failed{job="pawl", instance="a"}', values: 0x30 }
-      - { series: 'pawl_store_jobs_overdue{job="pawl", instance="a"}', values: 0x30 }
+      - { series: 'pawl_store_jobs_unnamed{job="pawl", instance="a"}', values: 0x30 }
       - { series: 'pawl_store_up{job="pawl", instance="b"}', values: 0x30 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -89,58 +88,79 @@ tests:
         eval_time: 15m
         exp_samples: []
 
-  - name: PawlJobFailed fires once, and ends
+  - name: PawlJobFailed fires once for each job, and keeps firing while a failed job runs again
     interval: 1m
     input_series:
       - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
-      - { series: 'pawl_store_jobs_failed{job="pawl", instance="a"}', values: 2x10 0x10 }
-      - { series: 'pawl_store_jobs_failed{job="pawl", instance="b"}', values: 2x10 0x10 }
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="digest", status="failed", failed="true", overdue="false"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="digest", status="failed", failed="true", overdue="false"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="digest", status="running", failed="true", overdue="false"}'
+        values: _x11 1x8 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="digest", status="running", failed="true", overdue="false"}'
+        values: _x11 1x8 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="invoice", status="retrying", failed="true", overdue="false"}'
+        values: _x8 1x5 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="invoice", status="retrying", failed="true", overdue="false"}'
+        values: _x8 1x5 stale
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - { labels: '{alertname="PawlJobFailed"}', value: 1 }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
+          - { labels: '{alertname="PawlJobFailed", name="digest"}', value: 1 }
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="PawlJobFailed", name="digest"}', value: 1 }
+          - { labels: '{alertname="PawlJobFailed", name="invoice"}', value: 1 }
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{alertname="PawlJobFailed", name="digest"}', value: 1 }
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 22m
         exp_samples: []
 
-  - name: PawlJobOverdue fires once, and ends
+  - name: a late, a stopped and a forgotten job each fire one alert, which ends
     interval: 1m
     input_series:
       - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
-      - { series: 'pawl_store_jobs_overdue{job="pawl", instance="a"}', values: 2x10 0x10 }
-      - { series: 'pawl_store_jobs_overdue{job="pawl", instance="b"}', values: 2x10 0x10 }
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="sync", status="late", failed="false", overdue="true"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="sync", status="late", failed="false", overdue="true"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="billing", status="stopped", failed="false", overdue="true"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="billing", status="stopped", failed="false", overdue="true"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="report", status="paused", failed="false", overdue="true"}'
+        values: 1x10 stale
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="b", name="report", status="paused", failed="false", overdue="true"}'
+        values: 1x10 stale
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - { labels: '{alertname="PawlJobOverdue"}', value: 1 }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 15m
+          - { labels: '{alertname="PawlJobOverdue", name="sync"}', value: 1 }
+          - { labels: '{alertname="PawlJobStopped", name="billing"}', value: 1 }
+          - { labels: '{alertname="PawlJobPausedTooLong", name="report"}', value: 1 }
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 12m
         exp_samples: []
 
-  - name: PawlJobStopped fires once, and ends, although another job is still catching up
+  - name: PawlJobsUnnamed fires once, and ends
     interval: 1m
     input_series:
       - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
-      - {
-          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="a", state="active"}',
-          values: 900000x21,
-        }
-      - {
-          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="a", state="stopped"}',
-          values: 90x10 0x10,
-        }
-      - {
-          series: 'pawl_store_job_backlog_seconds{job="pawl", instance="b", state="stopped"}',
-          values: 90x10 0x10,
-        }
+      - { series: 'pawl_store_jobs_unnamed{job="pawl", instance="a"}', values: 3x10 0x10 }
+      - { series: 'pawl_store_jobs_unnamed{job="pawl", instance="b"}', values: 3x10 0x10 }
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - { labels: '{alertname="PawlJobStopped"}', value: 1 }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+          - { labels: '{alertname="PawlJobsUnnamed"}', value: 1 }
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
 

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -162,6 +162,16 @@ export async function waitForText(
     return texts.every((text) => seen.includes(text));
   });
   return seen;
+}
+
+/** Saves pictures of the page at several widths, if `PICTURES` names a folder for them. */
+export async function takePictures(page: BrowserPage, view: string): Promise<void> {
+  const folder = process.env.PICTURES;
+  if (!folder) return;
+  for (const width of [390, 900, 1100]) {
+    await page.resize(width);
+    writeFileSync(join(folder, `${view}-${width}.png`), await page.screenshot(width, 1000));
+  }
 }
 
 /** A point in the visible part of the page, in CSS pixels from its top left corner. */

@@ -6,10 +6,13 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { onceSource } from '../../src/cli/serve/once-source.ts';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { sqliteEngine } from '../../src/engines/sqlite/index.ts';
 import { sqliteFence } from '../../src/fences/sqlite/index.ts';
+import { once as runOnce, sqliteOnceStore } from '../../src/once/index.ts';
 import { hashToken } from '../../src/server/index.ts';
+import { serveWithOnce } from '../../src/server/serve.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { ask, client, running, until } from './setup.ts';
 
@@ -40,13 +43,22 @@ async function expectToFit(page: BrowserPage, view: string): Promise<void> {
 describe.skipIf(CHROMIUM === undefined)(
   'the dashboard, if only library clients take locks (in Chromium)',
   () => {
-    it('shows an incident: a killed holder, a refused late write, a failed job and an overdue job', async () => {
+    it('shows an incident: an unknown outcome, a killed holder, a refused late write, a failed job and an overdue job', async () => {
       const folder = mkdtempSync(join(tmpdir(), 'pawl-incident-'));
       onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
       const path = join(folder, 'locks.db');
       const engine = await sqliteEngine({ path });
       onTestFinished(() => engine.close());
-      const { url } = (await running({ engine })).server;
+      using records = new DatabaseSync(join(folder, 'app.db'));
+      await runOnce(sqliteOnceStore(records), 'charge-order-4711', fail('timeout'), {
+        onCrash: 'refuse',
+      }).catch(() => {});
+      const server = await serveWithOnce(
+        { engine, port: 0, graceMs: 50 },
+        onceSource(path, join(folder, 'app.db'), undefined),
+      );
+      onTestFinished(() => server.close());
+      const { url } = server;
       const [first, second] = [await client(path), await client(path)];
 
       const cron = on('cron-1', '310');
@@ -65,11 +77,11 @@ describe.skipIf(CHROMIUM === undefined)(
       const page = await BrowserPage.open(url);
       await waitForText(page, '#summary', '31 locks in use, 1 waiter');
       child.kill('SIGKILL');
-      await waitForText(page, '#attention', '4 warnings', 'lost 30 locks', 'is overdue');
+      await waitForText(page, '#attention', '5 warnings', 'lost 30 locks', 'is late');
       const about = async (text: string) => (await warnings(page)).filter((each) => each.includes(text));
       expect(await about('worker-3')).toEqual([expect.stringContaining('and 29 more locks')]);
       expect(await about('send-invoices')).toEqual([expect.stringMatching(/failed[\s\S]+SMTP 421/)]);
-      expect(await about('sync-prices')).toEqual([expect.stringContaining('This job is overdue')]);
+      expect(await about('sync-prices')).toEqual([expect.stringContaining('This job is late')]);
       expect(await about('ledger')).toEqual([expect.stringContaining('may still be running')]);
 
       const db = new DatabaseSync(':memory:');
@@ -82,27 +94,27 @@ describe.skipIf(CHROMIUM === undefined)(
         .poll(async () => (await ask(url, 'GET', '/metrics')).body.text, { timeout: 20_000 })
         .toMatch(/^pawl_store_locks_held 2$.*^pawl_store_lost_leases 31$.*^pawl_store_fenced_leases 1$/ms);
       await expectToFit(page, 'locks');
-      if (README_PICTURE) writeFileSync(README_PICTURE, await page.screenshot(1440, 960));
+      if (README_PICTURE) writeFileSync(README_PICTURE, await page.screenshot(1440, 1080));
 
       await page.click('#reasons .lost .kind');
       await waitForText(page, '#count', '30 matches');
       await page.click('#reasons .lost .dismiss');
-      await waitForText(page, '#attention', '3 warnings', 'Show 1 dismissed');
+      await waitForText(page, '#attention', '4 warnings', 'Show 1 dismissed');
       await page.evaluate('document.body.replaceChildren(); location.reload()');
-      await waitForText(page, '#attention', '3 warnings');
+      await waitForText(page, '#attention', '4 warnings');
       expect(await about('worker-3')).toEqual([]);
       await page.click('#restore');
-      await waitForText(page, '#attention', '4 warnings');
+      await waitForText(page, '#attention', '5 warnings');
       await page.click('#reasons .failed .dismiss');
-      await waitForText(page, '#attention', '3 warnings');
+      await waitForText(page, '#attention', '4 warnings');
       await first
         .oncePer('send-invoices', { exactly: 2000 }, fail('SMTP 451: try later'), cron)
         .catch(() => {});
-      await waitForText(page, '#attention', '4 warnings', 'SMTP 451');
+      await waitForText(page, '#attention', '5 warnings', 'SMTP 451');
 
       await page.click('#to-jobs');
       expect(await waitForText(page, '#job-rows', 'backup')).toMatch(
-        /send-invoices.*SMTP 451.*Failed.*never.*sync-prices.*Overdue.*backup.*Succeeded/s,
+        /send-invoices.*SMTP 451.*Failed.*never.*sync-prices.*Late.*backup.*Waiting/s,
       );
       await expectToFit(page, 'jobs');
       await page.evaluate("location.hash = 'lock=ledger'");

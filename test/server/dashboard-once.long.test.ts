@@ -9,7 +9,7 @@ import { hashToken } from '../../src/server/index.ts';
 import { Bench } from '../cli/cli.ts';
 import { STORES } from '../cli/operated-stores.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
-import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
+import { BrowserPage, CHROMIUM, takePictures, waitForText } from './browser.ts';
 import { ask } from './setup.ts';
 
 const bench = new Bench();
@@ -63,11 +63,13 @@ describe.skipIf(CHROMIUM === undefined).each(SETUPS)(
       await page.click('#reasons a');
       await waitForText(page, '#once-rows', 'charged', 'never sent', 'Outcome unknown', `pid ${payer.pid}`);
 
+      await takePictures(page, 'once');
       await page.click('[data-once-key="charged"]');
       await waitForText(page, '#settle', 'charged', `process ${payer.pid}`, 'has stopped');
       await page.click('#settle-happened');
       await page.enter('#settle-value', '{"id":"ch_1"}');
       await page.enter('#settle-by', 'anna');
+      await takePictures(page, 'settle');
       await page.click('#settle-submit');
       await waitForText(page, '#once-outcome', '“charged” happened');
       await page.click('[data-once-key="never sent"]');

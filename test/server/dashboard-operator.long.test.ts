@@ -131,10 +131,10 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard doesn't mislead an operat
     const clock = clockAt(() => Date.now() - 5 * DAY);
     (await client(server.url, { clock })).every('billing', DAY, () => {}, { onCrash: 'repeat' });
     const page = await BrowserPage.open(`${server.url}/#view=jobs`);
-    await waitForText(page, '#job-rows [data-key="ahead"]', 'Not run yet', 'in ');
-    await waitForText(page, '#job-rows [data-key="billing"]', '4 d', 'h behind');
+    await waitForText(page, '#job-rows [data-key="ahead"]', 'Waiting', 'in ');
+    await waitForText(page, '#job-rows [data-key="billing"]', 'Late', '1 tick owed');
     await page.click('#job-rows [data-key="billing"] a');
-    await waitForText(page, '#job', 'Next tick: 4 d');
+    await waitForText(page, '#job', 'Backlog: 1 tick owed');
   });
 
   it('shows whole names on a phone, a name that is only a space, and units on its graphs', async () => {

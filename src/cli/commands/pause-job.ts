@@ -1,8 +1,9 @@
 import type { JobState } from '../../core/job-state.ts';
+import { outlook } from '../../core/job-words.ts';
 import { lockNamed } from '../arguments/copied-name.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { outlook, statusLines } from '../output/job-text.ts';
+import { statusLines } from '../output/job-text.ts';
 import { print } from '../output/terminal.ts';
 import { toJson } from '../output/text.ts';
 import { withPawl } from '../stores/store.ts';

@@ -19,6 +19,8 @@ const SCRIPTS = [
   'dom.js',
   'finish-dialog.js',
   'groups.js',
+  'job-dialog.js',
+  'job-page.js',
   'jobs.js',
   'lock-page.js',
   'lock-table.js',

@@ -1,0 +1,33 @@
+import type { JobState } from '../../core/job-state.ts';
+import { adviceFor, outlook, owedText, statusText } from '../../core/job-words.ts';
+import { scheduleInWords } from '../../core/schedule-words.ts';
+import { needsAttention } from '../../node/job-attention.ts';
+import type { Loss } from '../../node/lost-grants.ts';
+import type { JobRow } from './responses.ts';
+
+/** Adds the words that the dashboard shows for a job. @param losses include those of the job's lock, read after the job */
+export function toJobRow(job: JobState, losses: readonly Loss[]): JobRow {
+  return {
+    ...job,
+    needsAttention: needsAttention(job),
+    words: {
+      status: statusText(job),
+      schedule: scheduleInWords(job),
+      owed: owedText(job),
+      outlook: outlook(job),
+      advice: adviceFor(job),
+      loss: lossText(job, losses),
+    },
+  };
+}
+
+/** A job's record only says that its run was lost. An expiry and a forced release each leave a record, but a cut-off leaves none. */
+function lossText({ name, lastRun }: JobState, losses: readonly Loss[]): string | undefined {
+  if (lastRun?.outcome !== 'lost') return undefined;
+  const loss = losses.find((each) => each.name === name && each.sinceMs === lastRun.startMs);
+  if (loss === undefined)
+    return 'No expiry of its lease is on record, so it was probably cut off by its maxHoldMs, or by a shutdown.';
+  return loss.by === null
+    ? 'Its lease expired, so its process has crashed, stalled or lost its connection.'
+    : `Somebody force-released its lock: ${loss.reason}`;
+}
