@@ -8,6 +8,7 @@ import type { Draft, DraftLock } from './draft.ts';
 import { replaceRequested } from './job-history.ts';
 import { endedRun, isRunOf, withLostRunEnded } from './job-runs.ts';
 import { hasFailed } from './job-status.ts';
+import { isPaused } from './pauses.ts';
 import type { Holder } from './records.ts';
 import { pendingRequest } from './run-requests.ts';
 import { EXTRA_LABEL, REQUEST_LABEL, timeIn } from './schedules.ts';
@@ -21,6 +22,8 @@ export function startExtraRun(
   const { job } = lock;
   const request = job && pendingRequest(job, startMs);
   if (job === undefined || request === undefined || request.isOwed) return;
+  // A pause deletes the request, but a node whose clock is ahead accepts another before a limited pause has ended (J9).
+  if (isPaused(job.pause, startMs)) return;
   const { id, by } = request;
   const tickMs = timeIn(owner, EXTRA_LABEL);
   if (owner[REQUEST_LABEL] !== id || tickMs === undefined) return;

@@ -54,6 +54,18 @@ it("J9: an instance that stalls after its read doesn't run a tick from a pause t
   expect(runs).toEqual([3]);
 });
 
+it("J9: starts no extra run in a pause that has only ended by the clock of the request's sender", async () => {
+  const { world, runs, start, client, until } = await scene(new World());
+  const { pawl } = await start('skip', { pollMs: 1000 });
+  await until(1.2);
+  await world.settle(pawl.pauseJob('job', { forMs: 20_000 }));
+  const ahead = client();
+  ahead.clock.jumpWall(30_000);
+  ahead.pawl.runJob('job').catch(() => {});
+  await world.advance(15_000);
+  expect(runs).toEqual([1]);
+});
+
 describe('a new job whose first tick a pause has skipped', () => {
   /** Pauses a job of 03:00 from 01:00 to 05:00. Its instance stops at this hour. */
   async function pausedAndStoppedAt(hour: number) {
