@@ -1,5 +1,5 @@
 /**
- * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--runs R] [--from N] [--only locks|recipes|schedules|losses]`.
+ * Runs the simulation: `npm run sim -- [--seed N] [--steps M] [--seconds S] [--runs R] [--from N] [--only locks|recipes|schedules|operations|losses]`.
  *
  * With `--seed` it runs only this seed. Otherwise it runs one seed after the other, for `--seconds` or for `--runs` seeds, beginning with `--from`. By
  * default the first seed depends on the time. At the end it prints the number of runs and of injected faults. It exits with 1 if
@@ -26,7 +26,7 @@ plant(values.mutant, MUTATIONS);
 const { minimise } = await import('./minimise.ts');
 const { simulateLosses } = await import('./losses.ts');
 const { simulateRecipes } = await import('./recipes/simulation.ts');
-const { simulateSchedules } = await import('./schedules.ts');
+const { simulateOperations, simulateSchedules } = await import('./schedules.ts');
 const { simulate } = await import('./simulation.ts');
 
 const steps = number('steps', values.steps);
@@ -61,6 +61,7 @@ async function play(seed: number): Promise<void> {
   }
   if (plays('recipes')) await playPart('recipes', simulateRecipes, seed);
   if (plays('schedules')) await playPart('schedules', simulateSchedules, seed);
+  if (plays('operations')) await playPart('operations', simulateOperations, seed);
   if (plays('losses')) await playPart('losses', simulateLosses, seed);
 }
 

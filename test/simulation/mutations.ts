@@ -5,6 +5,7 @@
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { OF_THE_OPERATIONS } from './operation-mutations.ts';
 import type { Mutation } from './plant.ts';
 import { OF_THE_RECIPES } from './recipes/mutations.ts';
 
@@ -230,7 +231,7 @@ const OF_THE_SCHEDULES: readonly Mutation[] = [
   },
   {
     defect: 'catchUpMs skips to the latest tick',
-    file: 'recipes/jobs/next-step.ts',
+    file: 'recipes/jobs/owed-tick.ts',
     from: 'timetable.latestFrom(owedMs, nowMs) : owedMs',
     to: 'timetable.latestFrom(owedMs, nowMs) : timetable.latestFrom(owedMs, nowMs)',
   },
@@ -276,10 +277,13 @@ const OF_THE_LOSSES: readonly Mutation[] = [
 ];
 
 /** `only` says which simulation finds the defect. Default: that of the locks. */
-export const MUTATIONS: readonly (Mutation & { readonly only?: 'recipes' | 'schedules' | 'losses' })[] = [
+export const MUTATIONS: readonly (Mutation & {
+  readonly only?: 'recipes' | 'schedules' | 'operations' | 'losses';
+})[] = [
   ...OF_THE_LOCKS,
   ...OF_THE_RECIPES.map((mutation) => ({ ...mutation, only: 'recipes' as const })),
   ...OF_THE_SCHEDULES.map((mutation) => ({ ...mutation, only: 'schedules' as const })),
+  ...OF_THE_OPERATIONS.map((mutation) => ({ ...mutation, only: 'operations' as const })),
   ...OF_THE_LOSSES.map((mutation) => ({ ...mutation, only: 'losses' as const })),
 ];
 

@@ -45,6 +45,8 @@ export class SimulatedProcess {
   readonly #engineClock: SimulatedClock;
   readonly #faults = new MemoryFaults();
   readonly #timeline: Timeline;
+  readonly #crash = Promise.withResolvers<void>();
+  readonly crashed = this.#crash.promise;
   #dead = false;
   stopped = false;
   /** While this is true, the network has no faults. */
@@ -107,6 +109,7 @@ export class SimulatedProcess {
   /** Ends the process at once. It sends nothing any more. */
   crash(): void {
     this.#dead = true;
+    this.#crash.resolve();
     this.#faults.onCall = () => ({ kind: 'never' });
     this.#faults.onMessage = () => 0;
     this.clock.stall();

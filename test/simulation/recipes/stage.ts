@@ -26,6 +26,10 @@ export class Stage {
     return this.faults.has('rollbacks');
   }
 
+  get hasTrueClocks(): boolean {
+    return !this.faults.has('wallJumps');
+  }
+
   fail(violation: string): void {
     this.violation ??= `${violation}\n${this.timeline.last(Number(process.env.PAWL_SIM_LINES ?? 60))}`;
   }

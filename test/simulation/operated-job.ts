@@ -1,0 +1,162 @@
+import type { Pawl } from '../../src/client/pawl.ts';
+import { isPawlError } from '../../src/errors/index.ts';
+import type { Clock } from '../../src/runtime/clock.ts';
+import { type JobCommit, requestOf } from './job-commits.ts';
+
+/** How long after its error a command can still reach the store, in ms. */
+const LATE_MS = 10_000;
+/** How far the clocks can drift apart in a history without jumps, in ms. */
+const DRIFT_MS = 500;
+
+/** What the checks need of a simulation's stage, or of the explorer's world. */
+interface Setting {
+  readonly timeline: { note(kind: string, detail: string): void };
+  readonly hasTrueClocks: boolean;
+  readonly mayLoseWrites: boolean;
+  fail(violation: string): void;
+}
+
+/** The process that sends a command. */
+interface Caller {
+  readonly name: string;
+  readonly pawl: Pawl;
+  readonly crashed?: Promise<void>;
+}
+
+interface Span {
+  readonly fromMs: number;
+  untilMs: number;
+}
+
+/** Pauses, resumes and requests one job, and checks J9 and J10 against what the callers of those commands were told. */
+export class OperatedJob {
+  readonly name: string;
+  readonly #setting: Setting;
+  readonly #trueClock: Clock;
+  #commands = 0;
+  /** The times at which a resume may reach the store. */
+  readonly #resumes: Span[] = [];
+  /** The times during which an operator can be sure that the job is paused. */
+  readonly #confirmed: Span[] = [];
+  /** The times during which the job's record had a pause, whether or not anybody was told, by their start. */
+  readonly #stored = new Map<number, Span>();
+  /** Who has asked for each request that has got an extra run from the store, by its ID. */
+  readonly #granted = new Map<string, string>();
+  readonly #started = new Set<string>();
+  /** Those whose request the store has given to any run, and those who were told that it was refused. */
+  readonly #taken = new Set<string>();
+  readonly #refused = new Set<string>();
+
+  constructor(setting: Setting, trueClock: Clock, name: string) {
+    this.#setting = setting;
+    this.name = name;
+    this.#trueClock = trueClock;
+  }
+
+  async pause(process: Caller, forMs: number | undefined): Promise<void> {
+    const calledMs = this.#nowMs;
+    const call = (by: string) => process.pawl.pauseJob(this.name, { forMs, reason: by, by });
+    if ((await this.#send(process, 'pause', call)).outcome !== 'done') return;
+    const mayBeResumed = this.#resumes.some(({ untilMs }) => untilMs >= calledMs);
+    if (mayBeResumed || (forMs !== undefined && !this.#setting.hasTrueClocks)) return;
+    const untilMs = calledMs + (forMs ?? Number.POSITIVE_INFINITY) - DRIFT_MS;
+    this.#confirmed.push({ fromMs: this.#nowMs, untilMs });
+  }
+
+  async resume(process: Caller): Promise<void> {
+    const fromMs = this.#nowMs;
+    for (const span of this.#confirmed) span.untilMs = Math.min(span.untilMs, fromMs);
+    const resume = { fromMs, untilMs: Number.POSITIVE_INFINITY };
+    this.#resumes.push(resume);
+    // The call of a process that is killed never ends.
+    void process.crashed?.then(() => (resume.untilMs = Math.min(resume.untilMs, this.#nowMs + LATE_MS)));
+    const { outcome } = await this.#send(process, 'resume', () => process.pawl.resumeJob(this.name));
+    resume.untilMs = this.#nowMs + (outcome === 'failed' ? LATE_MS : 0);
+  }
+
+  async request(process: Caller, tick: number | undefined): Promise<void> {
+    const call = (by: string) => process.pawl.runJob(this.name, { tick, by });
+    const { by, outcome } = await this.#send(process, 'request', call);
+    if (outcome === 'refused') this.#refused.add(by);
+    if (outcome === 'done' && !this.#taken.has(by))
+      this.#fail(`J10: ${by} is told of a run that it hasn't got`);
+    this.#checkRefusal(by);
+  }
+
+  onCommit({ job: { pause }, granted, isExtra }: JobCommit): void {
+    const nowMs = this.#nowMs;
+    for (const [sinceMs, span] of this.#stored)
+      if (sinceMs !== pause?.sinceMs) span.untilMs = Math.min(span.untilMs, nowMs);
+    if (pause !== undefined)
+      this.#stored.set(pause.sinceMs, {
+        fromMs: pause.sinceMs,
+        untilMs: pause.untilMs ?? Number.POSITIVE_INFINITY,
+      });
+    if (granted === undefined) return;
+    if (this.#confirmed.some((span) => span.fromMs < nowMs && nowMs < span.untilMs))
+      this.#fail('J9: a run is granted after a pause was confirmed');
+    if (granted.request === undefined) return;
+    const { id } = granted.request;
+    // A lock server adds its client's name.
+    const [by] = /request \d+/.exec(granted.request.by);
+    this.#taken.add(by);
+    this.#checkRefusal(by);
+    if (!isExtra) return;
+    if (this.#granted.has(id)) this.#fail(`J10: ${by} is granted a second extra run`);
+    this.#granted.set(id, by);
+  }
+
+  /** Call this when a callback starts. @returns whether it is an extra run */
+  checkStart(lease): boolean {
+    const id = requestOf(lease.request.settings.owner);
+    if (id === undefined) return false;
+    this.#setting.timeline.note('extra run', `${this.name} for ${this.#granted.get(id)}`);
+    if (!this.#granted.has(id)) this.#fail("J10: an extra run starts that the store hasn't granted");
+    if (this.#started.has(id)) this.#fail(`J10: ${this.#granted.get(id)} starts a second extra run`);
+    this.#started.add(id);
+    return true;
+  }
+
+  /** Whether an operator could be sure that the job was paused at this time of day. */
+  wasSurelyPausedAt(atMs: number): boolean {
+    return this.#confirmed.some(
+      ({ fromMs, untilMs }) => fromMs + DRIFT_MS < atMs && atMs < untilMs - DRIFT_MS,
+    );
+  }
+
+  /** Whether the job may have been paused at any moment between these times of day. */
+  mayHaveBeenPaused(fromMs: number, untilMs: number): boolean {
+    if (!this.#setting.hasTrueClocks) return this.#stored.size > 0;
+    return this.#stored
+      .values()
+      .some((span) => span.fromMs <= untilMs + DRIFT_MS && fromMs <= span.untilMs + DRIFT_MS);
+  }
+
+  #checkRefusal(by: string): void {
+    if (this.#refused.has(by) && this.#taken.has(by)) this.#fail(`J10: ${by} is refused, but gets a run`);
+  }
+
+  async #send(process: Caller, kind: string, call: (by: string) => Promise<unknown>) {
+    const { timeline } = this.#setting;
+    const by = `${kind} ${++this.#commands}`;
+    timeline.note(`${kind} asked`, `${process.name} ${this.name}: ${by}`);
+    const [outcome, message] = await call(by).then(
+      () => ['done', ''],
+      (error) => {
+        if (!isPawlError(error)) throw error;
+        return [error.code === 'PAWL_JOB_REFUSED' ? 'refused' : 'failed', error.message];
+      },
+    );
+    timeline.note(`${kind} ${outcome}`, `${process.name} ${this.name}: ${by} ${message}`);
+    return { by, outcome };
+  }
+
+  /** A store that loses writes also loses pauses, and brings requests back. */
+  #fail(violation: string): void {
+    if (!this.#setting.mayLoseWrites) this.#setting.fail(`${violation}: ${this.name}`);
+  }
+
+  get #nowMs(): number {
+    return this.#trueClock.wallMs();
+  }
+}
