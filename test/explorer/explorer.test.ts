@@ -76,7 +76,7 @@ describe('the kept races', { timeout: 180_000 }, () => {
 });
 
 describe('the search', { timeout: 180_000 }, () => {
-  it('S1–S3, S6–S8, L1, L3, L5, C1, J1, J2, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
+  it('S1–S3, S6–S8, S12, L1, L3, L5, C1, J1, J2, J9, J10, G3, G5, R1, U3: a sample of every scenario breaks no promise', async () => {
     const { code, output } = await explore('--samples', '3', '--seed', String(SEED));
     expect(code, output).toBe(0);
   }, 600_000);

@@ -2,6 +2,7 @@
 import { TTL_MS } from '../checks.ts';
 import { EVERYWHERE, type SetupName } from '../setups.ts';
 import type { User } from '../user.ts';
+import { addOperator, type Command } from './job-operator.ts';
 import type { Scenario, Scenarios } from './scenario.ts';
 
 const PERIOD_MS = 5000;
@@ -22,6 +23,9 @@ interface Story {
   readonly isBusy?: boolean;
   /** How much later B's ticks are than A's. */
   readonly shiftMs?: number;
+  readonly pollMs?: number;
+  /** What an operator does to the job meanwhile. */
+  readonly commands?: readonly Command[];
   /** Faults in the later ticks would only repeat those of the earlier ones. */
   readonly faultsUntilMs?: number;
 }
@@ -30,6 +34,7 @@ function schedule(story: Story): Scenario['create'] {
   const {
     onCrash,
     catchUpMs,
+    pollMs,
     failsAfterMs,
     handOverMs,
     shiftMs = 0,
@@ -37,11 +42,12 @@ function schedule(story: Story): Scenario['create'] {
   } = story;
   return (world) => {
     const { scheduler, checks } = world;
-    const runs: { tickMs: number; atMs: number; hasReturned: boolean }[] = [];
+    const runs: { tickMs: number; atMs: number; startMs: number; hasReturned: boolean }[] = [];
     const logged: string[] = [];
     const stop = Promise.withResolvers<void>();
     /** The first tick that the schedule of B owes. */
     let firstMs: number;
+    let operated: ReturnType<typeof addOperator> | undefined;
     const serve = async (user: User) => {
       const { clock } = user.process;
       const [isLeaving, ownShiftMs] = user.name === 'A' ? [handOverMs !== undefined, 0] : [false, shiftMs];
@@ -52,7 +58,15 @@ function schedule(story: Story): Scenario['create'] {
       if (!isLeaving) firstMs ??= ownFirstMs;
       else if (shiftMs === 0) user.pawl.on('acquired', () => (firstMs ??= ownFirstMs));
       const job = async (lease, tick: Date) => {
-        const run = { tickMs: tick.getTime(), atMs: scheduler.nowMs, hasReturned: false };
+        if (operated?.checkStart(lease)) return user.work(lease, 500);
+        if (catchUpMs === undefined && operated?.wasSurelyPausedAt(tick.getTime()))
+          checks.fail(`J9: ${user.name} runs a tick from a pause afterwards`);
+        const run = {
+          tickMs: tick.getTime(),
+          atMs: scheduler.nowMs,
+          startMs: clock.wallMs(),
+          hasReturned: false,
+        };
         if (onCrash === 'skip' && runs.some(({ tickMs }) => tickMs === run.tickMs))
           checks.fail(`J3: ${user.name} runs a tick again`);
         if (catchUpMs === undefined && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
@@ -70,7 +84,12 @@ function schedule(story: Story): Scenario['create'] {
       await user.call(
         async (owner) => {
           const when = (after: Date) => new Date(tickAfter(after.getTime()));
-          user.pawl.every('x', when, job, { onCrash, owner, ...(catchUpMs && { catchUpMs }) });
+          user.pawl.every('x', when, job, {
+            onCrash,
+            owner,
+            ...(catchUpMs && { catchUpMs }),
+            ...(pollMs && { pollMs }),
+          });
           await (isLeaving ? user.sleep(handOverMs[0]) : stop.promise);
           await user.pawl.close();
         },
@@ -84,6 +103,7 @@ function schedule(story: Story): Scenario['create'] {
       world.user('C', { startMs: PERIOD_MS - 200, isReliable: true }, (user) =>
         user.withLock('x', { workMs: 300 }),
       );
+    if (story.commands !== undefined) operated = addOperator(world, story.commands);
     world.actor('Supervisor', {}, async (supervisor) => {
       const hasRecovered = () =>
         runs.some(
@@ -112,6 +132,7 @@ function schedule(story: Story): Scenario['create'] {
         const isBetweenOldRuns = done.includes(oldTickMs) && done.includes(oldTickMs + PERIOD_MS);
         if (done.includes(tickMs) || isBetweenOldRuns) continue;
         if (catchUpMs !== undefined) checks.fail('J7: a tick is lost');
+        if (operated?.mayHaveBeenPaused(tickMs, runs.find((run) => run.tickMs > tickMs).startMs)) continue;
         if (!isReported) checks.fail('J5: a tick is lost without a log entry');
       }
     });
@@ -126,6 +147,8 @@ const scenario = (story: Story, setups = EVERYWHERE): Scenario => ({
   reaches: 'Supervisor sees a later tick',
   create: schedule(story),
 });
+
+const operation = (reaches: string, story: Story): Scenario => ({ ...scenario(story, FEW), reaches });
 
 export const SCHEDULES: Scenarios = {
   'schedule that skips': scenario({ onCrash: 'skip' }, [...EVERYWHERE, 'an old client and no server']),
@@ -151,4 +174,39 @@ export const SCHEDULES: Scenarios = {
     { onCrash: 'skip', handOverMs: [7500, 7000], shiftMs: 1500, faultsUntilMs: 2.5 * PERIOD_MS },
     FEW,
   ),
+
+  /** The pause comes during the first run, so it overtakes an acquire that is late. It then skips the second tick. */
+  'pause that skips a tick': operation('resume done', {
+    onCrash: 'skip',
+    commands: [
+      [PERIOD_MS + 200, 'pause'],
+      [2 * PERIOD_MS + 1000, 'resume'],
+    ],
+    faultsUntilMs: 2.3 * PERIOD_MS,
+  }),
+  /** The instances are waiting in the queue for their tick when the pause comes. */
+  'pause of a queued tick': operation('resume done', {
+    onCrash: 'repeat',
+    catchUpMs: 600_000,
+    isBusy: true,
+    commands: [
+      [PERIOD_MS + 50, 'pause'],
+      [PERIOD_MS + 1000, 'resume'],
+    ],
+  }),
+  /** Both instances see the request. The pause comes during its run, so it deletes a request whose acquire is late. */
+  'request for an extra run': operation('extra run', {
+    onCrash: 'skip',
+    pollMs: 1500,
+    commands: [
+      [PERIOD_MS + 700, 'request'],
+      [PERIOD_MS + 2200, 'pause'],
+      [PERIOD_MS + 2300, 'resume'],
+    ],
+  }),
+  'request for a failed tick': operation('request done', {
+    onCrash: 'repeat',
+    failsAfterMs: 500,
+    commands: [[PERIOD_MS + 600, 'request']],
+  }),
 };
