@@ -47,5 +47,8 @@ export const refusal = (pattern: RegExp) => ({
   message: expect.stringMatching(pattern),
 });
 
-/** How many calls a process has sent to the store. */
-export const callsOf = ({ faults }) => [...faults.calls.values()].reduce((sum, count) => sum + count, 0);
+/** How many calls a process has sent to the store. A lock server also reads by itself, so only its commits count. */
+export function callsOf({ faults }): number {
+  if (World.node === 'remote') return faults.calls.get('commit') ?? 0;
+  return [...faults.calls.values()].reduce((sum, count) => sum + count, 0);
+}
