@@ -333,6 +333,7 @@ it.each([
       cpSync(join(folder, 'node_modules/pawl', path), join(cwd, 'node_modules/pawl', path), {
         recursive: true,
       });
+    symlinkSync(join(root, 'node_modules/croner'), join(cwd, 'node_modules/croner'));
     compile(
       cwd,
       `import { Controller, Inject, Injectable, Module, type ModuleMetadata, Scope } from '@nestjs/common';

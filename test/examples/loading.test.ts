@@ -54,6 +54,9 @@ console.log(JSON.stringify(files));`);
 /** `lease.fence` must note its call before it returns, so it cannot wait for a file. */
 const FENCES_OF_A_LEASE = ['mongodb', 'mysql', 'postgres', 'redis', 'sqlite'];
 
+/** `every` rejects a wrong cron expression before it returns, so it cannot wait for a file either. */
+const CRON_LIBRARY = 'croner';
+
 const lockIn = (
   address: string,
   work = '',
@@ -65,14 +68,14 @@ describe('the packed package', () => {
   it('loads at most 30 files on import, and no engine or driver', () => {
     const { files, ...rest } = loadedBy(`await import('pawl')`);
     expect(files.length).toBeLessThanOrEqual(30);
-    expect(rest).toEqual({ engines: [], fences: FENCES_OF_A_LEASE, packages: [] });
+    expect(rest).toEqual({ engines: [], fences: FENCES_OF_A_LEASE, packages: [CRON_LIBRARY] });
   });
 
   it('loads the engine of SQLite and the fence of a file when they are used', () => {
     expect(loadedBy(lockIn('locks.db', `await lease.writeFile('out', '')`))).toMatchObject({
       engines: ['sqlite'],
       fences: ['files', ...FENCES_OF_A_LEASE],
-      packages: [],
+      packages: [CRON_LIBRARY],
     });
   });
 
@@ -92,7 +95,7 @@ describe('the packed package', () => {
     const own = entry.startsWith('pawl/testing') ? 'memory' : entry.replace('pawl/engines/', '');
     const allowed = own === 'redlock' ? [own, 'redis'] : [own];
     expect(engines.filter((engine) => !allowed.includes(engine))).toEqual([]);
-    expect(packages).toEqual([]);
+    expect(packages.filter((name) => name !== CRON_LIBRARY)).toEqual([]);
   });
 
   it('has each module once, so all entry points share one copy of each class', () => {
