@@ -36,7 +36,7 @@ export function adviceFor({
       return 'It is further behind than its catchUpMs allows. Raise catchUpMs to run the missed ticks, or skip them with "pawl reset-job --done-tick".';
     case 'paused':
       return overdue
-        ? 'Its pause may have been forgotten. Resume the job, and if it has to stay paused, pause it again with a limit.'
+        ? 'Its pause may have been forgotten. Ask whoever paused it, because a resume starts the ticks that it owes.'
         : undefined;
     default:
       // After a reset, only an instance can tell the next tick of a schedule that is a function.
