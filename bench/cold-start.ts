@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { PACKAGES } from './packages.ts';
-import { isRepeat, scaled } from './settings.ts';
+import { isMainRun, scaled } from './settings.ts';
 import { median } from './statistics.ts';
 import { printTable } from './table.ts';
 
@@ -11,7 +11,7 @@ const PROGRAM = join(import.meta.dirname, 'cold-process.mjs');
 
 /** Each package starts once without being timed, so that the store has its tables. */
 export function compareColdStarts(store: string, address: string): void {
-  if (isRepeat) return;
+  if (!isMainRun) return;
   const start = (entry: string, ...args: string[]) =>
     // The empty environment keeps Node from using a compile cache.
     JSON.parse(

@@ -3,7 +3,7 @@ import type { OpenPeer } from '../packages/lab/src/torture/peers/peer.ts';
 import type { Release } from '../test/releases/release.ts';
 import { perRelease } from './packages.ts';
 import { connected, resources } from './resources.ts';
-import { isRepeat, scaled } from './settings.ts';
+import { isMainRun, scaled } from './settings.ts';
 import { median, quantile } from './statistics.ts';
 import { printTable } from './table.ts';
 import { compareTasks, RUNS } from './turns.ts';
@@ -61,7 +61,7 @@ export async function compareLocks(store: string, locks: Record<string, Lock>, c
 
 /** Measures the time from the end of a holder's callback to the start of a waiter's callback in another client. */
 export async function compareHandOvers(store: string, locks: Record<string, Lock>): Promise<void> {
-  if (isRepeat) return;
+  if (!isMainRun) return;
   const rows = [];
   for (const [name, open] of Object.entries(locks)) {
     const [holder, waiter] = [await open(), await open()];
@@ -99,7 +99,7 @@ async function handOverMs(name: string, holder: WithLock, waiter: WithLock): Pro
 
 /** Measures the client's memory per held lock. Call it first, before other benchmarks leave garbage behind. */
 export async function measureMemory(store: string, where: unknown): Promise<void> {
-  if (isRepeat) return;
+  if (!isMainRun) return;
   const count = scaled(HELD_LOCKS);
   // Keep all leases until the end, so that collecting one release's garbage doesn't distort the next measurement.
   await using clients = new AsyncDisposableStack();

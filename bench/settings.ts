@@ -7,12 +7,20 @@ const { values, positionals } = parseArgs({
     quick: { type: 'boolean', default: false },
     repeat: { type: 'boolean', default: false },
     database: { type: 'string' },
+    pass: { type: 'string' },
   },
 });
 
 export const { previous, quick } = values;
 /** Whether this process only repeats the comparisons with the previous release, for `speedups.ts`. */
 export const isRepeat = values.repeat;
+/** A suite for locks, fenced writes or `once` runs once for each of these, in a process of its own. */
+export const PASSES = ['warm', 'distant', 'cold'];
+export const pass = values.pass ?? 'warm';
+/** Whether `--pass` has chosen a single pass. */
+export const hasOnePass = values.pass !== undefined;
+/** Whether to measure memory, handovers and startups, which a suite only does once. */
+export const isMainRun = !isRepeat && pass === 'warm';
 export const names = positionals;
 export const flags = Object.entries(values)
   .filter(([, value]) => value !== false)

@@ -2,6 +2,7 @@
 import { createPool, type PoolConnection } from 'mysql2/promise';
 import { haveMariadb, MariadbServer } from '../../test/support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../../test/support/servers/mysql-server.ts';
+import { urlFor } from '../distance.ts';
 import { compareHandOvers, compareLocks, type Lock, measureMemory, pawlLocks } from '../locks.ts';
 import { perRelease } from '../packages.ts';
 import { resources, started, suite } from '../resources.ts';
@@ -24,7 +25,7 @@ await suite(haveMysql() && haveMariadb(), async () => {
 });
 
 async function measure(title: string, server: { readonly address: string }): Promise<void> {
-  const address = withoutTls(server.address);
+  const address = await urlFor(withoutTls(server.address));
   await measureMemory(title, address);
   const newPool = () => resources.adopt(createPool(address), (opened) => opened.end());
   const pool = newPool();

@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
 import pg from 'pg';
+import { urlFor } from '../distance.ts';
 import { ONCE_DATABASES } from '../once-databases.ts';
 import { perRelease, TODAY } from '../packages.ts';
 import { resources, suite } from '../resources.ts';
@@ -107,14 +108,19 @@ async function measure(database: string, url: string, bare: Bare): Promise<void>
   };
   await compareWith('paid', '', Object.keys(calls));
   for (const [size, lines] of Object.entries(INVOICE_LINES))
-    await compareWith(invoiceOf(lines), ` with a result of ${size}`, [TODAY.name, 'bare statements'], [1]);
+    await compareWith(
+      invoiceOf(lines),
+      ` with a result of ${size}`,
+      [...Object.keys(payers), 'bare statements'],
+      [1],
+    );
 }
 
 const BARE = { Postgres: barePostgres, MySQL: bareMysql, MariaDB: bareMysql, MongoDB: bareMongodb };
 
 await suite(ONCE_DATABASES.length > 0, async () => {
   for (const { kind, start } of ONCE_DATABASES) {
-    const url = await start();
+    const url = await urlFor(await start());
     await measure(kind, url, BARE[kind](url));
   }
 });

@@ -3,6 +3,7 @@ import type { PoolClient } from 'pg';
 import type { Release } from '../../test/releases/release.ts';
 import { havePostgres, PostgresServer } from '../../test/support/servers/postgres-server.ts';
 import { compareColdStarts } from '../cold-start.ts';
+import { portFor } from '../distance.ts';
 import { compareHandOvers, compareLocks, measureMemory, pawlLocks } from '../locks.ts';
 import { perRelease } from '../packages.ts';
 import { advisoryLock, postgresPool } from '../postgres-locks.ts';
@@ -47,7 +48,7 @@ BEGIN
 END $$`;
 
 await suite(havePostgres(), async () => {
-  const { port } = await started(new PostgresServer(['max_connections = 300']));
+  const port = await portFor(await started(new PostgresServer(['max_connections = 300'])));
   await measureMemory('Postgres', postgresPool(port));
   const pool = postgresPool(port);
   await pool.query(SCHEMA);

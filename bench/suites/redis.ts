@@ -1,6 +1,7 @@
 /** Locks and the fence on a Redis without persistence. */
 import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
 import { compareColdStarts } from '../cold-start.ts';
+import { portFor } from '../distance.ts';
 import { compareHandOvers, compareLocks, measureMemory, pawlLocks } from '../locks.ts';
 import { perRelease } from '../packages.ts';
 import { redisClient, redisSemaphore, redlock } from '../redis-locks.ts';
@@ -8,7 +9,7 @@ import { started, suite } from '../resources.ts';
 import { compareTasks } from '../turns.ts';
 
 await suite(haveRedis(), async () => {
-  const { port } = await started(new RedisServer());
+  const port = await portFor(await started(new RedisServer()));
   await measureMemory('Redis', redisClient(port));
   const locks = {
     ...(await pawlLocks(() => redisClient(port))),
