@@ -9,14 +9,17 @@ export function keyTooLong(key: string, limit: string, options?: ErrorOptions): 
   );
 }
 
+/** `once` passes this to the `finish` of Pawl's own stores, so that they don't parse what it has just stringified. */
+export const IS_JSON = Symbol('is JSON');
+
 /** Checks the arguments of `finish`, which people also call by hand. A wrong result could never be replaced. @throws FenceUsageError */
-export function checkResult(key: string, value: unknown, keepMs: unknown): void {
+export function checkResult(key: string, value: unknown, keepMs: unknown, mark?: unknown): void {
   if (keepMs !== undefined && keepMs !== null && !(Number.isSafeInteger(keepMs) && Number(keepMs) > 0))
     throw new FenceUsageError(
       key,
       'keepMs must be a whole number of ms, at least 1, or undefined to keep the result forever.',
     );
-  if (value !== '' && !isJson(value))
+  if (mark !== IS_JSON && value !== '' && !isJson(value))
     throw new FenceUsageError(
       key,
       'finish needs the result as JSON, as in JSON.stringify(result), or an empty string for undefined.',

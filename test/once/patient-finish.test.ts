@@ -131,7 +131,7 @@ describe('once', () => {
     const [store, options] = [failingOnce(), { ...REFUSE, didNothing: () => true, keepMs: 600_000 }];
     await expect(once(store, 'k', () => Promise.reject(RESET), options)).rejects.toBe(RESET);
     expect(await once(store, 'k', () => 1, options)).toBe(1);
-    expect(store.finish).toHaveBeenLastCalledWith('k', '1', 600_000);
+    expect(store.finish.mock.lastCall.slice(0, 3)).toEqual(['k', '1', 600_000]);
   });
 
   it("O5: passes on a nested once's error, and doesn't record its result, even under the same key", async () => {

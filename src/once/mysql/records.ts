@@ -9,6 +9,8 @@ export interface Upsert extends Write {
   readonly row: string;
   /** Whether the caller needs the column `input_hash` of the record. */
   readonly isHashed: boolean;
+  /** For a result, the record as it is if the statement changes it. That saves reading it back. */
+  readonly ifChanged?: OnceRow | undefined;
 }
 
 /** A key's record, and the id of the table's marker. */
