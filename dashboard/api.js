@@ -72,7 +72,8 @@
  * @property {number} attempts
  * @property {number | null} durationMs
  * @property {Owner} owner
- * @property {{ by: string }} [request]
+ * @property {number} startMs
+ * @property {{ id: string, by: string }} [request]
  * @property {string} [error]
  * @property {string} [reason]
  *

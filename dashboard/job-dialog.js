@@ -7,7 +7,7 @@ import { ageText, authorText, printable, tickText, titleText } from './text.js';
 import { Trouble } from './trouble.js';
 
 /** @import { Action } from './action-dialog.js' */
-/** @import { Job, LockPage } from './api.js' */
+/** @import { Job, LockPage, PastTick } from './api.js' */
 /** @import { Server } from './server.js' */
 
 /**
@@ -41,7 +41,7 @@ export function openJobDialog(server, page, kind, onDone) {
       ? pausing(job, post)
       : kind === 'resume'
         ? resuming(job, post, server)
-        : running(job, page, post);
+        : running(job, page, post, server);
   setText(byId('operate-title', HTMLElement), action.label);
   setText(byId('operate-job', HTMLElement), titleText(job.name));
   setText(byId('operate-effect', HTMLElement), effect);
@@ -117,9 +117,15 @@ function pauseId({ pause }) {
  * @param {Job} job
  * @param {LockPage} page
  * @param {Post} post
+ * @param {Server} server
  * @returns {JobAction}
  */
-function running({ nextTickMs = Number.POSITIVE_INFINITY, schedule }, { history = [], nowMs }, post) {
+function running(
+  { name, nextTickMs = Number.POSITIVE_INFINITY, schedule },
+  { history = [], nowMs },
+  post,
+  server,
+) {
   // A job that owes a tick runs no other.
   const isOwed = nextTickMs <= nowMs;
   const choices = isOwed
@@ -150,7 +156,15 @@ function running({ nextTickMs = Number.POSITIVE_INFINITY, schedule }, { history 
     first: tick,
     async perform() {
       const tickMs = Number(tick.value);
-      const { request } = (await post('run-job', { tickMs, request: `${id}-${tickMs}` })).job;
+      const requestId = `${id}-${tickMs}`;
+      // The job may have run this tick while the dialog was open, and the call would then repeat work that the user thinks is missing.
+      const now = await server.json(`v1/timeline?${new URLSearchParams({ lock: name })}`);
+      if (hasRunSince(tickMs, history, now, requestId))
+        throw new Trouble(
+          409,
+          'This tick has run since you opened the dialog. Close it, and look at that run first.',
+        );
+      const { request } = (await post('run-job', { tickMs, request: requestId })).job;
       const expiry =
         request === undefined
           ? ''
@@ -158,4 +172,20 @@ function running({ nextTickMs = Number.POSITIVE_INFINITY, schedule }, { history 
       return `You have asked for a run of the tick ${tickText(tickMs)}.${expiry}`;
     },
   };
+}
+
+/**
+ * Further attempts at a tick that the job still owes don't count, and neither does the run of this dialog's own request.
+ *
+ * @param {number} tickMs
+ * @param {readonly PastTick[]} seen the history that the user saw
+ * @param {LockPage} now
+ * @param {string} requestId
+ */
+function hasRunSince(tickMs, seen, { job, history = [] }, requestId) {
+  /** @param {readonly PastTick[]} ticks */
+  const latestIn = (ticks) => ticks.find((each) => each.tickMs === tickMs && each.untilMs === undefined);
+  const [before, latest] = [latestIn(seen), latestIn(history)];
+  if (job?.nextTickMs === tickMs || latest === undefined || latest.request?.id === requestId) return false;
+  return latest.startMs !== before?.startMs || latest.outcome !== before.outcome;
 }

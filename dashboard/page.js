@@ -166,7 +166,7 @@ function showView() {
   lockSection.hidden = lock === undefined;
   for (const [tab, { section }] of Object.entries(TABS)) {
     section.hidden = lock !== undefined || tab !== view.tab || !loaded.has(section);
-    byId(`to-${tab}`, HTMLElement).ariaCurrent = tab === view.tab ? 'page' : null;
+    byId(`to-${tab}`, HTMLElement).ariaCurrent = tab === viewAt(overviewLink).tab ? 'page' : null;
   }
   if (lock === undefined) {
     const { title } = TABS[view.tab];

@@ -2,10 +2,15 @@ import type { ResetJobCommand, ResetJobOutcome } from './commands.ts';
 import type { Draft, DraftLock } from './draft.ts';
 import { gapsAfterReset } from './job-gaps.ts';
 import { deleteHistory } from './job-history.ts';
+import type { JobRecord } from './job-record.ts';
 import { withLostRunEnded } from './job-runs.ts';
+import { knownTicks } from './known-ticks.ts';
 import { isPaused } from './pauses.ts';
 import { isScheduled } from './schedules.ts';
 import { lastDoneTick, tickText } from './ticks.ts';
+
+const UNNOTICED =
+  "Its instances wouldn't notice an earlier tick until they restart, and would then run old ticks.";
 
 /** Replaces the last done tick of a job. Without a new tick, an idle job is forgotten. Its holders and waiters stay. */
 export function resetJob(draft: Draft, { name, doneTickMs }: ResetJobCommand): ResetJobOutcome {
@@ -38,8 +43,21 @@ function resetProblem(lock: DraftLock, doneTickMs: number | undefined, nowMs: nu
     return isPaused(job.pause, nowMs)
       ? 'is paused, and forgetting it would end the pause. Resume it first.'
       : undefined;
-  const ranMs = Math.min((job.running ?? job.lastRun)?.tickMs ?? -1, lastDoneTick(lock) ?? -1);
+  if (!isScheduled(job)) return undefined;
+  const run = job.running ?? job.lastRun;
+  if (run === undefined) return backfillProblem(job, doneTickMs);
+  // A tick that is still being retried may become the next one again, which undoes a wrong reset.
+  const isRetried = job.takeOver && !('outcome' in run && run.outcome === 'succeeded');
+  const beforeMs = knownTicks(job.schedule)?.latest(run.tickMs - 1) ?? run.tickMs - 1;
+  const earliestMs = Math.min(isRetried ? beforeMs : run.tickMs, lastDoneTick(lock) ?? -1);
   // A tick in the future comes from a wrong clock, which is what a reset is for.
-  if (!isScheduled(job) || doneTickMs >= ranMs || ranMs > nowMs) return undefined;
-  return `has already run its tick ${tickText(ranMs)}. Its instances wouldn't notice an earlier one until they restart, and would then run old ticks. To run a tick again, use "pawl run-job --tick".`;
+  if (doneTickMs >= earliestMs || earliestMs > nowMs) return undefined;
+  return `can't go back further than ${tickText(earliestMs)}, because it has run its ticks up to then. ${UNNOTICED} To run a tick again, use "pawl run-job --tick".`;
+}
+
+/** A job that hasn't run yet would owe the ticks from before it was scheduled. */
+function backfillProblem({ schedule, registered }: JobRecord, doneTickMs: number): string | undefined {
+  const owedMs = knownTicks(schedule)?.next(doneTickMs) ?? Infinity;
+  if (registered === undefined || owedMs > registered.afterMs) return undefined;
+  return `was only scheduled at ${tickText(registered.afterMs)}, but would owe its ticks from ${tickText(owedMs)} on. ${UNNOTICED} If you want those ticks, stop its instances, remove it with "pawl reset-job", and then set the tick.`;
 }

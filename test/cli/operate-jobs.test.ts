@@ -115,6 +115,19 @@ it('reset-job removes a retired job, but not while it is paused (docs/tasks/oper
   expect(await output('jobs')).toContain('No job has run');
 });
 
+it('J7: reset-job says which ticks a removed job still owed, and how to keep them', async () => {
+  await registerEarlier(bench.db, 2 * DAY, ['bill', DAY, BILLING]);
+  const [, tick] = /still owed 2 ticks.*--done-tick (\S+)/.exec(await output('reset-job', 'bill'));
+  await bench.run('reset-job', 'bill', '--done-tick', tick);
+  await using pawl = await connect(bench.db);
+  const ticks = [];
+  pawl.every('bill', DAY, (_lease, tick) => void ticks.push(tick.toISOString()), BILLING);
+  await expect.poll(() => ticks).toEqual([1, 0].map(daysAgo));
+  expect(await output('reset-job', 'bill', '--done-tick', daysAgo(-1))).toContain(
+    'skips every tick of the next',
+  );
+});
+
 it('reset-job works with a token that only has the break permission', async () => {
   const auth = [{ name: 'ops', sha256: hashToken('t'), permissions: [{ prefix: '', rights: ['break'] }] }];
   const { url } = (await running({ auth })).server;

@@ -316,6 +316,54 @@ describe('a reset of every', () => {
     },
   );
 
+  it('J1: is refused if a job that has not run yet would owe ticks from before it was scheduled', async () => {
+    const { runs, start, reset, until } = await operated();
+    await start('repeat', { when: '0 9 * * *', catchUpMs: 30 * DAY });
+    await expect(reset(-5 * 24)).rejects.toThrow(/was only scheduled at/);
+    // That is the tick that ran last, if the job has moved here from another store.
+    await reset(-15);
+    await until(10);
+    expect(runs).toEqual([9]);
+  });
+
+  it('J7: undoes a wrong reset while a tick is failing', async () => {
+    const { start, reset, lines, until } = await operated();
+    let isDown = false;
+    await start('repeat', { catchUpMs: DAY, work: () => isDown && fail() });
+    await until(2.5);
+    isDown = true;
+    await until(3.5);
+    await reset(24);
+    await until(3.7);
+    await expect(reset(1)).rejects.toThrow(/further than \S+T02:00/);
+    await reset(2);
+    isDown = false;
+    await until(4.5);
+    expect((await lines()).slice(0, 3)).toEqual(['4 succeeded', '3 succeeded', '2 succeeded']);
+  });
+
+  it.each([
+    [undefined, [1, 4]],
+    [DAY, [1, 2, 3, 4]],
+  ])(
+    'J7: lets a renamed job continue, with catchUpMs %s (docs/tasks/operate-jobs.md)',
+    async (catchUpMs, expected) => {
+      const { world, runs, operator, start, pause, resume, reset, at, until } = await operated();
+      const old = await start('repeat', { catchUpMs });
+      await until(1.5);
+      await pause();
+      await world.settle(operator.pawl.resetJob('new', { doneTick: at(1) }));
+      await until(4.5);
+      const job = (_lease, tick) => void runs.push((tick - at(0)) / HOUR);
+      operator.pawl.every('new', HOUR, job, { onCrash: 'repeat', catchUpMs });
+      await until(4.6);
+      await old.close();
+      await resume();
+      await reset();
+      expect(runs).toEqual(expected);
+    },
+  );
+
   it('still undoes the tick of a clock that was ahead (docs/reference/jobs.md)', async () => {
     const { runs, runUntil, reset } = await operated();
     await runUntil(1.5, 'skip', { aheadMs: DAY });

@@ -175,6 +175,22 @@ describe.skipIf(CHROMIUM === undefined)('the jobs in the dashboard (in Chromium)
     ).toEqual(['jobRunRequested', 'jobPaused', 'jobResumed'].map((event) => `${event} anybody (says: "a")`));
   });
 
+  it("doesn't run an owed tick again if an instance has run it while the dialog was open", async () => {
+    const { url, pawl, job, abandon } = await service();
+    const settings = { onCrash: 'skip', pollMs: 1000 };
+    await abandon('mail', DAY, DAY, settings);
+    const page = await BrowserPage.open(`${url}/#lock=mail`);
+    await waitForText(page, '#job', 'Run again');
+    await page.click('[data-action=run]');
+    await waitForText(page, '#operate', '(owed)');
+    pawl.every('mail', DAY, () => {}, settings);
+    await until(async () => (await job('mail')).lastRun !== null);
+    await page.enter('#operate-by', 'anna');
+    await page.click('#operate-submit');
+    await waitForText(page, '#operate-problem', 'has run since you opened');
+    expect(await pawl.jobHistory('mail')).toHaveLength(1);
+  });
+
   it('offers no buttons to a token that may only read', async () => {
     const auth = [
       { name: 'viewer', sha256: hashToken('viewer'), permissions: [{ prefix: '', rights: ['read'] }] },

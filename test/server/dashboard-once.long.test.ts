@@ -179,7 +179,7 @@ describe.skipIf(CHROMIUM === undefined)('the tab for once (in Chromium)', () => 
     };
     expect((await ask(url, 'GET', '/v1/once', undefined, as('worker'))).status).toBe(403);
     expect([await settle('viewer', 'shop/1'), await settle('operator', 'bank/1')]).toEqual([403, 403]);
-    for (const valueJson of [undefined, 'ch_1', '1e999'])
+    for (const valueJson of [undefined, 'ch_1', '1e999', '{"id":12345678901234567890}'])
       expect(await settle('operator', 'shop/1', { happened: true, valueJson })).toBe(400);
     expect(await settle('operator', 'shop/1', { happened: true, valueJson: '' })).toBe(200);
     expect(await settle('operator', 'shop/1')).toBe(409);

@@ -3,6 +3,7 @@ import type { PastTick } from '../../core/job-history.ts';
 import { tickText } from '../../core/ticks.ts';
 import { pause, systemClock } from '../../runtime/clock.ts';
 import { lockNamed } from '../arguments/copied-name.ts';
+import { watchNpmShell } from '../npm-shell.ts';
 import type { Parsed } from '../options.ts';
 import { EXIT, exitCodeOfSignal } from '../output/exit-codes.ts';
 import { print } from '../output/terminal.ts';
@@ -78,6 +79,7 @@ async function follow(pawl: Pawl, name: string, started: PastTick, signal: Abort
 function abortOnSignal(): { readonly signal: AbortSignal } & Disposable {
   const controller = new AbortController();
   const dispose = () => {
+    unwatch();
     for (const name of STOP_SIGNALS) process.off(name, abort);
   };
   const abort = (name: NodeJS.Signals) => {
@@ -85,5 +87,6 @@ function abortOnSignal(): { readonly signal: AbortSignal } & Disposable {
     controller.abort(name);
   };
   for (const name of STOP_SIGNALS) process.on(name, abort);
+  const unwatch = watchNpmShell(() => abort('SIGTERM'));
   return { signal: controller.signal, [Symbol.dispose]: dispose };
 }

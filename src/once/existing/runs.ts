@@ -16,7 +16,19 @@ export function seemsToHang({ state, isRenewed, startedAtMs }: ListedRun, nowMs:
  * @throws Error that says why `once` couldn't store it
  */
 export function parseResult(json: string): unknown {
-  const value: unknown = JSON.parse(json);
+  const value: unknown = JSON.parse(json, rejectRounding);
   if (isPartial(toStored(value).text)) throw new Error('it is too large for JavaScript');
   return value;
+}
+
+/** An ID with more digits than a number can hold would silently become another ID. */
+function rejectRounding(_field: string, part: unknown, { source = '' }: { source?: string } = {}): unknown {
+  if (
+    typeof part === 'number' &&
+    /^-?\d+$/.test(source) &&
+    String(part) !== source &&
+    !Number.isSafeInteger(part)
+  )
+    throw new Error(`${source} has too many digits for a JavaScript number, so put it in quotes`);
+  return part;
 }
