@@ -43,12 +43,10 @@ it("J9: an instance that stalls after its read doesn't run a tick from a pause t
   const { world, runs, start, client, until } = await scene(new World());
   const { faults } = await start('skip');
   const { pawl } = client();
-  faults.onCall = (method) => {
-    if (method !== 'read') return undefined;
-    faults.onCall = undefined;
-    return { replyDelayMs: 90 * MINUTE };
-  };
+  // Through a lock server, the instance would repeat a single read that is slow.
+  faults.onCall = (method) => (method === 'read' ? { replyDelayMs: 90 * MINUTE } : undefined);
   await until(1.2);
+  faults.onCall = undefined;
   await world.settle(pawl.pauseJob('job', { forMs: 60 * MINUTE }));
   await until(3.5);
   expect(runs).toEqual([3]);
