@@ -47,9 +47,9 @@ class JobsTest(unittest.TestCase):
             self.client.acquire(self.job, tick=1)
         self.assertFalse(done.exception.paused)
         self.server.ask("POST", f"/v1/locks/{self.job}/pause-job", {})
-        for options in ({}, {"wait": 5}):
+        for wait in (0, 5):
             with self.assertRaisesRegex(pawl.TickDoneError, "paused") as skipped:
-                self.client.acquire(self.job, tick=2, **options)
+                self.client.acquire(self.job, tick=2, wait=wait)
             self.assertTrue(skipped.exception.paused)
         self.server.ask("POST", f"/v1/locks/{self.job}/resume-job", {})
         self.assertTrue(self.runs(tick=2))
