@@ -1,7 +1,6 @@
 /** How the cost of `every` grows with the number of schedules, what their start costs, and what idle schedules send to the store. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Gateway } from '../../test/engines/gateway.ts';
-import { cronLibraries } from '../../test/support/cron-libraries.ts';
 import { haveRedis, RedisServer } from '../../test/support/servers/redis-server.ts';
 import { TODAY } from '../packages.ts';
 import { started, suite } from '../resources.ts';
@@ -20,7 +19,7 @@ await suite(haveRedis(), async () => {
   const { port } = await started(new RedisServer());
   // This comes first, because an application's start doesn't run on warm code.
   const start = await measureStart(port);
-  printTable(`The start of ${CRON_SCHEDULES} new schedules on croner, on Redis`, [
+  printTable(`The start of ${CRON_SCHEDULES} new schedules with different cron expressions, on Redis`, [
     ['', 'measured'],
     ['CPU time in ms for which the calls block', start.blockedMs],
     ['CPU time in ms until the store has them all', start.totalMs],
@@ -39,16 +38,13 @@ await suite(haveRedis(), async () => {
 
 async function measureStart(port: number) {
   const { connect } = await TODAY.load('pawl');
-  const { croner } = cronLibraries();
   const gateway = await new Gateway(port).start();
   const pawl = await connect(`redis://127.0.0.1:${gateway.port}`);
-  const schedules = Array.from({ length: CRON_SCHEDULES }, (_, i) =>
-    croner(`${i % 60} 3 1 * *`, 'Europe/Berlin'),
-  );
+  const schedules = Array.from({ length: CRON_SCHEDULES }, (_, i) => `${i % 60} ${i % 7} 1 * *`);
   try {
     const before = process.cpuUsage();
     for (const [i, when] of schedules.entries())
-      pawl.every(`digest:${i}`, when, () => {}, { onCrash: 'skip' });
+      pawl.every(`digest:${i}`, when, () => {}, { onCrash: 'skip', timezone: 'Europe/Berlin' });
     const blockedMs = cpuMsSince(before);
     while ((await Array.fromAsync(pawl.jobs('digest:'))).length < CRON_SCHEDULES) await sleep(500);
     const totalMs = cpuMsSince(before);
