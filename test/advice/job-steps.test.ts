@@ -3,7 +3,7 @@ import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 import { quote } from './database-setup.ts';
 
-const OPTIONS = new Function(`return ${quote('tasks/jobs', /date, sendReport, (\{.*?\})/s)}`)();
+const OPTIONS = new Function(`return ${quote('reference/schedulers', /date, sendReport, (\{.*?\})/s)}`)();
 const ROWS = 20;
 
 /** Runs a scheduler's handler on two instances, for the same tick. @returns the number of rows in each report */

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { documentedPrograms, runProgram } from '../support/servers/server-tools.ts';
 
-const SCHEDULER = documentedPrograms('tasks/jobs').find((text) => text.includes('cron.schedule'));
+const SCHEDULER = documentedPrograms('reference/schedulers').find((text) => text.includes('cron.schedule'));
 
 it.each(['America/New_York', 'Asia/Tokyo'])(
-  'J1: an instance in %s schedules the same tick (docs/tasks/jobs.md)',
+  'J1: an instance in %s schedules the same tick (docs/reference/schedulers.md)',
   (TZ) => {
     const program = `${SCHEDULER} console.log(task.getNextRun()); task.destroy();`;
     expect(runProgram(program, { TZ })).toContain('T03:00:00.000Z');

@@ -76,13 +76,13 @@ const interruptedTick = ({ outside, first }: Scene) =>
 
 const report: Row = {
   name: 'nightly report',
-  page: 'docs/tasks/jobs.md',
+  page: 'docs/reference/schedulers.md',
   kind: 'loop',
   frame: `
     const { pawl } = openClients();
     process.on('closed', () => task.destroy());
     const sendReport = (date) => outside(date.toISOString());
-    // sample: nightly-report`,
+    // sample: cron.schedule(`,
   replace: { ...EVERY_3_SECONDS, 'sendReport, {': '() => sendReport(date), {' },
   shorten: { 'maxHoldMs: 3_600_000': 'maxHoldMs: 10_000' },
   // No tick runs twice, and none runs after a later one.

@@ -93,7 +93,7 @@ describe('oncePer', () => {
     expect(await long).toMatchObject({ ran: true });
   });
 
-  it('J1: with takeOver the others wait, and run the tick only if the first fails or dies (docs/tasks/jobs.md)', async () => {
+  it('J1: with takeOver the others wait, and run the tick only if the first fails or dies (docs/reference/schedulers.md)', async () => {
     const world = new World();
     const [a, b, c] = [world.process(), world.process(), world.process()];
     const starts: string[] = [];

@@ -33,7 +33,7 @@ describe('J1: a tick can still run after an HTTP client abandons it', () => {
   );
 
   it.each([true, false])(
-    'by closing its session, but only if it reports the grant as unused (unused=%s) (docs/reference/jobs.md)',
+    'by closing its session, but only if it reports the grant as unused (unused=%s) (docs/reference/http.md)',
     async (unused) => {
       const { url } = (await running()).server;
       const { session } = (await ask(url, 'POST', '/v1/sessions', {})).body;

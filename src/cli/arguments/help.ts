@@ -106,7 +106,7 @@ function referencePage(): string {
     '## Values and files',
     '',
     '- Write a TIME with its unit, such as `500ms`, `10s`, `5min`, `1h30m` or `1d`. Only `0` needs no unit.',
-    '- A DATE is a date (which means midnight UTC), a time with its time zone, or a whole number. [Some ticks are rejected](jobs.md#wrong-ticks).',
+    '- A DATE is a date (which means midnight UTC), a time with its time zone, or a whole number. [Some ticks are rejected](schedulers.md#wrong-ticks).',
     "- A STORE can be a file name, but pawl won't create a new file whose name looks like a mistake: a host, a connection string, a quoted value, an unexpanded variable, `undefined` or `null`. If you do want such a name, start it with `./`. In a URL, percent-encode the password.",
     '- Files must be UTF-8 text, and may have a BOM or CRLF line endings. In JSON files, an unknown or duplicate field is an error. Certificates and keys must be PEM.',
     '- If the `--sequencer-key` file contains a secret, pawl removes the surrounding whitespace and uses the rest, including any line breaks inside it.',

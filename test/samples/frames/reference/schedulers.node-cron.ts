@@ -2,4 +2,4 @@
 declare const pawl: import('pawl').Pawl;
 declare function sendReport(): Promise<void>;
 
-// sample: nightly-report
+// sample: cron.schedule(
