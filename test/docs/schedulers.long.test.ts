@@ -68,12 +68,12 @@ function compile(cwd: string, program: string): void {
 const runMain = (cwd: string) =>
   execFileSync(process.execPath, ['main.js'], { cwd, encoding: 'utf8', timeout: 120_000 });
 
-/** The example for this package, with a schedule of two seconds. */
+/** The example for this package, or for `every` itself, with a schedule of two seconds. */
 function example(name: string): string {
   const program =
     ['reference/schedulers', 'deploy/nest', 'tasks/jobs']
       .flatMap(documentedPrograms)
-      .find((text) => text.includes(`from '${name}'`)) ?? '';
+      .find((text) => text.includes(name === 'every' ? "pawl.every('report'" : `from '${name}'`)) ?? '';
   expect(program).toContain('0 3 * * *');
   return program.replace('0 3 * * *', '*/2 * * * * *').replace('86_400_000', String(EVERY_MS));
 }
@@ -128,12 +128,12 @@ describe('the schedulers of the docs', { timeout: 600_000 }, () => {
       cwd,
       documentedPrograms('deploy/nest')
         .find((text) => text.includes('@Every'))
-        .replace('3_600_000', String(EVERY_MS)),
+        .replace('0 * * * *', '*/2 * * * * *'),
     );
     await expectEachTickOnce(cwd, 4);
   });
 
-  it.each(['cron', 'croner', 'node-schedule'])(
+  it.each(['cron', 'every', 'node-schedule'])(
     'J1: %s runs each tick once (docs/reference/schedulers.md, docs/tasks/jobs.md)',
     async (name) => {
       const cwd = project('schedulers', 'module');

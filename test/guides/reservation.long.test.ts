@@ -32,7 +32,7 @@ ${ONCE_STORE}
 
 const SHORTER_LIMITS = {
   "onCrash: 'repeat'": '$&, runMs: 5000',
-  "'settle-reservations', 300_000": "'settle-reservations', 1000",
+  '*/5 * * * *': '* * * * * *',
 };
 
 /** The statement before which instance a freezes. */

@@ -107,7 +107,7 @@ const report: Row = {
 };
 
 /** A tick is only repeated if the lease of its run expires before the next one is due. */
-const OUTLASTS_TTL = { '3_600_000': '25_000' };
+const OUTLASTS_TTL = { "'0 * * * *'": '25_000' };
 const payouts: Row = {
   name: 'payouts',
   page: 'docs/tasks/jobs.md',
@@ -116,7 +116,7 @@ const payouts: Row = {
     const { pawl } = openClients();
     const paySellers = (_lease, tick) => outside(tick.toISOString());
     // sample: paySellers`,
-  replace: { '3_600_000': '3000' },
+  replace: { "'0 * * * *'": "'*/3 * * * * *'" },
   shorten: { 'maxHoldMs: 600_000': 'maxHoldMs: 10_000' },
   // No tick runs after a later one.
   always: (scene) => expect(callsOf(scene)).toEqual(callsOf(scene).sort()),

@@ -20,9 +20,9 @@ function save(program: string): string {
 /** Saves the page's program, with a tick every second. The TTL outlasts the test, so only a release frees a lock. */
 function saveService(): string {
   const program = documentedPrograms('deploy/service')[0]
-    .replace("'report', 60_000", "'report', 1000")
+    .replace("'* * * * *'", "'* * * * * *'")
     .replace('defaults: {', '$& ttlMs: 600_000,');
-  expect(program).toMatch(/ttlMs.*'report', 1000/s);
+  expect(program).toMatch(/ttlMs.*'report', '(\* ){5}\*'/s);
   return save(program);
 }
 

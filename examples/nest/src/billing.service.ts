@@ -11,7 +11,7 @@ export class BillingService {
   constructor(@Inject(PrismaService) private readonly prisma: PrismaService) {}
 
   /** Turns all usage that is not billed yet into one invoice. Every instance has the schedule, and one of them runs each tick. */
-  @Every('billing', 2000, { onCrash: 'repeat', fenced: true })
+  @Every('billing', '*/2 * * * * *', { onCrash: 'repeat', fenced: true })
   async bill(lease: Lease): Promise<void> {
     // Read through the fence too: from now on, it refuses the writes of earlier holders.
     const usage = await lease.transaction(this.prisma, (tx) =>
