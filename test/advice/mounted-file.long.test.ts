@@ -106,7 +106,7 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
     });
   });
 
-  describe('that have mounted only the file so far (docs/upgrading.md)', () => {
+  describe('that have mounted only the file so far (CHANGELOG.md)', () => {
     /** Makes these calls in a container that mounts only the file. @returns that file, and a new one in an empty directory */
     async function runOldContainer(how: 'stopped' | 'killed', ...calls: string[]) {
       const oldFile = newVolume('old');

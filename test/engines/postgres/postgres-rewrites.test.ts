@@ -113,7 +113,7 @@ describe.skipIf(!havePostgres())('while Postgres rewrites a table', () => {
     expect(await duringRewrite('payment', 'runs', () => pay('second'))).toBe('first');
   });
 
-  it('U2: on Postgres 19, check names the statement that repairs a store of 0.9.2 (docs/upgrading.md)', async () => {
+  it('U2: on Postgres 19, check names the statement that repairs a store of 0.9.2 (CHANGELOG.md)', async () => {
     const { open, schema, restore } = postgres.newStore();
     await restore('entries', '0.9.2');
     const engine = await open();
@@ -128,7 +128,7 @@ describe.skipIf(!havePostgres())('while Postgres rewrites a table', () => {
     await reportVersion('19rc1');
     const statements = await repair();
     expect(statements).toEqual([`ALTER FUNCTION ${schema}.pawl_5_read VOLATILE`]);
-    expect(CHECKOUT.read('docs/upgrading.md')).toContain(statements[0].replace(schema, 'pawl'));
+    expect(CHECKOUT.read('CHANGELOG.md')).toContain(statements[0].replace(schema, 'pawl'));
     await admin.query(statements[0]);
     expect(await repair()).toEqual([]);
     expect(await duringRewrite(`${schema}.entry`, 'version', () => engine.list('a', 9))).toHaveLength(1);
