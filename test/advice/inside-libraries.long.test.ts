@@ -7,10 +7,10 @@ import { connect, isPawlError } from '../../src/index.ts';
 import { World } from '../client/world.ts';
 import { CHECKOUT } from '../samples/assemble.ts';
 
-it('the lock hook cuts off a hung callback, and returns a result despite a lost lease (docs/inside-libraries.md)', async () => {
+it('the lock hook cuts off a hung callback, and returns a result despite a lost lease (examples/other-libraries.md)', async () => {
   const world = new World();
   const { pawl } = world.process();
-  const [source] = /const requestLock =[^`]+/.exec(CHECKOUT.read('docs/inside-libraries.md'));
+  const [source] = /const requestLock =[^`]+/.exec(CHECKOUT.read('examples/other-libraries.md'));
   const requestLock = new Function(
     'pawl',
     'isPawlError',
@@ -27,7 +27,7 @@ it('the lock hook cuts off a hung callback, and returns a result despite a lost 
   expect(await world.settle(refreshed)).toBe('new token');
 });
 
-it("Express only keeps a lock that is taken inside the route's handler (docs/inside-libraries.md)", async () => {
+it("Express only keeps a lock that is taken inside the route's handler (examples/other-libraries.md)", async () => {
   await using pawl = await connect(memoryEngine());
   const countHolders = async (name) => (await pawl.inspect(name)).holders.length;
   const server = express()

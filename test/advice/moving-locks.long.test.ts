@@ -86,7 +86,7 @@ describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
     expect(await total()).toBe(103);
   });
 
-  it("S7: cleaning up after one store doesn't affect another that has its own fence (docs/reference/scaling.md)", async () => {
+  it("S7: cleaning up after one store doesn't affect another that has its own fence (examples/several-stores.md)", async () => {
     const { url, pool } = await newShop();
     await succeeds(bench, 'token-floor', '--at-least', AHEAD);
     await using cleaned = await connect(bench.db);
@@ -98,7 +98,7 @@ describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
   });
 });
 
-it('S1, J1: any of three stores can take over the locks of two (docs/reference/scaling.md)', async () => {
+it('S1, J1: any of three stores can take over the locks of two (examples/several-stores.md)', async () => {
   const stores = [0, 1, 2].map((i) => bench.path(`${i}.db`));
   const old = stores.slice(0, 2);
   await succeeds(bench, 'token-floor', '--db', old[1], '--at-least', AHEAD);

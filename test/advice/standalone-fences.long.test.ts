@@ -23,7 +23,7 @@ it('S7: a token column rejects an earlier holder (docs/reference/fences-by-hand.
 });
 
 it.skipIf(!havePostgres())(
-  'S7: the middleware rejects a stale token with Postgres as its store (docs/reference/fences-by-hand.md)',
+  'S7: the middleware rejects a stale token with Postgres as its store (examples/fenced-http.md)',
   async () => {
     const { db } = await emptyPostgres();
     const [, source] = /For Postgres, pass `(.*?)`/.exec(PAGE);

@@ -28,7 +28,7 @@ const pages = [
   'CHANGELOG.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
-  'examples/fenced-multi.md',
+  ...globSync('examples/*.md', { cwd: root }).filter((page) => page !== 'examples/README.md'),
   'test/README.md',
   ...pagesUnder('docs'),
   ...pagesUnder('clients/python'),

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/index.ts';
 import { ROOT } from '../releases/release.ts';
+import { programsOf } from '../samples/assemble.ts';
 import { havePostgres } from '../support/servers/postgres-server.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
-import { documentedPrograms } from '../support/servers/server-tools.ts';
 import { Application } from './application.ts';
 
 const PROGRAMS = ['hook.ts', 'tus.ts', 'hocuspocus.ts'];
 
-describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-libraries.md', () => {
+describe.skipIf(!haveRedis() || !havePostgres())('the programs of examples/other-libraries.md', () => {
   const app = new Application('test/examples/libraries');
   const redis = new RedisServer();
   let env: { REDIS_URL: string };
@@ -19,11 +19,11 @@ describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-li
   beforeAll(async () => {
     await redis.start();
     env = { REDIS_URL: `redis://127.0.0.1:${redis.port}` };
-    const programs = documentedPrograms('inside-libraries');
+    const programs = programsOf('examples/other-libraries.md').map(({ text }) => text);
     expect(programs).toHaveLength(PROGRAMS.length);
     for (const [index, name] of PROGRAMS.entries()) writeFileSync(join(app.folder, name), programs[index]);
     const [, schema] = /^```sql\n(.*?)^```/ms.exec(
-      readFileSync(join(ROOT, 'docs/inside-libraries.md'), 'utf8'),
+      readFileSync(join(ROOT, 'examples/other-libraries.md'), 'utf8'),
     );
     writeFileSync(join(app.folder, 'schema.sql'), schema);
   });
@@ -52,7 +52,7 @@ describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-li
     await second.says('reading the session');
   });
 
-  it('F1: tus aborts a request that hangs on one instance, and resumes the upload on another (docs/inside-libraries.md)', async () => {
+  it('F1: tus aborts a request that hangs on one instance, and resumes the upload on another (examples/other-libraries.md)', async () => {
     const [one, other] = await Promise.all([1, 2].map(() => app.start(env, 'node tus.ts')));
     const tus = { 'tus-resumable': '1.0.0' };
     const patch = (offset: number) => ({
@@ -81,7 +81,7 @@ describe.skipIf(!haveRedis() || !havePostgres())('the programs of docs/inside-li
     expect((await fetch(invalid, { method: 'HEAD', headers: tus })).status).toBe(404);
   });
 
-  it('S2: Hocuspocus keeps the edits of two instances that store a document concurrently (docs/inside-libraries.md)', async () => {
+  it('S2: Hocuspocus keeps the edits of two instances that store a document concurrently (examples/other-libraries.md)', async () => {
     const { url } = await app.database();
     const { pawl, waitersOf } = await client(url);
     const start = () => app.start({ DATABASE_URL: url }, 'node hocuspocus.ts');

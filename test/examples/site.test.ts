@@ -136,7 +136,7 @@ describe.skipIf(CHROMIUM === undefined)('the site in a browser', () => {
     const page = await open();
     await search(page, 'Hocuspocus');
     await page.click('.results .result');
-    await expect.poll(() => page.evaluate('location.href')).toContain(`${url}docs/inside-libraries.html`);
+    await expect.poll(() => page.evaluate('location.href')).toContain(`${url}examples/other-libraries.html`);
     await expect.poll(() => page.text('main')).toContain('Hocuspocus');
   });
 

@@ -73,7 +73,7 @@ describe("C5: httpResource doesn't misreport a write", () => {
     ['a unique field', {}, () => ({ writeId: crypto.randomUUID() })],
     ['noProxyRetries', { noProxyRetries: true }, undefined],
   ])(
-    'applies each of 10 concurrent deposits with %s (docs/reference/fences-by-hand.md)',
+    'applies each of 10 concurrent deposits with %s (examples/conditional-writes.md)',
     async (_, options, more) => {
       const { deposit, balance } = await account(plain);
       await Promise.all(Array.from({ length: 10 }, () => deposit(options, more)));

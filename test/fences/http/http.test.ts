@@ -124,7 +124,7 @@ describe.each(FRAMEWORKS)('the fence for %s', (_framework, start) => {
     expect(values.get('a')).toBe('signed');
   });
 
-  it('S7: if serialized, admits a higher token only after the running handler has finished (docs/reference/fences-by-hand.md)', async () => {
+  it('S7: if serialized, admits a higher token only after the running handler has finished (examples/fenced-http.md)', async () => {
     const log: string[] = [];
     const { promise: goOn, resolve } = Promise.withResolvers<void>();
     const { promise: inside, resolve: isInside } = Promise.withResolvers<void>();
@@ -234,7 +234,7 @@ describe.each(FRAMEWORKS)('the fence for %s', (_framework, start) => {
 });
 
 describe('a handler that checks the token too', () => {
-  it('S7: responds with 409 if a higher token reached its own store after the request was admitted (docs/reference/fences-by-hand.md)', async () => {
+  it('S7: responds with 409 if a higher token reached its own store after the request was admitted (examples/fenced-http.md)', async () => {
     const data = memoryFence();
     const { promise: goOn, resolve } = Promise.withResolvers<void>();
     running = await FRAMEWORKS[0]?.[1]({
