@@ -14,7 +14,7 @@ const TODAY = '2026-03-02';
 const runsJob = async (pawl, job = 'report') => (await pawl.oncePer(job, new Date(TODAY), () => {})).ran;
 
 describe.skipIf(!haveMongodb())('MongoDB', () => {
-  it('J1, O2: an application that leaves the test database repeats no job or payment (docs/databases/mongodb.md)', async () => {
+  it('J1, O2: an application that leaves the test database repeats no job or payment (CHANGELOG.md)', async () => {
     const { address } = await started(new MongodbReplicaSet());
     const [from, to] = ['/', '/shop'].map((path) => address.replace('/test', path));
     const [unnamed, named] = [from, to].map((url) => closing(new MongoClient(url)));
@@ -31,7 +31,7 @@ describe.skipIf(!haveMongodb())('MongoDB', () => {
     expect(await pay(mongodbOnceStore(named))).toBe(2);
   });
 
-  it("O2: keeps records that weren't in test, if it names the database that has them (docs/databases/mongodb.md)", async () => {
+  it("O2: keeps records that weren't in test, if it names the database that has them (CHANGELOG.md)", async () => {
     const client = closing(new MongoClient((await started(new MongodbServer())).address));
     const pay = (database, result) =>
       once(mongodbOnceStore(client, { database }), 'order', () => result, { onCrash: 'refuse' });

@@ -26,7 +26,7 @@ it.skipIf(!havePostgres())(
   'S7: the middleware rejects a stale token with Postgres as its store (examples/fenced-http.md)',
   async () => {
     const { db } = await emptyPostgres();
-    const [, source] = /For Postgres, pass `(.*?)`/.exec(PAGE);
+    const [, source] = /For Postgres, pass `(.*?)`/.exec(CHECKOUT.read('examples/fenced-http.md'));
     const store = new Function('fence', 'pool', `return ${source}`)(postgresFence(), db);
     const server = createServer(nodeFence({ store, resource: () => 'a' }, (_, response) => response.end()));
     await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -15,7 +15,8 @@ export interface Servers {
   readonly pawlUrl: string;
 }
 
-const PAGE = /^(README|docs\/((tasks|databases|deploy|reference|internals)\/)?[\w-]+|examples\/(conditional-writes|fenced-http|several-stores))\.md$/;
+const PAGE =
+  /^(README|docs\/((tasks|databases|deploy|reference|internals)\/)?[\w-]+|examples\/(conditional-writes|fenced-http|several-stores))\.md$/;
 const ALLOWED_IMPORT =
   /^(node:.*|pg|ioredis|kysely|pawl(\/(?!.*(etcd|zookeeper|s3|dynamodb|mysql|mongodb)$).*)?)$/;
 /** Addresses that the tests set, or that the program itself listens on. */
