@@ -27,7 +27,12 @@ describe.skipIf(!havePostgres() || !haveRedis())('the samples of the guides', ()
         });
 });
 
-it('every guide has a row, except the one about writing tests and those that have their own files', () => {
+it('every guide has a row, except those about operating jobs and writing tests, and those that have their own files', () => {
   const withoutRow = CHECKOUT.list('docs/tasks').filter((path) => !TABLE.some(({ page }) => page === path));
-  expect(withoutRow).toEqual(['docs/tasks/queues.md', 'docs/tasks/reservations.md', 'docs/tasks/testing.md']);
+  expect(withoutRow).toEqual([
+    'docs/tasks/operate-jobs.md',
+    'docs/tasks/queues.md',
+    'docs/tasks/reservations.md',
+    'docs/tasks/testing.md',
+  ]);
 });

@@ -171,6 +171,38 @@ function repeatsTick({ outside }: Scene) {
   expect([...ticks.values()].map((calls) => new Set(calls.map(({ by }) => by)).size)).toContain(2);
 }
 
+const digests: Row = {
+  name: 'digests',
+  page: 'docs/tasks/tenants.md',
+  kind: 'loop',
+  sql: 'CREATE SEQUENCE tenant_id',
+  // A tenant is only due once a day, so new ones keep the job busy.
+  frame: `
+    const { pawl, pool } = openClients();
+    const addTenant = "INSERT INTO tenant VALUES (nextval('tenant_id'), localtime - interval '1 hour', current_setting('TimeZone'), now())";
+    setInterval(() => pool.query(addTenant).catch(() => {}), 2000).unref();
+    const sendDigest = (id, { signal }) => outside(id, signal);
+    // sample: function sweepDigests`,
+  replace: { "'* * * * *'": "'*/3 * * * * *'" },
+  // No tenant gets two digests.
+  always(scene) {
+    const ids = callsOf(scene);
+    expect(ids).toEqual([...new Set(ids)]);
+  },
+  cells: {
+    killed: { says: 'the other instance continues, and repeats no digest' },
+    paused: { says: 'the other instance continues, and repeats no digest' },
+    restart: { says: 'the sweep continues, and repeats no digest' },
+    dataRestart: { says: 'the sweep continues, and repeats no digest' },
+    fails: { says: 'each failure is logged', check: firstPrints(/tenant \d+ failed.*service failed/) },
+    hangs: { says: 'each timeout is logged', check: firstPrints(/tenant \d+ failed.*TimeoutError/) },
+    sigterm: {
+      says: 'the digest in progress is sent',
+      check: ({ outside }) => expect(outside.calls[0].state).toBe('succeeded'),
+    },
+  },
+};
+
 const payment: Row = {
   name: 'once',
   page: 'docs/tasks/once.md',
@@ -753,6 +785,7 @@ export const TABLE = [
   payouts,
   cache,
   semaphore,
+  digests,
   conversations,
   shards,
   service,

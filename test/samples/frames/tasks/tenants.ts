@@ -1,0 +1,35 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from 'pawl';
+
+type Tenant = { id: number; plan: 'free' | 'pro' };
+
+const pawl = await connect();
+let [running, queued] = [0, 0];
+pawl.on('queued', () => queued++);
+let finish = Promise.withResolvers<void>();
+const reports = {
+  async export(_id: number, _options: { signal: AbortSignal }) {
+    running += 1;
+    await finish.promise;
+    running -= 1;
+  },
+};
+
+// sample: function runExport
+
+/** Asks for six exports for each tenant. @returns how many run while all the others are queued */
+async function runningOf(...tenants: Tenant[]) {
+  queued = 0;
+  finish = Promise.withResolvers();
+  const calls = tenants.flatMap((tenant) => [1, 2, 3, 4, 5, 6].map((id) => runExport(tenant, id)));
+  while (running + queued < calls.length) await sleep(10);
+  const result = running;
+  finish.resolve();
+  await Promise.all(calls);
+  return result;
+}
+
+console.log('free', await runningOf({ id: 1, plan: 'free' })); // prints: free 1
+console.log('upgraded', await runningOf({ id: 1, plan: 'pro' })); // prints: upgraded 5
+console.log('both', await runningOf({ id: 1, plan: 'free' }, { id: 2, plan: 'pro' })); // prints: both 6
+await pawl.close();
