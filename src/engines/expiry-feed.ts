@@ -50,6 +50,11 @@ export interface ExpiryFeedOptions {
   readonly watchShortSessions?: (listener: (ttlMs: string) => void) => () => void;
   /** Whether the engine calls {@link ExpiryFeed.noteNextDue} when it opens a session. Then a lazy watch begins without a search. */
   readonly reportsNextDue?: boolean;
+  /**
+   * Whether the store has no session, neither live nor ended. The feed then stops searching until {@link ExpiryFeed.resume} is
+   * called. So only set this if the engine learns of every new session, including those of other engines.
+   */
+  readonly isEmpty?: () => boolean;
 }
 
 /** Removes the locks of ended sessions. If the result is a promise, the work is finished when the promise is settled. */
@@ -128,6 +133,11 @@ export class ExpiryFeed {
     this.pollWithin(this.#nextDelayMs(Math.min(nextMs, untilExpectedMs)));
   }
 
+  /** Starts searching again if the feed has stopped because the store was empty. */
+  resume(): void {
+    if (this.#timer === undefined && !this.#isPolling) this.pollWithin(lazyDelayMs());
+  }
+
   /** Makes sure that the next search begins in at most `ms`. */
   pollWithin(ms: number): void {
     if (this.#watchers.size === 0) return;
@@ -181,7 +191,8 @@ export class ExpiryFeed {
     } finally {
       this.#isPolling = false;
     }
-    this.pollWithin(this.#pollAgain ? 0 : delayMs);
+    if (this.#pollAgain) this.pollWithin(0);
+    else if (this.hasWaiters || !this.#options.isEmpty?.()) this.pollWithin(delayMs);
     this.#pollAgain = false;
   }
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/index.ts';
-import { MemoryStore, memoryEngine } from '../../src/testing/index.ts';
+import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/testing/index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'pawl-fake-timers-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -48,6 +48,19 @@ describe.each([
       expect(vi.getTimerCount()).toBe(0);
     }));
 });
+
+it('J6: with fake timers, a schedule on the memory engine calls the store only around its ticks', () =>
+  inTest.run(true, async () => {
+    vi.setSystemTime('2027-01-04T02:30Z');
+    const [faults, report] = [new MemoryFaults(), vi.fn()];
+    await using pawl = await connect(memoryEngine({ faults }));
+    pawl.every('report', '0 3 * * *', report, { onCrash: 'skip' });
+    await vi.advanceTimersByTimeAsync(3_600_000);
+    expect(report).toHaveBeenCalledOnce();
+    faults.calls.clear();
+    await vi.advanceTimersByTimeAsync(3_600_000);
+    expect([...faults.calls]).toEqual([]);
+  }));
 
 it('with fake timers, clients that race to join a long queue all get the lock, while no time passes', () =>
   inTest.run(true, async () => {
