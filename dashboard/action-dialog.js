@@ -12,7 +12,6 @@ import { actionFailureText } from './trouble.js';
  * @property {string} label of the button that confirms it
  * @property {string} busyLabel
  * @property {string} name for a failure's message, such as "Breaking the lock"
- * @property {string} [retryAdvice] what to do if its outcome is unknown, unless it is safe to repeat
  * @property {() => Promise<string>} perform returns a sentence about its outcome
  * @property {(outcome: string) => void} onDone
  */
@@ -72,7 +71,7 @@ export class ActionDialog {
       if (this.#action === action) this.#dialog.close();
       action.onDone(outcome);
     } catch (error) {
-      const failure = actionFailureText(action.name, error, action.retryAdvice);
+      const failure = actionFailureText(action.name, error);
       if (this.#action === action && this.#dialog.open) setText(this.#problem, failure);
       else action.onDone(failure);
     } finally {

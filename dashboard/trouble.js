@@ -66,12 +66,11 @@ export function troubleText({ status, message, code }, hasToken) {
  *
  * @param {string} action such as "Breaking the lock"
  * @param {unknown} error
- * @param {string} [retryAdvice] most requests name one token or run, so repeating them can't reach a later one
  * @returns {string}
  */
-export function actionFailureText(action, error, retryAdvice = 'It is safe to try again.') {
+export function actionFailureText(action, error) {
   const { status = 0, message = '' } = error instanceof Trouble ? error : {};
   if (status >= 400 && status < 500) return `${action} has failed. ${printable(message)}`;
   const cause = status >= 500 ? ` ${printable(message)}` : '';
-  return `${action} may or may not have worked, because the server didn’t confirm it.${cause} ${retryAdvice}`;
+  return `${action} may or may not have worked, because the server didn’t confirm it.${cause} It is safe to try again.`;
 }

@@ -3,7 +3,7 @@
 import type { JobRecord, OwedTick } from './job-record.ts';
 import type { JobState } from './job-state.ts';
 import { knownTicks } from './known-ticks.ts';
-import { isPaused, skippedUntil } from './pauses.ts';
+import { isPaused, skippedFrom, skippedUntil } from './pauses.ts';
 import { lastStartOf, latestRun } from './schedules.ts';
 
 /** Counting stops here, because a cron expression has to be followed tick by tick. */
@@ -40,10 +40,16 @@ function nextTick(job: JobRecord, doneTickMs: number | undefined, nowMs: number)
   const noted = ifCurrent(job.stopped, job, doneTickMs) ?? ifCurrent(job.registered, job, doneTickMs);
   const run = latestRun(job, doneTickMs);
   const isUnfinished = run?.isOpen && run.outcome !== 'running' && (run.nextMs !== undefined || run.isLast);
-  // A pause only gives up an unfinished tick if it also skips the following one.
-  if (noted === undefined && isUnfinished && (run.nextMs ?? Infinity) > skippedMs) return run.tickMs;
+  /** Whether the pause skips this tick or a later one. Only an instance knows the later ticks of a function, and notes a skip. */
+  const skipsFrom = (tickMs = Infinity) => {
+    const fromMs = skippedFrom(pause);
+    if (tickMs >= fromMs || tickMs > skippedMs) return tickMs <= skippedMs;
+    const ticks = knownTicks(schedule);
+    return ticks ? (ticks.next(fromMs - 1) ?? Infinity) <= skippedMs : pause?.nextMs !== undefined;
+  };
+  if (noted === undefined && isUnfinished && !skipsFrom(run.nextMs)) return run.tickMs;
   const tickMs = noted?.nextMs ?? followingTick(job, doneTickMs);
-  if (tickMs === undefined || tickMs > skippedMs) return tickMs;
+  if (!skipsFrom(tickMs)) return tickMs;
   return pause?.nextMs !== undefined && pause.nextMs > skippedMs ? pause.nextMs : undefined;
 }
 

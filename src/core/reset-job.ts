@@ -47,7 +47,8 @@ function resetProblem(lock: DraftLock, doneTickMs: number | undefined, nowMs: nu
   const run = job.running ?? job.lastRun;
   if (run === undefined) return backfillProblem(job, doneTickMs);
   // A tick that is still being retried may become the next one again, which undoes a wrong reset.
-  const isRetried = job.takeOver && !('outcome' in run && run.outcome === 'succeeded');
+  const isRetried =
+    job.takeOver && run.tickMs !== lastDoneTick(lock) && !('outcome' in run && run.outcome === 'succeeded');
   const beforeMs = knownTicks(job.schedule)?.latest(run.tickMs - 1) ?? run.tickMs - 1;
   const earliestMs = Math.min(isRetried ? beforeMs : run.tickMs, lastDoneTick(lock) ?? -1);
   // A tick in the future comes from a wrong clock, which is what a reset is for.

@@ -4,6 +4,7 @@ import type { JobAction } from './commands.ts';
 import type { JobRecord, RunRequest } from './job-record.ts';
 import type { JobState } from './job-state.ts';
 import { knownTicks } from './known-ticks.ts';
+import { NEXT_LABEL, timeIn } from './schedules.ts';
 import { tickText } from './ticks.ts';
 
 /** The least time for which a request waits for an instance, in ms. */
@@ -46,7 +47,12 @@ export function withRequest(
   if (!isOwed && !isWoken && schedule.pollMs === undefined)
     return "sleeps until its next tick, and can't be reached from here. Pass { pollMs: 10_000 } to every, or call runJob on a client that has the schedule.";
   const untilMs = nowMs + Math.max(MIN_REQUEST_MS, 3 * (schedule.pollMs ?? 0));
-  return { ...job, request: { id, by, atMs: nowMs, untilMs, tickMs, isOwed, ...(hasRun && { hasRun }) } };
+  const { lastRun } = job;
+  // Name the latest tick now, or the next one would use the request up if it fell due before an instance had looked.
+  const isLatest =
+    tickMs === undefined && !isOwed && lastRun && timeIn(lastRun.owner, NEXT_LABEL) === nextTickMs;
+  const tick = isLatest ? { tickMs: lastRun.tickMs, hasRun: true } : { tickMs, ...(hasRun && { hasRun }) };
+  return { ...job, request: { id, by, atMs: nowMs, untilMs, isOwed, ...tick } };
 }
 
 function statusProblem({ status, running, extraRun, request }: JobState): string | undefined {

@@ -178,18 +178,18 @@ describe('a batch of which one item has failed', () => {
   });
 
   it.each([
-    ['completes the tick of a job', batch, 1, 'succeeded'],
-    ['is repeated if no item has succeeded', () => [NOT_SENT], 3, 'failed'],
-  ])('J4: %s', async (_, job, runs, outcome) => {
+    ['ends the tick of a job, and is recorded as failed', batch, 1],
+    ['is repeated if no item has succeeded', () => [NOT_SENT], 3],
+  ])('J4: %s', async (_, job, runs) => {
     const world = new World();
     const { pawl, clock } = world.process({ log() {} });
     const [tickMs, run] = [clock.wallMs() + 1000, vi.fn(job)];
     pawl.every('x', (after) => (after < tickMs ? new Date(tickMs) : null), run, { onCrash: 'repeat' });
     await world.advance(20_000);
     expect(Math.min(run.mock.calls.length, 3)).toBe(runs);
-    expect((await pawl.inspect('x')).job.lastRun.outcome).toBe(outcome);
+    expect((await pawl.inspect('x')).job.lastRun.outcome).toBe('failed');
     await pawl.oncePer('y', { everyMs: 1000 }, job);
-    expect((await pawl.inspect('y')).job.lastRun.outcome).toBe(outcome);
+    expect((await pawl.inspect('y')).job.lastRun.outcome).toBe('failed');
   });
 
   it("E2: doesn't end a leader's term", async () => {

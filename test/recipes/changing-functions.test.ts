@@ -7,6 +7,7 @@ describe.each([undefined, 7 * DAY])('a function whose answers change, with catch
     ['to a later hour, long before its tick', 26, 10, [8, 34, 58]],
     ['to a later hour, a minute before its tick', 31.98, 10, [8, 34, 58]],
     ['to a later hour, after its tick', 36, 10, [8, 32, 58]],
+    ['to an earlier hour that comes before the next check', 29.2, 5.5, [8, 29.5, 53.5]],
     ['to an earlier hour', 36, 6, [8, 32, 54]],
   ])('J4: runs once a day if it moves %s', async (_, movedAt, movedTo, expected) => {
     const { runs, start, until } = await operated();

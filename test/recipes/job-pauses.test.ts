@@ -85,6 +85,26 @@ describe('a pause', () => {
     expect(await lines()).toEqual(['1 succeeded']);
   });
 
+  it.each([
+    ['a cron expression', '0 3 * * *'],
+    ['a function', dailyAt(3)],
+  ])('J4: keeps a tick that was due before it, unless it skips a later one, with %s', async (_, when) => {
+    for (const [resumedAt, expected] of [
+      [3.5, [3, 27, 51]],
+      [28, [51]],
+    ]) {
+      const { runs, start, runUntil, pause, resume, until } = await operated();
+      await runUntil(2, 'skip', { when });
+      await until(3.3);
+      await pause();
+      await start('skip', { when });
+      await until(resumedAt);
+      expect([[...runs], (await resume()).owedTicks]).toEqual([[], expected.length === 3 ? 1 : 0]);
+      await until(52);
+      expect(runs).toEqual(expected);
+    }
+  });
+
   it('J4: gives up a failing tick if it also skips the following one', async () => {
     const { start, runUntil, pause, lines, until } = await operated();
     await runUntil(1.5, 'repeat', { work: fail });

@@ -97,6 +97,26 @@ describe('runJob between two ticks', () => {
     expect((await job()).failedExtraRun).toBeUndefined();
   });
 
+  it("isn't used up by a tick that falls due before an instance has looked", async () => {
+    const { runs, start, run, until } = await operated();
+    await start('skip', { pollMs: 5 * MINUTE });
+    await until(1.95);
+    expect((await run()).extra).toBe(true);
+    expect(runs).toEqual([1, 2, 1]);
+  });
+
+  it('J3: starts nothing next to an extra run that has outlasted maxHoldMs', async () => {
+    const { runs, start, run, until } = await operated();
+    const work = (lease, clock) => runs.length === 2 && lasting(HOUR)(lease, clock);
+    for (let i = 0; i < 2; i += 1) await start('repeat', { pollMs, work, catchUpMs: DAY, maxHoldMs: MINUTE });
+    await until(1.5);
+    await run();
+    await until(2.4);
+    expect(runs).toEqual([1, 1]);
+    await until(2.7);
+    expect(runs).toEqual([1, 1, 2]);
+  });
+
   it('J3: delays the next tick until the extra run has ended', async () => {
     const { runs, start, run, until } = await operated();
     const work = (lease, clock) => runs.length === 2 && lasting(20 * MINUTE)(lease, clock);

@@ -1,3 +1,4 @@
+import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
 import { hang, lasting, operated } from './operator-scene.ts';
@@ -132,6 +133,17 @@ describe("a job's status", () => {
     expect(await statesUntil(all, 34)).toEqual(['paused', 'waiting']);
   });
 
+  it.each(['skip', 'repeat'])(
+    "is failed with %s if a part of its batch has failed, which isn't repeated",
+    async (onCrash) => {
+      const { runs, start, job, until } = await operated();
+      await start(onCrash, { work: () => [200, 503].map((status) => new Response(null, { status })) });
+      await until(1.5);
+      const lastRun = { outcome: 'failed', error: expect.stringContaining('503') };
+      expect([runs, await job()]).toMatchObject([[1], { status: 'failed', lastRun }]);
+    },
+  );
+
   it('is the same in a listing', async () => {
     const { world, operator, start, job, until } = await operated();
     await start('skip', { work: fail });
@@ -181,6 +193,12 @@ describe('a run that returns while its lease is at risk', () => {
   it.each([
     ['skip', 'never looks at its lease', () => {}, 'succeeded'],
     ['skip', 'has only read lease.held', (lease) => lease.held, 'succeeded'],
+    [
+      'skip',
+      'has written through a fence',
+      (lease) => lease.transaction(new DatabaseSync(':memory:'), () => {}),
+      'succeeded',
+    ],
     ['skip', 'has read its signal', (lease) => lease.signal, 'failed'],
     ['skip', 'has read its state', (lease) => lease.state, 'failed'],
     [

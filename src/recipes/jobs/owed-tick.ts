@@ -1,6 +1,6 @@
 /** The part of `nextStep` that finds the tick that a job owes, and decides whether it may start. */
 
-import { pausedMs, skippedUntil } from '../../core/pauses.ts';
+import { pausedMs, skippedFrom, skippedUntil } from '../../core/pauses.ts';
 import type { LatestRun } from '../../core/schedules.ts';
 import { marginOf, tickText } from '../../core/ticks.ts';
 import type { Inspection } from '../../protocol/service.ts';
@@ -44,8 +44,9 @@ export function stepForOwedTick(
   }
 
   const skippedMs = skippedUntil(job?.pause, rules, nowMs);
-  // A pause only gives up an unfinished tick if it also skips the following one.
-  const hasSkipped = skippedMs > reachedMs && timetable.next(reachedMs) <= skippedMs;
+  // A pause only gives up a tick that was due before it, started or not, if it also skips a later one.
+  const hasSkipped =
+    skippedMs > reachedMs && timetable.next(Math.max(reachedMs, skippedFrom(job?.pause) - 1)) <= skippedMs;
   const doneMs = hasSkipped ? skippedMs : usedUpMs;
   const lastMs = hasSkipped ? skippedMs : reachedMs;
   // Each tick follows from the one before. Around a change of the clocks, cron libraries respond differently to other times.

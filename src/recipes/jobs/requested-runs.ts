@@ -5,6 +5,7 @@ import type { Lease } from '../../leases/lease.ts';
 import type { Locks } from '../../leases/locks.ts';
 import type { LockState } from '../../protocol/service.ts';
 import { callJob } from './call-job.ts';
+import { holdDuring } from './schedule-lock.ts';
 import type { Plan } from './schedule-settings.ts';
 import { backOff, nowOf, type Wait } from './schedule-waits.ts';
 import { NEVER } from './timetable.ts';
@@ -47,10 +48,11 @@ export class RequestedRuns {
   async runExtra(state: LockState, comingMs: number): Promise<Wait | undefined> {
     const request = this.pendingIn(state);
     if (request === undefined || request.isOwed) return undefined;
-    const { name, timetable, settings, oncePer } = this.#plan;
+    const { name, timetable, settings, oncePer, repeats, catchUpMs } = this.#plan;
     const { id, hasRun, tickMs = this.#latestTick(state) } = request;
     if (tickMs >= comingMs) return undefined;
     let isTaken = false;
+    let running: Promise<unknown> | undefined;
     const notTaken = new Error('It has not started, because its instance could not confirm the request.');
     const callback = async (lease: Lease) => {
       // Another instance may have been faster, or an operator may have paused the job.
@@ -62,7 +64,8 @@ export class RequestedRuns {
         throw new Error(
           `It has not started, because that is not one of its ticks. The closest is ${tickText(timetable.closestTo(tickMs))}.`,
         );
-      await callJob(this.#locks, this.#plan, lease, tickMs);
+      running = callJob(this.#locks, this.#plan, lease, tickMs);
+      return running.finally(() => (running = undefined));
     };
     const owner = { ...settings.owner, [REQUEST_LABEL]: id, [EXTRA_LABEL]: String(tickMs) };
     try {
@@ -77,6 +80,8 @@ export class RequestedRuns {
       if (!isTaken && error !== notTaken) throw error;
       const what = `The requested run of the job "${name}" for ${tickText(tickMs)} failed, and won't be repeated.`;
       if (isTaken) this.#locks.log.job('jobFailed', name, what, { error });
+      if (repeats && running !== undefined)
+        await holdDuring(this.#locks, this.#plan, running, catchUpMs === undefined ? comingMs : NEVER);
     }
     return { delayMs: isTaken ? 0 : backOff(0) };
   }
