@@ -20,6 +20,8 @@ export interface Store {
   readonly isServed?: boolean;
   /** Whether the calls come from the Python client. */
   readonly isPython?: boolean;
+  /** How much longer the warm-up takes for each client, because their first calls conflict until all of them are in the queue. */
+  readonly joinMs?: number;
   /** Makes the lock a semaphore. */
   readonly permits?: number;
 }
@@ -29,7 +31,7 @@ export const STORES: Record<string, Store> = {
   Redis: { have: haveRedis, start: startRedis, peer: 'redis-semaphore' },
   MariaDB: { have: haveMariadb, start: startMariadb, peer: 'GET_LOCK' },
   Server: { have: havePostgres, start: startPostgres, isServed: true },
-  MongoDB: { have: haveMongodb, start: startMongodb },
+  MongoDB: { have: haveMongodb, start: startMongodb, joinMs: 500 },
   PgBouncer: { have: havePgBouncer, start: () => startPostgres(true) },
   Semaphore: { have: havePostgres, start: startPostgres, permits: 3 },
   Python: { have: havePostgres, start: startPostgres, isServed: true, isPython: true },

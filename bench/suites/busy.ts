@@ -71,6 +71,7 @@ async function start(store: Store): Promise<Measure> {
     }
     const input: Load = {
       ...load,
+      warmUpMs: load.warmUpMs + scaled((store.joinMs ?? 0) * load.clients),
       url,
       permits: store.permits,
       workMs: store.permits === undefined ? WORK_MS : PERMIT_WORK_MS,

@@ -21,6 +21,8 @@ interface Bare {
   claim(key: string): Promise<boolean>;
   finish(key: string, json: string): Promise<unknown>;
   read(key: string): Promise<string>;
+  /** A claim that also reads the record and the table's marker, as O12 needs. Only set where that takes a second statement. */
+  claimAndLook?(key: string): Promise<unknown>;
 }
 
 const note = () => ({ host: hostname(), pid: process.pid, startedAtMs: Date.now() });
@@ -56,11 +58,14 @@ function barePostgres(url: string): Bare {
 }
 
 function bareMysql(url: string): Bare {
-  const pool = ended(createPool({ uri: url, connectionLimit: 10 }));
+  const pool = ended(createPool({ uri: url, connectionLimit: 10, multipleStatements: true }));
   const insert = 'INSERT IGNORE INTO pawl_once (id, run, done, value, until_ms) VALUES (?, ?, 0, ?, ?)';
   const update =
     'UPDATE pawl_once SET done = 1, run = ?, value = ?, until_ms = NULL WHERE id = ? AND done = 0';
+  const look = `SELECT id, run, done, value, until_ms FROM pawl_once WHERE id IN ('', ?)`;
   return {
+    claimAndLook: (key) =>
+      pool.query(`${insert}; ${look}`, [key, randomUUID(), JSON.stringify(note()), Date.now() + RUN_MS, key]),
     claim: async (key) =>
       (await pool.query(insert, [key, randomUUID(), JSON.stringify(note()), Date.now() + RUN_MS]))[0]
         .affectedRows === 1,
@@ -103,7 +108,12 @@ async function measure(database: string, url: string, bare: Bare): Promise<void>
     const newKey = (id: number) => `order-${id}`;
     const paidKey = (id: number) => `paid${label}-${id % REPLAYED_KEYS}`;
     for (let id = 0; id < REPLAYED_KEYS; id += 1) await calls['with input'](paidKey(id), result);
-    await compareTasks(`${database}: a first call of once${label}`, tasks(newKey), counts);
+    const bound = async (id: number) => {
+      await bare.claimAndLook(newKey(id));
+      await bare.finish(newKey(id), JSON.stringify(result));
+    };
+    const firstCalls = { ...tasks(newKey), ...(bare.claimAndLook && { 'bound: with the marker': bound }) };
+    await compareTasks(`${database}: a first call of once${label}`, firstCalls, counts);
     await compareTasks(`${database}: a replay of once${label}`, tasks(paidKey), counts);
   };
   await compareWith('paid', '', Object.keys(calls));

@@ -32,7 +32,9 @@ export function nextBatch(
   return queue.take(MAX_BATCH_SIZE, (taken) => {
     // On a single connection, the second kind has to wait for the first, which only pays for a large batch.
     if (openConnections < 2 && taken.length < MIN_EXTRA_BATCH) return undefined;
-    const parts = byKind(taken, maxOfOneKind);
+    // With all callers in one batch, the client and the server would take turns. In two, each works while the other does.
+    const isHalved = inFlight === 0 && taken.length >= 2 * MIN_EXTRA_BATCH;
+    const parts = byKind(taken, Math.min(maxOfOneKind, Math.ceil(taken.length / (isHalved ? 2 : 1))));
     return parts[1].length > 0 && areUncontended(taken) ? parts : undefined;
   });
 }
