@@ -63,6 +63,15 @@ describe('a pause', () => {
     expect([runs.length, logged('jobFailed'), (await job()).pause]).toEqual([96, '', undefined]);
   });
 
+  it("J7: doesn't stop a job whose catchUpMs is only a few seconds", async () => {
+    const { world, start, pause, status, logged } = await operated();
+    await start('repeat', { when: 1000, catchUpMs: 4000 });
+    await world.advance(3000);
+    await pause({ forMs: 2000 });
+    await world.advance(30_000);
+    expect([await status(), logged('jobFailed')]).toEqual([expect.stringMatching(/waiting|running/), '']);
+  });
+
   it("J7: doesn't revive a job that had stopped before it", async () => {
     const { runs, start, runUntil, pause, status, until } = await operated();
     await runUntil(1.5, 'repeat', { catchUpMs: HOUR });
