@@ -34,6 +34,17 @@ describe.each(MYSQL_SERVERS)('once on $kind, in a burst', { timeout: 120_000 }, 
     expect((await status('Com_insert')) - before).toBe(2);
   });
 
+  it('O3: returns the first result, although a trigger changes the row with every write', async () => {
+    const { table, store, payAll } = await payments(server.address);
+    await payAll(['a', 'b']);
+    await mysql.ask(
+      `ALTER TABLE ${table} ADD writes INT NOT NULL DEFAULT 0`,
+      `CREATE TRIGGER counting BEFORE UPDATE ON ${table} FOR EACH ROW SET NEW.writes = OLD.writes + 1`,
+    );
+    const finish = (key: string) => store.finish(key, '"later"');
+    expect([await finish('a'), ...(await Promise.all(['a', 'b'].map(finish)))]).not.toContain('"later"');
+  });
+
   it('O13: only fails the call that a trigger or a check rejects', async () => {
     const { table, payAll } = await payments(server.address);
     await mysql.ask(
@@ -55,13 +66,14 @@ describe.each(MYSQL_SERVERS)('once on $kind, in a burst', { timeout: 120_000 }, 
     const [locked, others] = [pay('locked', {}, provider.promise), payAll(['a', 'z'], {}, provider.promise)];
     await expect.poll(() => charged.length, PATIENT).toBe(103);
     const unlock = await lock(`SELECT 1 FROM ${table} WHERE id = 'locked' FOR UPDATE`);
-    const inserts = await status('Com_insert');
+    const writes = async () => (await status('Com_insert')) + (await status('Com_update'));
+    const before = await writes();
     provider.resolve();
     expect(await others).toEqual(['a', 'z']);
     await unlock();
     expect(await locked).toBe('locked');
     // A batch that had waited for its timeout would be the fourth.
-    expect((await status('Com_insert')) - inserts).toBe(3);
+    expect((await writes()) - before).toBe(3);
   });
 
   it('O11, O13: only holds up the start whose gap is locked, and lets that one wait', async () => {

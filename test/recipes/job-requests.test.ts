@@ -346,6 +346,18 @@ describe('a reset of every', () => {
     expect(runs).toEqual([9]);
   });
 
+  it("J3: doesn't make the other instance repeat a tick that has only just run", async () => {
+    const { world, runs, start, reset, until } = await operated();
+    // Both read the record before either asks for the tick.
+    for (const delayMs of [20, 50])
+      (await start('skip')).faults.onCall = (method) => (method === 'commit' ? { delayMs } : undefined);
+    await until(1);
+    await world.advance(400);
+    await reset();
+    await until(2.5);
+    expect(runs).toEqual([1, 2]);
+  });
+
   it('J7: undoes a wrong reset while a tick is failing', async () => {
     const { start, reset, lines, until } = await operated();
     let isDown = false;

@@ -8,7 +8,8 @@ interface LoginError extends Error {
 type Connected = (error?: LoginError | null) => void;
 
 /** The codes and messages of a failed handshake or login, which might have succeeded without TLS. */
-const MAY_BE_DUE_TO_TLS = /^(?:28...|EPROTO|ERR_SSL_\w+) |authentication|SASL: |before secure TLS connection/;
+const MAY_BE_DUE_TO_TLS =
+  /^(?:28...|EPROTO|ERR_SSL_\w+) |authentication|login rejected|SASL: |before secure TLS connection/;
 
 /**
  * Returns a class of clients that ask for TLS without verifying the certificate, as `psql` does and `pg` can't. If the server

@@ -9,8 +9,8 @@ export interface Upsert extends Write {
   readonly row: string;
   /** Whether the caller needs the column `input_hash` of the record. */
   readonly isHashed: boolean;
-  /** For a result, the record as it is if the statement changes it. That saves reading it back. */
-  readonly ifChanged?: OnceRow | undefined;
+  /** For a result that is sent alone: an `UPDATE` that only matches an open run, and the record after it. That saves reading it back. */
+  readonly update?: { readonly sql: string; readonly row: OnceRow } | undefined;
 }
 
 /** A key's record, and the id of the table's marker. */

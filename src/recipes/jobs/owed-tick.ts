@@ -39,7 +39,7 @@ export function stepForOwedTick(
   if (reachedMs > nowMs) {
     const step: Step = { kind: 'sleep', untilMs: timetable.next(nowMs) };
     if (reachedMs - marginMs <= nowMs + MAX_SKEW_MS) return { step };
-    const what = `skips its ticks until ${tickText(reachedMs)}, which has already started. Check the clocks of all instances, and then reset the job.`;
+    const what = `skips its ticks until ${tickText(reachedMs)}, which has already started, or was set by a reset. Check the clocks of all instances, and then reset the job to its last real tick.`;
     return { step, report: { event: 'jobMissed', what } };
   }
 
