@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { operated } from './operator-scene.ts';
-import { DAY, dailyAt } from './schedule-scene.ts';
+import { DAY, dailyAt, MINUTE } from './schedule-scene.ts';
 
 describe.each([undefined, 7 * DAY])('a function whose answers change, with catchUpMs %s', (catchUpMs) => {
   it.each([
@@ -8,6 +8,7 @@ describe.each([undefined, 7 * DAY])('a function whose answers change, with catch
     ['to a later hour, a minute before its tick', 31.98, 10, [8, 34, 58]],
     ['to a later hour, after its tick', 36, 10, [8, 32, 58]],
     ['to an earlier hour that comes before the next check', 29.2, 5.5, [8, 29.5, 53.5]],
+    ['to a time just after its tick, which has already passed', 32.7, 8.5, [8, 32, 56.5]],
     ['to an earlier hour', 36, 6, [8, 32, 54]],
   ])('J4: runs once a day if it moves %s', async (_, movedAt, movedTo, expected) => {
     const { runs, start, until } = await operated();
@@ -21,6 +22,17 @@ describe.each([undefined, 7 * DAY])('a function whose answers change, with catch
 });
 
 describe("a schedule's function", () => {
+  it('J7: owes no ticks from before it became more frequent', async () => {
+    const { start, status, until } = await operated();
+    let periodMs = DAY;
+    const when = (after) => new Date((Math.floor(after / periodMs) + 1) * periodMs);
+    await start('repeat', { when, catchUpMs: 15 * MINUTE });
+    await until(44.9);
+    periodMs = 5 * MINUTE;
+    await until(46.01);
+    expect(await status()).toBe('waiting');
+  });
+
   it('is asked about once an hour between two ticks', async () => {
     const { start, until } = await operated();
     const when = vi.fn(dailyAt(1));

@@ -114,6 +114,18 @@ describe('a pause', () => {
     }
   });
 
+  it('J4: keeps a tick that was due before two short pauses', async () => {
+    const { runs, start, runUntil, pause, until } = await operated();
+    await runUntil(2, 'skip', { when: '0 3 * * *' });
+    for (const hour of [3.1, 3.2]) {
+      await until(hour);
+      await pause({ forMs: MINUTE });
+    }
+    await until(3.3);
+    await start('skip', { when: '0 3 * * *' });
+    expect(runs).toEqual([3]);
+  });
+
   it('J4: gives up a failing tick if it also skips the following one', async () => {
     const { start, runUntil, pause, lines, until } = await operated();
     await runUntil(1.5, 'repeat', { work: fail });

@@ -13,7 +13,7 @@ export function callJob(
 ): Promise<unknown> {
   return userResult(lease, callback(lease, new Date(tickMs)), (failure) => {
     if (!failure.isPartial) throw jobError(failure);
-    const what = `has returned ${failure.description}. Other items of its array succeeded, so it won't be repeated.`;
+    const what = `has returned ${failure.description}. Other items of its array succeeded, so that is no reason to repeat it.`;
     log.job('jobFailed', name, `The run of the job "${name}" for ${tickText(tickMs)} ${what}`);
   });
 }
