@@ -33,15 +33,22 @@ export class LockedKeys {
    * @param sendAlone like `send`, but shares no commit, because the other writes would have to wait too
    * @throws EngineUnavailableError if the row stays locked
    */
-  async start<T>(key: string, send: () => Promise<T>, sendAlone: () => Promise<T>): Promise<T> {
-    for (let endMs: number | undefined; ;) {
+  start<T>(key: string, send: () => Promise<T>, sendAlone: () => Promise<T>): Promise<T> {
+    if (this.has(key)) return this.#startLater(key, send, sendAlone);
+    return send().catch((error) => {
+      if (!this.#isLocked(error)) throw error;
+      return this.#startLater(key, send, sendAlone);
+    });
+  }
+
+  async #startLater<T>(key: string, send: () => Promise<T>, sendAlone: () => Promise<T>): Promise<T> {
+    const endMs = this.#clock.monotonicMs() + TIMEOUT_MS;
+    for (let other = this.#tries.get(key); other !== undefined; other = this.#tries.get(key)) {
+      await this.#waitFor(other, key, endMs);
       const sent = this.has(key) ? undefined : await this.#unlessLocked(send);
       if (sent !== undefined) return sent.value;
-      endMs ??= this.#clock.monotonicMs() + TIMEOUT_MS;
-      const other = this.#tries.get(key);
-      if (other === undefined) return this.#keepTrying(key, sendAlone, endMs);
-      await this.#waitFor(other, key, endMs);
     }
+    return this.#keepTrying(key, sendAlone, endMs);
   }
 
   async #keepTrying<T>(key: string, send: () => Promise<T>, endMs: number): Promise<T> {
