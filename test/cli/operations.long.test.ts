@@ -40,7 +40,7 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     await (await pawl.acquire('left', { ttlMs: Math.max(3000, pawl.guarantees.minTtlMs) })).export();
     const db = await reader();
     expect(await succeeds('ls', '--db', db)).toMatch(new RegExp(`\nheld +${token} `));
-    expect(await succeeds('jobs', '--db', db)).toMatch(/nightly +idle +succeeded/);
+    expect(await succeeds('jobs', '--db', db)).toMatch(/nightly +waiting +succeeded/);
     expect(await succeeds('top', '--once', '--db', db)).toContain(String(token));
     await expect.poll(() => succeeds('inspect', 'left', '--db', db), { interval: 500 }).toContain('free');
   });
@@ -77,7 +77,7 @@ describe.each(STORES)('on $kind', ({ kind, server: makeServer, place: placeAt })
     await succeeds('token-floor', '--at-least', String(AHEAD), '--db', first);
     const before = await use(first, 5);
     await succeeds('move', '--from', first, '--to', address);
-    expect(await succeeds('jobs', '--db', address)).toMatch(/b\/ü +idle +succeeded/);
+    expect(await succeeds('jobs', '--db', address)).toMatch(/b\/ü +waiting +succeeded/);
     expect((await use(address, 5)).ran).toEqual([false, false]);
     const there = await use(address, 6);
     expect([there.ran, there.token > before.token]).toEqual([[true, true], true]);

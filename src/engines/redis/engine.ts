@@ -320,7 +320,9 @@ class RedisEngine implements SetupChecks {
       isSameServer || this.#isCluster ? '' : await this.#scripts.call('CLIENT', 'INFO').catch(() => '');
     // The age can be up to a second too high.
     const ageS = Math.max(0, Number(/ age=(\d+)/.exec(String(info))?.[1] ?? 0) - 1);
-    await this.#run(SUSPEND, [forMs, 1000 * ageS]);
+    this.#checkOpen();
+    // This can be the last step of `#prepare`, for which `#run` would wait forever.
+    await this.#scripts.run(SUSPEND, [forMs, 1000 * ageS]);
   }
 
   async timesLeft(ids: readonly string[]): Promise<ReadonlyMap<string, number>> {

@@ -72,6 +72,15 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
     },
   );
 
+  it('S2, L5: a client whose first call after a loss is a read gets its response, and grants nothing', async () => {
+    const redis = await startRedis();
+    await (await redis.connect()).acquire('invoice', LONG);
+    const web = await redis.connect();
+    await redis.restart();
+    expect((await web.inspect('invoice')).holders).toEqual([]);
+    await expect(web.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+  });
+
   it('S2: the scripts suspend a store whose math.max rejects strings, as that of Lua 5.4 does', async () => {
     const redis = await startRedis();
     const strict = `local function strict(f)
