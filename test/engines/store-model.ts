@@ -81,7 +81,7 @@ export async function behavesLikeOneStore(engines: readonly Engine[], calls: num
       expect(read.map((key) => entries.get(key))).toEqual(read.map((key) => stored.get(key)));
     } else if (raiseBy !== undefined) {
       expect(
-        await engine.raiseVersion(highest + raiseBy > 0n ? highest + raiseBy : 0n),
+        await engine.raiseVersion(highest + raiseBy > 0n ? highest + raiseBy : 1n),
       ).toBeGreaterThanOrEqual(highest);
       if (raiseBy > 0n) highest += raiseBy;
     } else {
