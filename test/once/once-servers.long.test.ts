@@ -298,6 +298,19 @@ describe.each(SERVERS)('once on $kind', ({ kind, Server, open, urlAt, rename, to
     expect(await Promise.all(ids.map((id) => once(store, `order-${id}`, () => id, REFUSE)))).toEqual(ids);
   });
 
+  it.each([
+    'nestTables=true',
+    'rowsAsArray=true',
+    'typeCast=false',
+    'charset=latin1',
+    'supportBigNumbers=true&bigNumberStrings=true',
+  ])('O1: replays a result, and checks its input, with %s in the URL', async (parameter) => {
+    const store = closing(present.onceStore(`${urlAt(server.port)}?${parameter}`, { table: newTable() }));
+    const greet = (name, input) => once(store, 'grüße-😀', () => `Grüße, ${name} 😀`, { ...REFUSE, input });
+    expect([await greet('Zoë', 1), await greet('Åsa', 1)]).toEqual(['Grüße, Zoë 😀', 'Grüße, Zoë 😀']);
+    await expect(greet('Åsa', 2)).rejects.toMatchObject({ code: 'PAWL_ONCE_MISMATCH' });
+  });
+
   it('U1: cleans up through a view', async () => {
     const connection = closing(await createConnection(server.address));
     await once(open(server.port, 'behind_view'), 'a', () => 1, REFUSE);

@@ -1,7 +1,6 @@
-import type { SqlStatements } from '../../adapters/sql.ts';
 import type { Write } from '../own/shared-commits.ts';
 import type { OnceRow } from '../sql/row.ts';
-import { IS_OVER, idOf, selectTexts } from './statements.ts';
+import { IS_OVER, idOf, type Select } from './statements.ts';
 
 /** A start or a result. Its `statement` has the assignments for a key that has a record already. */
 export interface Upsert extends Write {
@@ -27,13 +26,12 @@ export function upsertSql(table: string, upserts: readonly [Upsert, ...Upsert[]]
 
 /** Reads the records of these keys, and the marker, in one statement. */
 export async function findRecords(
-  table: string,
-  read: SqlStatements['rows'],
+  select: Select,
   keys: readonly string[],
   isHashed: boolean,
 ): Promise<Found[]> {
   const columns = ['id', 'run', 'done', 'value', IS_OVER, ...(isHashed ? ["COALESCE(input_hash, X'')"] : [])];
-  const rows = await selectTexts(table, read, columns, `id IN (X'', ${keys.map(idOf)})`);
+  const rows = await select(columns, `id IN (X'', ${keys.map(idOf)})`);
   const byKey = new Map(rows.map((row) => [row[0], row]));
   return keys.map((key) => {
     const found = byKey.get(key.toWellFormed());

@@ -19,7 +19,7 @@ export const IS_OVER = `(until_ms <= ${NOW}) IS TRUE`;
 /** InnoDB's longest key, in bytes. */
 const MAX_KEY_BYTES = 3072;
 /** Overrides the server's `sql_select_limit`, which would silently drop rows. */
-const ALL_ROWS = 'LIMIT 4294967295';
+export const ALL_ROWS = 'LIMIT 4294967295';
 
 /** One statement that creates the table for `once` in MySQL. It is idempotent. */
 export function mysqlOnceSql(table = DEFAULT_TABLE): string {
