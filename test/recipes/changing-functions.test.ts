@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { operated } from './operator-scene.ts';
-import { DAY, dailyAt, MINUTE } from './schedule-scene.ts';
+import { DAY, dailyAt, HOUR, MINUTE } from './schedule-scene.ts';
 
 describe.each([undefined, 7 * DAY])('a function whose answers change, with catchUpMs %s', (catchUpMs) => {
   it.each([
@@ -17,6 +17,20 @@ describe.each([undefined, 7 * DAY])('a function whose answers change, with catch
     await until(movedAt);
     hour = movedTo;
     await until(60);
+    expect(runs).toEqual(expected);
+  });
+
+  it.each([
+    [0.1, [1, 2, 3.1, 4.1]],
+    [0.8, [1, 2, 2.8, 3.8]],
+  ])('J4: runs once an hour if an hourly tick moves by %d hours', async (hours, expected) => {
+    const { runs, start, until } = await operated();
+    let offsetMs = 0;
+    const when = (after) => new Date((Math.floor((after - offsetMs) / HOUR) + 1) * HOUR + offsetMs);
+    await start('repeat', { when, catchUpMs });
+    await until(2.75);
+    offsetMs = hours * HOUR;
+    await until(4.5);
     expect(runs).toEqual(expected);
   });
 });

@@ -63,6 +63,15 @@ describe('a pause', () => {
     expect([runs.length, logged('jobFailed'), (await job()).pause]).toEqual([96, '', undefined]);
   });
 
+  it('J7: no longer counts once the job has caught up, even with batches that partly fail', async () => {
+    const { start, pause, job, until } = await operated();
+    const work = () => [new Response(''), new Response('', { status: 503 })];
+    await start('repeat', { catchUpMs: 2 * HOUR, work });
+    await pause({ forMs: 3 * HOUR });
+    await until(4.5);
+    expect((await job()).pause).toBeUndefined();
+  });
+
   it("J7: doesn't stop a job whose catchUpMs is only a few seconds", async () => {
     const { world, start, pause, status, logged } = await operated();
     await start('repeat', { when: 1000, catchUpMs: 4000 });
