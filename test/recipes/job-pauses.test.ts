@@ -72,6 +72,28 @@ describe('a pause', () => {
     expect((await job()).pause).toBeUndefined();
   });
 
+  it.each([
+    ['its schedule', '0 3 * * *', [3, 27, 51]],
+    ['another schedule', '0 4 * * *', [3, 27, 52]],
+  ])(
+    'J1: leaves a skipped tick skipped if the job then gets catchUpMs, with %s',
+    async (_, when, expected) => {
+      const { runs, start, pause, run, job, until } = await operated();
+      const old = await start('repeat', { when: '0 3 * * *' });
+      await until(26);
+      await pause({ forMs: 2 * HOUR });
+      await until(29);
+      await run({}, old);
+      await until(30);
+      await old.close();
+      await start('repeat', { when, catchUpMs: 7 * DAY });
+      await until(31);
+      expect(await job()).toMatchObject({ status: 'waiting', owedTicks: 0 });
+      await until(53);
+      expect(runs).toEqual(expected);
+    },
+  );
+
   it("J7: doesn't stop a job whose catchUpMs is only a few seconds", async () => {
     const { world, start, pause, status, logged } = await operated();
     await start('repeat', { when: 1000, catchUpMs: 4000 });

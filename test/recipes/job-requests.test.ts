@@ -76,12 +76,14 @@ describe('runJob between two ticks', () => {
   });
 
   it('makes up for a failed last tick if it succeeds', async () => {
-    const { runs, start, run, job, until } = await operated();
+    const { runs, start, run, job, logged, until } = await operated();
     await start('skip', { pollMs, work: () => runs.length === 1 && fail() });
     await until(1.5);
     await run();
     await until(1.6);
     expect(await job()).toMatchObject({ status: 'waiting', lastRun: { outcome: 'failed', repaired: true } });
+    await until(2.5);
+    expect(logged('jobMissed')).toBe('');
   });
 
   it("J10: makes one attempt even with 'repeat', whose failure shows until the next run", async () => {
