@@ -22,6 +22,15 @@ async function instance(callback, settings = {}, days = 1) {
   return pawl;
 }
 
+it("reset-job doesn't promise that a stopped job runs if it skips only a part of the backlog", async () => {
+  const options = { onCrash: 'repeat', catchUpMs: DAY };
+  await registerEarlier(bench.db, 9 * DAY, ['behind', DAY, options]);
+  await using pawl = await connect(bench.db, QUIET);
+  pawl.every('behind', DAY, () => {}, options);
+  await expect.poll(async () => (await pawl.inspect('behind')).job.status).toBe('stopped');
+  expect(await output('reset-job', 'behind', '--done-tick', daysAgo(6))).toMatch(/stops again|stays stopped/);
+});
+
 it('J9: jobs, reset-job and resume-job say how many ticks a paused job owes, and those run', async () => {
   await registerEarlier(bench.db, 5 * DAY, ['bill', DAY, BILLING]);
   expect(await output('pause-job', 'bill', '--reason', 'legal hold')).toContain('will run after it');

@@ -360,6 +360,24 @@ describe('a reset of every', () => {
     expect(runs).toEqual([1, 2]);
   });
 
+  it.each([
+    ['skip', undefined],
+    ['repeat', undefined],
+    ['repeat', DAY],
+  ])(
+    'J4: runs the tick that a wrong reset has skipped, once that is undone, with %s and catchUpMs %s',
+    async (onCrash, catchUpMs) => {
+      const { runs, start, reset, logged, until } = await operated();
+      await start(onCrash, { catchUpMs });
+      await until(1.5);
+      await reset(24);
+      await until(2.5);
+      await reset(1);
+      await until(2.51);
+      expect([runs, logged('jobMissed').match(/skips its ticks/g).length]).toEqual([[1, 2], 1]);
+    },
+  );
+
   it('J7: undoes a wrong reset while a tick is failing', async () => {
     const { start, reset, lines, until } = await operated();
     let isDown = false;

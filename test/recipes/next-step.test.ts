@@ -231,7 +231,7 @@ describe('a later step', () => {
       'J5: reports a tick from the future',
       ran(9, 'succeeded'),
       2.5,
-      sleep(3),
+      { ...sleep(3), kind: 'awaitReset' },
       { memory, logs: 'Check the clocks' },
     ],
     [

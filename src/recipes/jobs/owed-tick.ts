@@ -37,10 +37,10 @@ export function stepForOwedTick(
   );
   const reachedMs = Math.max(usedUpMs, run?.tickMs ?? (usedUpMs === -NEVER ? memory.startMs : usedUpMs));
   if (reachedMs > nowMs) {
-    const step: Step = { kind: 'sleep', untilMs: timetable.next(nowMs) };
-    if (reachedMs - marginMs <= nowMs + MAX_SKEW_MS) return { step };
+    const untilMs = timetable.next(nowMs);
+    if (reachedMs - marginMs <= nowMs + MAX_SKEW_MS) return { step: { kind: 'sleep', untilMs } };
     const what = `skips its ticks until ${tickText(reachedMs)}, which has already started, or was set by a reset. Check the clocks of all instances, and then reset the job to its last real tick.`;
-    return { step, report: { event: 'jobMissed', what } };
+    return { step: { kind: 'awaitReset', untilMs }, report: { event: 'jobMissed', what } };
   }
 
   const skippedMs = skippedUntil(job?.pause, rules, nowMs);

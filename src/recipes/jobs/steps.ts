@@ -38,6 +38,8 @@ export type Step =
   | Run
   /** `untilMs` is `NEVER` if the schedule has ended. */
   | { readonly kind: 'sleep'; readonly untilMs: number }
+  /** The job's last tick lies in the future, so its ticks are skipped unless an operator corrects that. */
+  | { readonly kind: 'awaitReset'; readonly untilMs: number }
   /** A pause has skipped the ticks before `nextMs`, and no instance has noted that yet. */
   | { readonly kind: 'skip'; readonly nextMs: number }
   /** The job is paused, and owes a tick that it will run afterwards. */
