@@ -1,7 +1,9 @@
-import { Redis } from 'ioredis';
+import { Cluster, Redis } from 'ioredis';
 import { describe, expect, it } from 'vitest';
 import { redisFence } from '../../src/fences/redis/index.ts';
 import { connect } from '../../src/index.ts';
+import { DOCUMENTED_ACL } from '../engines/redis/documented-acl.ts';
+import { RedisCluster } from '../support/servers/redis-cluster.ts';
 import { NO_REPLICA_SYNC_DELAY } from '../support/servers/redis-pair.ts';
 import { RedisSentinel } from '../support/servers/redis-sentinel.ts';
 import { haveRedis, RedisServer } from '../support/servers/redis-server.ts';
@@ -40,6 +42,20 @@ describe.skipIf(!haveRedis())('Redis', () => {
     await using holder = await connect(newClient(replica));
     await holder.acquire('invoice');
     expect((await following.inspect('invoice')).holders).toHaveLength(1);
+  });
+
+  it('the ACL for a cluster keeps locks working while their slot moves (docs/databases/redis.md)', async () => {
+    const cluster = await started(new RedisCluster());
+    const more = quote('databases/redis', /In a cluster, add `(.+?)`/).split(' ');
+    for (const node of cluster.nodes)
+      await node.acl('SETUSER', 'app', 'on', '>dummy', ...DOCUMENTED_ACL, ...more);
+    const redisOptions = { username: 'app', password: 'dummy' };
+    const client = closing(new Cluster([{ host, port: cluster.port }], { redisOptions }), 'disconnect');
+    await using pawl = await connect(client);
+    await pawl.withLock('invoice', () => {});
+    const slot = await cluster.beginMove('{pawl}');
+    for (const key of await cluster.nodes[0].keys('{pawl}*')) await slot.move(key);
+    expect(await pawl.withLock('invoice', () => 'granted')).toBe('granted');
   });
 
   it('min-replicas-to-write stops a primary that is cut off from granting locks (docs/databases/redis.md)', async () => {
