@@ -18,6 +18,18 @@ async function freeAfter(world: World, { pawl, clock }): Promise<number> {
 
 describe('maxHoldMs', () => {
   const maxHoldMs = 2500;
+
+  it('C7: names the earlier cause if the lease of a hanging callback was already lost', async () => {
+    const world = new World();
+    const [a, b] = [world.process(), world.process()];
+    const ended = a.pawl.withLock('x', { maxHoldMs }, hang).catch((error) => error);
+    await world.advance(500);
+    const [{ token }] = (await world.settle(b.pawl.inspect('x'))).holders;
+    await world.settle(b.pawl.breakLock('x', { token, reason: 'it hangs' }));
+    const { message } = await world.settle(ended);
+    expect(message).toMatch(/was broken.*it hangs.*stopped waiting.*maxHoldMs/);
+  });
+
   it.each([
     ['withLock', (pawl, work) => pawl.withLock('x', { maxHoldMs }, work)],
     ['withLock, fenced', (pawl, work) => pawl.withLock('x', { maxHoldMs, fenced: true }, work)],
