@@ -38,8 +38,11 @@ function notedIn(
   if (stoppedMs !== undefined) return { stopped: { nextMs: stoppedMs, lastStartMs } };
   if (SKIPPED_LABEL in owner && job.pause !== undefined) {
     const nextMs = timeIn(owner, SKIPPED_LABEL);
-    const endMs = Math.min(skippedUntil(job.pause, job.schedule, nowMs), (nextMs ?? Infinity) - 1);
-    return { pause: { ...job.pause, nextMs, notedMs: nowMs }, gaps: gapsUpTo(job, doneTickMs, endMs, nowMs) };
+    // Only an instance without `catchUpMs` skips ticks, whatever the record still says.
+    const schedule = job.schedule && { ...job.schedule, catchUpMs: undefined };
+    const endMs = Math.min(skippedUntil(job.pause, schedule, nowMs), (nextMs ?? Infinity) - 1);
+    const gaps = gapsUpTo({ ...job, schedule }, doneTickMs, endMs, nowMs);
+    return { pause: { ...job.pause, nextMs, notedMs: nowMs }, gaps };
   }
   const afterMs = timeIn(owner, AFTER_LABEL);
   const nextMs = timeIn(owner, NEXT_LABEL);

@@ -94,6 +94,18 @@ describe('a pause', () => {
     },
   );
 
+  it('lists the ticks that it skips after a deployment has removed catchUpMs', async () => {
+    const { start, runUntil, pause, resume, lines, until } = await operated();
+    await runUntil(1.5, 'repeat', { catchUpMs: DAY });
+    await pause();
+    await until(3.5);
+    await start('repeat');
+    await until(3.6);
+    await resume();
+    await until(4.5);
+    expect(await lines()).toEqual(['4 succeeded', '2-3 paused', '1 succeeded']);
+  });
+
   it("J7: doesn't stop a job whose catchUpMs is only a few seconds", async () => {
     const { world, start, pause, status, logged } = await operated();
     await start('repeat', { when: 1000, catchUpMs: 4000 });
