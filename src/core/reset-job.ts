@@ -50,11 +50,7 @@ function resetProblem(lock: DraftLock, doneTickMs: number | undefined, nowMs: nu
   const isRetried =
     job.takeOver && run.tickMs !== lastDoneTick(lock) && !('outcome' in run && run.outcome === 'succeeded');
   const beforeMs = knownTicks(job.schedule)?.latest(run.tickMs - 1) ?? run.tickMs - 1;
-  // An operator may have run a tick by hand that a wrong reset had skipped.
-  const { running, lastRun } = job.extra ?? {};
-  const extra = running ?? (lastRun?.outcome === 'succeeded' ? lastRun : undefined);
-  const ranMs = Math.max(isRetried ? beforeMs : run.tickMs, extra?.tickMs ?? -1);
-  const earliestMs = Math.min(ranMs, lastDoneTick(lock) ?? -1);
+  const earliestMs = Math.min(isRetried ? beforeMs : run.tickMs, lastDoneTick(lock) ?? -1);
   // A tick in the future comes from a wrong clock, which is what a reset is for.
   if (doneTickMs >= earliestMs || earliestMs > nowMs) return undefined;
   return `can't go back further than ${tickText(earliestMs)}, because it has run its ticks up to then. ${UNNOTICED} To run a tick again, use "pawl run-job --tick".`;

@@ -5,7 +5,7 @@ import type { JobRecord, RunRequest } from './job-record.ts';
 import type { JobState } from './job-state.ts';
 import { knownTicks } from './known-ticks.ts';
 import { NEXT_LABEL, timeIn } from './schedules.ts';
-import { tickText } from './ticks.ts';
+import { MAX_SKEW_MS, tickText } from './ticks.ts';
 
 /** The least time for which a request waits for an instance, in ms. */
 const MIN_REQUEST_MS = 60_000;
@@ -26,7 +26,7 @@ export function pendingRequest({ request }: JobRecord, nowMs: number): RunReques
 /** @returns the job with this request, or a refusal that completes "The job … " */
 export function withRequest(
   job: JobRecord,
-  state: JobState,
+  state: JobState & { readonly doneTickMs: number | undefined },
   asked: Asked,
   nowMs: number,
 ): JobRecord | string {
@@ -38,7 +38,10 @@ export function withRequest(
     return 'needs a request ID of at most 64 letters, digits and dashes, such as a UUID.';
   if (schedule === undefined)
     return 'has no instance that takes requests. Only a job of every has those, and not in Pawl 0.11.0.';
-  const { nextTickMs = Infinity } = state;
+  const { nextTickMs = Infinity, doneTickMs = 0 } = state;
+  // Correcting that tick runs the ones that it has skipped, including any that were run by hand.
+  if (doneTickMs > nowMs + MAX_SKEW_MS)
+    return `skips its ticks until ${tickText(doneTickMs)}. First reset it with "pawl reset-job --done-tick", either to its last real tick, so that it runs what it then owes, or to its latest tick, so that the skipped ones stay skipped.`;
   const isOwed = nextTickMs <= nowMs;
   const problem =
     statusProblem(state) ?? (isOwed ? owedProblem(asked, nextTickMs) : tickProblem(job, asked, nowMs));

@@ -378,19 +378,23 @@ describe('a reset of every', () => {
     },
   );
 
-  it('J1: is refused behind a tick that a wrong reset has skipped, and an operator has then run', async () => {
-    const { runs, start, reset, run, until } = await operated();
-    await start('skip', { pollMs });
-    await until(1.5);
-    await reset(24);
-    await until(2.5);
-    await run();
-    await until(2.6);
-    await expect(reset(1)).rejects.toThrow(/further than \S+T02:00/);
-    await reset(2);
-    await until(3.5);
-    expect(runs).toEqual([1, 2, 3]);
-  });
+  it.each([
+    [1, [1, 2, 3, 4]],
+    [3, [1, 4]],
+  ])(
+    'J1: must be corrected before a run by hand if it lies in the future, here to %i',
+    async (tick, expected) => {
+      const { runs, start, reset, run, until } = await operated();
+      await start('skip', { pollMs, catchUpMs: DAY });
+      await until(1.5);
+      await reset(24);
+      await until(3.5);
+      await expect(run()).rejects.toMatchObject(refusal(/skips its ticks until.*reset-job/));
+      await reset(tick);
+      await until(4.5);
+      expect(runs).toEqual(expected);
+    },
+  );
 
   it('J7: undoes a wrong reset while a tick is failing', async () => {
     const { start, reset, lines, until } = await operated();

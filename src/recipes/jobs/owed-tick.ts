@@ -2,15 +2,12 @@
 
 import { pausedMs, skippedFrom, skippedUntil } from '../../core/pauses.ts';
 import type { LatestRun } from '../../core/schedules.ts';
-import { marginOf, tickText } from '../../core/ticks.ts';
+import { MAX_SKEW_MS, marginOf, tickText } from '../../core/ticks.ts';
 import type { Inspection } from '../../protocol/service.ts';
 import { isOwnRun, type Rules } from './agreement.ts';
 import { describeMissedTicks } from './missed-ticks.ts';
 import type { Memory, Report, Step } from './steps.ts';
 import { NEVER } from './timetable.ts';
-
-/** A last tick that is further ahead of this instance's clock is reported, in ms. */
-const MAX_SKEW_MS = 60_000;
 
 interface Choice {
   readonly step: Step;
