@@ -44,6 +44,17 @@ function resetProblem(lock: DraftLock, doneTickMs: number | undefined, nowMs: nu
       ? 'is paused, and forgetting it would end the pause. Resume it first.'
       : undefined;
   if (!isScheduled(job)) return undefined;
+  return (
+    rerunProblem(lock, job, doneTickMs, nowMs) ?? lateUndoProblem(job, lastDoneTick(lock), doneTickMs, nowMs)
+  );
+}
+
+function rerunProblem(
+  lock: DraftLock,
+  job: JobRecord,
+  doneTickMs: number,
+  nowMs: number,
+): string | undefined {
   const run = job.running ?? job.lastRun;
   if (run === undefined) return backfillProblem(job, doneTickMs);
   // A tick that is still being retried may become the next one again, which undoes a wrong reset.
@@ -54,6 +65,23 @@ function resetProblem(lock: DraftLock, doneTickMs: number | undefined, nowMs: nu
   // A tick in the future comes from a wrong clock, which is what a reset is for.
   if (doneTickMs >= earliestMs || earliestMs > nowMs) return undefined;
   return `can't go back further than ${tickText(earliestMs)}, because it has run its ticks up to then. ${UNNOTICED} To run a tick again, use "pawl run-job --tick".`;
+}
+
+/**
+ * Instances only watch for a correction while the last done tick is in the future. After that, a job without `catchUpMs` would run
+ * the reopened tick if an instance happened to restart, even if an operator has run it by hand.
+ */
+function lateUndoProblem(
+  { schedule }: JobRecord,
+  previousMs: number | undefined,
+  doneTickMs: number,
+  nowMs: number,
+): string | undefined {
+  if (schedule === undefined || schedule.catchUpMs !== undefined) return undefined;
+  if (previousMs === undefined || previousMs > nowMs) return undefined;
+  const reopenedMs = knownTicks(schedule)?.next(doneTickMs) ?? doneTickMs + 1;
+  if (reopenedMs > previousMs) return undefined;
+  return `has already skipped its ticks up to ${tickText(previousMs)}, and continues with the next one. To make up for one of them, use "pawl run-job --tick".`;
 }
 
 /** A job that hasn't run yet would owe the ticks from before it was scheduled. */

@@ -41,7 +41,7 @@ export function withRequest(
   const { nextTickMs = Infinity, doneTickMs = 0 } = state;
   // Correcting that tick runs the ones that it has skipped, including any that were run by hand.
   if (doneTickMs > nowMs + MAX_SKEW_MS)
-    return `skips its ticks until ${tickText(doneTickMs)}. First reset it with "pawl reset-job --done-tick", either to its last real tick, so that it runs what it then owes, or to its latest tick, so that the skipped ones stay skipped.`;
+    return `skips its ticks until ${tickText(doneTickMs)}. First reset it with "pawl reset-job --done-tick", either to its last real tick, after which it runs what it owes by itself, or to its latest tick, so that the skipped ones stay skipped.`;
   const isOwed = nextTickMs <= nowMs;
   const problem =
     statusProblem(state) ?? (isOwed ? owedProblem(asked, nextTickMs) : tickProblem(job, asked, nowMs));

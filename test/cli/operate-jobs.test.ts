@@ -31,6 +31,12 @@ it("reset-job doesn't promise that a stopped job runs if it skips only a part of
   expect(await output('reset-job', 'behind', '--done-tick', daysAgo(6))).toMatch(/stops again|stays stopped/);
 });
 
+it('reset-job says when a sleeping job will run the ticks that it has reopened', async () => {
+  await registerEarlier(bench.db, 5 * DAY, ['asleep', DAY, BILLING]);
+  await output('reset-job', 'asleep', '--done-tick', daysAgo(0));
+  expect(await output('reset-job', 'asleep', '--done-tick', daysAgo(2))).toContain('at its next tick');
+});
+
 it('J9: jobs, reset-job and resume-job say how many ticks a paused job owes, and those run', async () => {
   await registerEarlier(bench.db, 5 * DAY, ['bill', DAY, BILLING]);
   expect(await output('pause-job', 'bill', '--reason', 'legal hold')).toContain('will run after it');

@@ -396,6 +396,20 @@ describe('a reset of every', () => {
     },
   );
 
+  it("J3: can't be undone once its time has passed, because a new instance would repeat a run by hand", async () => {
+    const { runs, start, reset, run, until } = await operated();
+    await start('skip', { pollMs });
+    await until(1.5);
+    await reset(2.2);
+    await until(2.5);
+    await reset(2);
+    await run();
+    await expect(reset(1)).rejects.toThrow(/already skipped.*run-job/);
+    await start('skip', { pollMs });
+    await until(3.5);
+    expect(runs).toEqual([1, 2, 3]);
+  });
+
   it('J7: undoes a wrong reset while a tick is failing', async () => {
     const { start, reset, lines, until } = await operated();
     let isDown = false;
