@@ -68,8 +68,8 @@ function rerunProblem(
 }
 
 /**
- * Instances only watch for a correction while the last done tick is in the future. After that, a job without `catchUpMs` would run
- * the reopened tick if an instance happened to restart, even if an operator has run it by hand.
+ * Once a reset's time has passed, the instances may sleep until their next tick, and an operator may have run a skipped tick by hand.
+ * A job without `catchUpMs` would then either never run the reopened tick, or run it a second time.
  */
 function lateUndoProblem(
   { schedule }: JobRecord,
@@ -81,7 +81,8 @@ function lateUndoProblem(
   if (previousMs === undefined || previousMs > nowMs) return undefined;
   const reopenedMs = knownTicks(schedule)?.next(doneTickMs) ?? doneTickMs + 1;
   if (reopenedMs > previousMs) return undefined;
-  return `has already skipped its ticks up to ${tickText(previousMs)}, and continues with the next one. To make up for one of them, use "pawl run-job --tick".`;
+  const polling = schedule.pollMs === undefined ? ' For that, first pass { pollMs: 10_000 } to every.' : '';
+  return `has already skipped its ticks up to ${tickText(previousMs)}, and continues with the next one. To make up for one of them, use "pawl run-job --tick".${polling}`;
 }
 
 /** A job that hasn't run yet would owe the ticks from before it was scheduled. */

@@ -17,7 +17,7 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
   {
     defect: 'a tick that a pause has skipped runs afterwards',
     file: 'core/pauses.ts',
-    from: 'schedule.catchUpMs !== undefined',
+    from: 'pause === undefined || schedule === undefined',
     to: 'true',
   },
   {
