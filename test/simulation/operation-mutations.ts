@@ -23,8 +23,8 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
   {
     defect: 'a pause skips ticks despite catchUpMs',
     file: 'core/pauses.ts',
-    from: 'schedule.catchUpMs !== undefined',
-    to: 'false',
+    from: 'schedule.catchUpMs === undefined',
+    to: 'true',
   },
   {
     defect: 'a schedule counts as changed if a pause has skipped its first tick',
