@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { memoryOnceStore, once } from '../../src/once/index.ts';
 import { allowWarning } from '../support/warnings.ts';
@@ -151,4 +152,33 @@ describe("an SDK's { data, error } as the result", () => {
       expect(await once(store, 'k', expect.unreachable, REPEAT)).toEqual(decline);
     },
   );
+});
+
+describe('a large result, which is parsed while the store records it', () => {
+  const lines = Array.from({ length: 100 }, (_, id) => ({ id, paidAt: new Date(id) }));
+
+  function slowStore() {
+    const store = memoryOnceStore();
+    return { ...store, finish: (...args) => sleep(5).then(() => store.finish(...args)) };
+  }
+
+  it('O3: is the same in the first call as in a replay', async () => {
+    const store = slowStore();
+    const first = await once(store, 'k', () => lines, REPEAT);
+    expect(first[1]).toEqual({ id: 1, paidAt: '1970-01-01T00:00:00.001Z' });
+    expect(await once(store, 'k', expect.unreachable, REPEAT)).toEqual(first);
+  });
+
+  it('O7: gives way to another result that the key got meanwhile', async () => {
+    allowWarning('PAWL_ONCE_UNRECORDED', 'may have happened twice');
+    const store = slowStore();
+    const charge = () => store.finish('k', '"settled"').then(() => lines);
+    expect(await once(store, 'k', charge, REPEAT)).toBe('settled');
+  });
+
+  it('O3: keeps its original parts if JSON cannot represent them', async () => {
+    allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
+    const failed = new Set([1]);
+    expect((await once(slowStore(), 'k', () => ({ lines, failed }), REPEAT)).failed).toBe(failed);
+  });
 });
