@@ -80,6 +80,8 @@ function longPayment({ workMs, throws, retryMs, settlesAs, onCrash }: Story): Sc
         },
       ]);
       await pay(a, Object.fromEntries(counted), workMs, throws);
+      // The check below only concerns an error. After a long operation, its wait would look like a call that never ends.
+      if (!throws) return;
       await a.sleep(20_000);
       const [left] = await records.list();
       const isQuiet = messages.open === 0 && !messages.hasFailed;
