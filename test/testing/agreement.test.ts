@@ -67,13 +67,10 @@ const SHAPES: [string, fc.Arbitrary<Operation>][] = [
   ['some who barge', anything(fc.record({ waits: fc.boolean(), barging: fc.boolean() }), false)],
 ];
 
-/** In such a history, `checkLinearizable` accepts more refusals than it has to, as its documentation says. */
+/** `checkLinearizable` counts such a waiter as a holder whatever its limit is, so it may accept more refusals than brute force. */
 function hasDoubtfulHolder(history: Operation[]): boolean {
   const limits = new Set(history.flatMap((each) => (each.kind === 'acquire' ? [each.permits] : [])));
-  return (
-    limits.size > 1 &&
-    history.some((each) => each.kind === 'end' || (each.waits && each.barging && each.reply === 'refused'))
-  );
+  return limits.size > 1 && history.some((each) => each.waits && each.barging && each.reply === 'refused');
 }
 
 describe('checkLinearizable and a brute-force search', () => {

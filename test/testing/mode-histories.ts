@@ -5,6 +5,14 @@ const SHARED = { mode: 'shared' } as const;
 const WAITS = { waits: true } as const;
 const WAITS_SHARED = { mode: 'shared', waits: true } as const;
 const slotOf = (slot?: number) => (slot === undefined ? { permits: 2 } : { permits: 2, slot });
+/** The grant to c proves that a or b has lost its permit, so at most two permits are held afterwards. */
+const ONE_OF_TWO_ENDED = [
+  ask('a', { permits: 3, slot: 1 }, 1n, [0, 1]),
+  ask('b', { permits: 3, slot: 2 }, 2n, [2, 3]),
+  end('a', [4, 9]),
+  end('b', [4, 20]),
+  ask('c', slotOf(0), 3n, [5, 6]),
+];
 
 export const GOOD_IN_MODES: [string, Operation[]][] = [
   [
@@ -70,6 +78,10 @@ export const GOOD_IN_MODES: [string, Operation[]][] = [
       ask('b', { permits: 1 }, 'refused', [2, 3]),
       ask('c', slotOf(1), 2n, [4, 5]),
     ],
+  ],
+  [
+    'refusals because of the ended session that keeps its permit longer',
+    [...ONE_OF_TWO_ENDED, ask('d', slotOf(), 'refused', [7, 8]), ask('d', slotOf(), 'refused', [10, 11])],
   ],
   [
     'an unknown grant that leaves the low slot to a lower limit',
@@ -206,6 +218,11 @@ export const BAD_IN_MODES: [promise: string, string, Operation[]][] = [
     'S12',
     "a refusal by the holder's limit instead of the request's",
     [ask('a', { permits: 1, slot: 0 }, 1n, [0, 1]), ask('b', slotOf(), 'refused', [2, 3])],
+  ],
+  [
+    'S12',
+    'a refusal because of a permit that a grant has shown to be free',
+    [...ONE_OF_TWO_ENDED, ask('d', { permits: 3 }, 'refused', [7, 8])],
   ],
   ['S2', 'a slot beyond the last', [ask('a', slotOf(2), 1n, [0, 1])]],
   [

@@ -79,15 +79,15 @@ const fenceModel: Model<FencedOperation, Token> = {
  * - The lock has no room for another holder.
  * - Another request is waiting in the queue, which it joined when there was no room.
  * - A request for several locks is waiting in the queue, possibly for one of its other locks.
+ * - A waiter with barging is timing out, and may have got the lock at the last moment. In a semaphore it counts as a holder
+ *   whatever its own limit is, because a history doesn't show when it had room.
  *
- * Three things aren't checked:
+ * Two things aren't checked:
  *
  * - How long a lock stays free while requests are waiting. Pawl usually hands it to the next waiter immediately, but there is a
  *   short delay for waiters that use barging, ask for several locks, are behind an ended session, or are in a long queue. During
  *   that delay, requests that don't wait are refused.
  * - The order of the waiters (L2), because clients can't observe it.
- * - Whether a lower limit of a semaphore rules out a holder that the history leaves open. A session that has ended may still have
- *   its permit, and a waiter with barging may have got one just as it timed out. Both always count when a request is refused.
  *
  * If the outcome of an acquire is unknown, its token and slot may be unknown too.
  *

@@ -1,11 +1,14 @@
 import { MAX_HOLDERS } from '../../core/holders.ts';
 import {
   describeState,
+  holderCount,
   type LockState,
+  liveHolderCount,
   mayBe,
   type Sequence,
   sequenceOf,
   withHolds,
+  withinLimit,
   withoutQueued,
   withoutToken,
   withSequence,
@@ -126,7 +129,7 @@ export class LockModel implements Model<LockStep, LockState> {
       isKnown,
       `${ruledOut}`,
       mode,
-      ...holds.map(({ session, isOver }) => [session, isOver]),
+      ...holds.map(({ session, isOver, survivors }) => [session, isOver, survivors]),
     ]);
     const waiting = [...queued].map((each) => this.#ids.get(each) ?? -1).sort((a, b) => a - b);
     return JSON.stringify([parts, ended, waiting, mayHaveHiddenHolder]);
@@ -173,11 +176,12 @@ export class LockModel implements Model<LockStep, LockState> {
 
   #grant(state: LockState, operation: AcquireOperation): LockState[] {
     if (state.ended.includes(operation.session)) return [];
-    if (operation.permits !== undefined && liveHolderCount(state) >= operation.permits) return [];
+    const { permits = Infinity } = operation;
+    if (liveHolderCount(state) >= permits) return [];
     const left = withoutQueued(state, operation);
     return this.#slots(state, operation).flatMap((slot) =>
       enter(sequenceOf(state, slot), operation, state.mayHaveHiddenHolder).map((entered) =>
-        withSequence(left, entered),
+        withinLimit(withSequence(left, entered), permits),
       ),
     );
   }
@@ -207,21 +211,11 @@ export class LockModel implements Model<LockStep, LockState> {
       const { holds } = sequence;
       return withHolds(
         sequence,
-        holds.map((each) => (each.session === session ? { session, isOver: true } : each)),
+        holds.map((each) => (each.session === session ? { ...each, isOver: true } : each)),
       );
     });
     return [over.reduce(withSequence, { ...state, ended })];
   }
-}
-
-/** How many clients hold the lock, or a slot of the semaphore. */
-function holderCount({ sequences }: LockState): number {
-  return sequences.reduce((sum, { holds }) => sum + holds.length, 0);
-}
-
-/** Like {@link holderCount}, but without the holders whose sessions have ended, which a grant can replace. */
-function liveHolderCount({ sequences }: LockState): number {
-  return sequences.flatMap(({ holds }) => holds).filter(({ isOver }) => !isOver).length;
 }
 
 function hasRoom(state: LockState, { mode, permits }: AcquireOperation): boolean {

@@ -10,6 +10,11 @@ export interface Hold {
    * a while.
    */
   readonly isOver: boolean;
+  /**
+   * A grant with a low limit can prove that some ended sessions have lost their permits, but not which ones. This is how many of
+   * them can still have theirs.
+   */
+  readonly survivors?: number;
 }
 
 /** The tokens and the holders of a lock, or of one slot of a semaphore. */
@@ -73,6 +78,31 @@ function hasTimedOutSharedRequest(queued: ReadonlySet<AcquireOperation>): boolea
 export function withHolds(sequence: Sequence, holds: readonly Hold[]): Sequence {
   if (holds.length === 0) return { ...UNTOUCHED, slot: sequence.slot, highest: sequence.highest };
   return { ...sequence, holds: holds.toSorted(byName) };
+}
+
+/** The highest number of clients that can be holding the lock, or a slot of the semaphore. */
+export function holderCount(state: LockState): number {
+  const bounds = holdsOf(state).map(({ survivors = Infinity }) => survivors);
+  return bounds.sort((a, b) => a - b).reduce((count, bound) => (count < bound ? count + 1 : count), 0);
+}
+
+/** Like {@link holderCount}, but without the holders whose sessions have ended, which a grant can replace. */
+export function liveHolderCount(state: LockState): number {
+  return holdsOf(state).filter(({ isOver }) => !isOver).length;
+}
+
+/** Returns the state after a grant has shown that at most `limit` permits are held. */
+export function withinLimit(state: LockState, limit: number): LockState {
+  if (holderCount(state) <= limit) return state;
+  const room = limit - liveHolderCount(state);
+  const bounded = (hold: Hold): Hold =>
+    hold.isOver ? { ...hold, survivors: Math.min(hold.survivors ?? room, room) } : hold;
+  const sequences = state.sequences.map((each) => ({ ...each, holds: each.holds.map(bounded) }));
+  return { ...state, sequences };
+}
+
+function holdsOf({ sequences }: LockState): Hold[] {
+  return sequences.flatMap(({ holds }) => holds);
 }
 
 /** Whether the last token is unknown, and may be `token`. */
