@@ -8,6 +8,8 @@ export interface JobCommit {
   /** The run that this commit has granted, of a tick or for a request. */
   readonly granted: StartedRun | undefined;
   readonly isExtra: boolean;
+  /** The run whose grant this commit has undone, because its callback never started. */
+  readonly undone: StartedRun | undefined;
 }
 
 /**
@@ -32,7 +34,8 @@ export function watchJobCommits(
       const isExtra = granted !== undefined && requestOf(granted.owner) !== undefined;
       const violation = granted && checkGrant(before, job, granted);
       if (violation !== undefined) fail(`${violation}: ${name} ${new Date(granted.tickMs).toISOString()}`);
-      onCommit({ name, job, granted, isExtra });
+      const isKept = before?.running && runsOf(job).some((run) => isSameRun(run, before.running));
+      onCommit({ name, job, granted, isExtra, undone: isKept ? undefined : before?.running });
     }
     return result;
   };

@@ -43,8 +43,8 @@ export class OperatedJob {
   /** Who has asked for each request that has got an extra run from the store, by its ID. */
   readonly #granted = new Map<string, string>();
   readonly #started = new Set<string>();
-  /** Those whose request the store has given to any run, and those who were told that it was refused. */
-  readonly #taken = new Set<string>();
+  /** Those whose request the store has given to any run, with the number of those grants that it hasn't undone. */
+  readonly #taken = new Map<string, number>();
   readonly #refused = new Set<string>();
 
   constructor(setting: Setting, trueClock: Clock, name: string) {
@@ -83,7 +83,7 @@ export class OperatedJob {
     this.#checkRefusal(by);
   }
 
-  onCommit({ job: { pause }, granted, isExtra }: JobCommit): void {
+  onCommit({ job: { pause }, granted, isExtra, undone }: JobCommit): void {
     const nowMs = this.#nowMs;
     for (const [sinceMs, span] of this.#stored)
       if (sinceMs !== pause?.sinceMs) span.untilMs = Math.min(span.untilMs, nowMs);
@@ -92,14 +92,13 @@ export class OperatedJob {
         fromMs: pause.sinceMs,
         untilMs: pause.untilMs ?? Number.POSITIVE_INFINITY,
       });
+    if (undone?.request !== undefined) this.#countGrant(undone.request, -1);
     if (granted === undefined) return;
     if (this.#confirmed.some((span) => span.fromMs < nowMs && nowMs < span.untilMs))
       this.#fail('J9: a run is granted after a pause was confirmed');
     if (granted.request === undefined) return;
     const { id } = granted.request;
-    // A lock server adds its client's name.
-    const [by] = /request \d+/.exec(granted.request.by);
-    this.#taken.add(by);
+    const by = this.#countGrant(granted.request, 1);
     this.#checkRefusal(by);
     if (!isExtra) return;
     if (this.#granted.has(id)) this.#fail(`J10: ${by} is granted a second extra run`);
@@ -132,8 +131,16 @@ export class OperatedJob {
       .some((span) => span.fromMs <= untilMs + DRIFT_MS && fromMs <= span.untilMs + DRIFT_MS);
   }
 
+  /** @returns who has asked for the run */
+  #countGrant(request: { by: string }, change: 1 | -1): string {
+    // A lock server adds its client's name.
+    const [by] = /request \d+/.exec(request.by);
+    this.#taken.set(by, (this.#taken.get(by) ?? 0) + change);
+    return by;
+  }
+
   #checkRefusal(by: string): void {
-    if (this.#refused.has(by) && this.#taken.has(by)) this.#fail(`J10: ${by} is refused, but gets a run`);
+    if (this.#refused.has(by) && this.#taken.get(by) > 0) this.#fail(`J10: ${by} is refused, but gets a run`);
   }
 
   async #send(process: Caller, kind: string, call: (by: string) => Promise<unknown>) {
