@@ -6,7 +6,7 @@ import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { connect } from '../../../src/index.ts';
 import { serve } from '../../../src/server/index.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
-import { startRedis } from './losing-redis.ts';
+import { LONG, SUSPENDED, startRedis } from './losing-redis.ts';
 
 const run = promisify(execFile);
 const TICK = new Date('2026-01-31');
@@ -117,4 +117,20 @@ it.skipIf(!haveRedis())(
     }
   },
   90_000,
+);
+
+it.skipIf(!haveRedis())(
+  'J2: a job without a wait sits out a short suspension, but not a long one',
+  async () => {
+    const redis = await startRedis();
+    const pawl = await redis.connect();
+    await pawl.withLock('first', { ttlMs: 6000 }, () => {});
+    await redis.promote();
+    await expect(pawl.withLock('lock', () => {})).rejects.toMatchObject(SUSPENDED);
+    await expect(pawl.oncePer('short', TICK, () => 1, { waitMs: 0 })).resolves.toMatchObject({ ran: true });
+
+    await pawl.withLock('first', LONG, () => {});
+    await redis.promote();
+    await expect(pawl.oncePer('long', TICK, () => 1, { waitMs: 0 })).rejects.toMatchObject(SUSPENDED);
+  },
 );
