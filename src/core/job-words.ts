@@ -4,9 +4,7 @@ import { printable } from '../runtime/printable.ts';
 import type { JobState } from './job-state.ts';
 import { MAX_OWED_TICKS } from './owed-ticks.ts';
 
-/** A lock server of 0.11.0 sends no status. */
-export function statusText({ status, running, overdue }: JobState): string {
-  if (status === 'unknown') return `${running === null ? 'idle' : 'running'}${overdue ? ', overdue' : ''}`;
+export function statusText({ status }: JobState): string {
   return status === 'catchingUp' ? 'catching up' : printable(status);
 }
 
