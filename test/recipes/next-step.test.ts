@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { latestRun } from '../../src/core/schedules.ts';
-import { nextStep } from '../../src/recipes/jobs/next-step.ts';
-import { NEVER, Timetable } from '../../src/recipes/jobs/timetable.ts';
+import { latestRun } from '../../src/core/jobs/labels.ts';
+import { nextStep } from '../../src/recipes/jobs/every/next-step.ts';
+import { NEVER, Timetable } from '../../src/recipes/jobs/every/timetable.ts';
 
 const HOUR = 3_600_000;
 /** All times in this file are hours since this midnight, and the schedule is hourly. */

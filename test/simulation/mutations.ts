@@ -225,19 +225,19 @@ const OF_THE_LOCKS: readonly Mutation[] = [
 const OF_THE_SCHEDULES: readonly Mutation[] = [
   {
     defect: 'a run starts although its grant came after the next tick was due',
-    file: 'recipes/jobs/tick-runner.ts',
+    file: 'recipes/jobs/every/tick-runner.ts',
     from: 'const GRACE_MS = 5000;',
     to: 'const GRACE_MS = 1e9;',
   },
   {
     defect: 'catchUpMs skips to the latest tick',
-    file: 'recipes/jobs/owed-tick.ts',
+    file: 'recipes/jobs/every/owed-tick.ts',
     from: 'timetable.latestFrom(owedMs, nowMs) : owedMs',
     to: 'timetable.latestFrom(owedMs, nowMs) : timetable.latestFrom(owedMs, nowMs)',
   },
   {
     defect: 'a changed schedule owes the ticks from before its deployment',
-    file: 'recipes/jobs/agreement.ts',
+    file: 'recipes/jobs/every/agreement.ts',
     from: 'return isOwn ? -NEVER : undefined;',
     to: 'return -NEVER;',
   },

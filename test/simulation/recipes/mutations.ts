@@ -80,7 +80,7 @@ export const OF_THE_RECIPES = [
   },
   {
     defect: 'a job that may wait gives up in an outage',
-    file: 'recipes/jobs/ask-for-tick.ts',
+    file: 'recipes/jobs/once-per/ask-for-tick.ts',
     from: 'askUntilSure(locks, lock, settings, acquireThroughOutage)',
     to: 'askUntilSure(locks, lock, settings, acquireWithoutWaiting)',
   },
