@@ -119,7 +119,7 @@ const FOR_RECIPES = ['locks', 'lease', 'options', 'retries', 'finish-signal', 'l
 /** Finds recipes that import the internals of the leases, or each other. */
 export function wrongRecipe({ path, text }: SourceFile): string[] {
   if (layerOf(path) !== 'recipes' || !path.startsWith(SRC)) return [];
-  const folder = path.slice(0, path.lastIndexOf('/') + 1);
+  const folder = `${path.split('/').slice(0, 3).join('/')}/`;
   const wrong = importsOf(text)
     .map((specifier) => fileAt(specifier, path))
     .filter((file) => ['leases', 'recipes'].includes(layerOf(file)))
