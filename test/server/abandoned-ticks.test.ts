@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { ask, client, running, until } from './setup.ts';
 
 describe('J1: a tick can still run after an HTTP client abandons it', () => {
@@ -44,4 +44,54 @@ describe('J1: a tick can still run after an HTTP client abandons it', () => {
       });
     },
   );
+});
+
+describe('J2: closing an unused session leaves the tick open', () => {
+  /** A session whose engine holds back the first call of `method` until the test resumes it. */
+  async function stalledAt(method: 'commit' | 'endSession') {
+    const { server, engine } = await running();
+    const { url } = server;
+    const { session } = (await ask(url, 'POST', '/v1/sessions', { ttlMs: 60_000 })).body;
+    const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const original = engine[method].bind(engine) as (argument: unknown) => Promise<never>;
+    vi.spyOn(engine, method).mockImplementationOnce(async (argument: unknown) => {
+      reached.resolve();
+      await resumed.promise;
+      return original(argument);
+    });
+    const call = { session, request: 'r', waitMs: 30_000, tick: { atMs: 2 } };
+    return {
+      url,
+      engine,
+      reached: reached.promise,
+      resume: resumed.resolve,
+      acquire: () => ask(url, 'POST', '/v1/locks/job/acquire', call),
+      close: () => ask(url, 'DELETE', `/v1/sessions/${session}?unused=true`),
+      runs: async () => (await (await client(url)).oncePer('job', { exactly: 2 }, () => {})).ran,
+    };
+  }
+
+  it("if its acquire hasn't reached the store yet", async () => {
+    const { url, engine, reached, resume, acquire, close, runs } = await stalledAt('commit');
+    const acquiring = acquire();
+    await reached;
+    // The acquire gets through at the worst moment, which is just before its session ends.
+    const endSession = engine.endSession.bind(engine);
+    vi.spyOn(engine, 'endSession').mockImplementation((id) => acquiring.then(() => endSession(id)));
+    const closing = close();
+    for (let i = 0; i < 3; i += 1) await ask(url, 'GET', '/livez');
+    resume();
+    await Promise.all([acquiring, closing]);
+    expect(await runs()).toBe(true);
+  });
+
+  it('if its acquire arrives while the session is being closed', async () => {
+    const { reached, resume, acquire, close, runs } = await stalledAt('endSession');
+    const closing = close();
+    await reached;
+    expect((await acquire()).body.code).toBe('PAWL_SESSION_ENDED');
+    resume();
+    await closing;
+    expect(await runs()).toBe(true);
+  });
 });
