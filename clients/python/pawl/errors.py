@@ -61,6 +61,12 @@ class AcquireTimeoutError(NotGrantedError):
     code = "PAWL_ACQUIRE_TIMEOUT"
 
 
+class AcquireAbortedError(PawlError):
+    """The `cancel` event was set before the call had its lock."""
+
+    code = "PAWL_ACQUIRE_ABORTED"
+
+
 class TickDoneError(PawlError):
     """This tick of the job, or a later one, has already run, or the job is paused. So there is nothing to do."""
 

@@ -16,36 +16,41 @@ LONGEST_INTERVAL = 1000 * 24 * 3600
 MOST_ERROR_LENGTH = 500
 #: How many causes of an error to follow, and how many members of an ExceptionGroup to name.
 MAX_PARTS = 3
+STOPPED_EARLY = "The job was asked to finish, and may have stopped early."
 
 _warned: set[str] = set()
 
 
-def run_of(name: str, tick: object, every: object, overdue_after: object) -> dict[str, int] | None:
+def run_of(name: str, tick: object, every: object, overdue_after: object, take_over: object) -> dict[str, int] | None:
     """The field `tick` of an acquire. None if the lock is not for a job. Raises InvalidArgumentError."""
     now_ms = round(time.time() * 1000)
     if tick is not None and every is not None:
         raise InvalidArgumentError("tick and every cannot be given together. Choose one.")
+    if not isinstance(take_over, bool):
+        raise InvalidArgumentError(f"take_over must be True or False, but was {take_over!r}.")
     if every is not None:
         run = {"everyMs": _interval_ms("every", every), "calledAtMs": now_ms}
     elif tick is not None:
         run = {"atMs": tick_ms("tick", tick)}
         _warn_if_present_time(name, run["atMs"], now_ms)
-    elif overdue_after is not None:
-        raise InvalidArgumentError("overdue_after needs tick or every.")
+    elif overdue_after is not None or take_over:
+        raise InvalidArgumentError(f"{'take_over' if take_over else 'overdue_after'} needs tick or every.")
     else:
         return None
     if overdue_after is not None:
         run["overdueAfterMs"] = _interval_ms("overdue_after", overdue_after)
+    if take_over:
+        run["takeOver"] = True
     return run
 
 
-def result_of(error: BaseException | None, record_error: bool) -> dict[str, str]:
+def result_of(error: BaseException | None, record_error: bool, may_have_stopped_early: bool) -> dict[str, str]:
     """The field `result` of a release, after work that raised `error` or nothing."""
-    if error is None:
+    if error is None and not may_have_stopped_early:
         return {"outcome": "succeeded"}
     if not record_error:
         return {"outcome": "failed"}
-    text = _describe(error, 0)
+    text = STOPPED_EARLY if error is None else _describe(error, 0)
     # The server makes the final cut, after hiding passwords. It only recognizes one by what follows it.
     return {"outcome": "failed", "error": text[: 4 * MOST_ERROR_LENGTH]}
 

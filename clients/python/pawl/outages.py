@@ -8,8 +8,9 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote
 
+from ._cancel import Cancellation
 from .clock import now
-from .errors import EngineUnavailableError, PawlError, SessionEndedError, TickDoneError
+from .errors import AcquireAbortedError, EngineUnavailableError, PawlError, SessionEndedError, TickDoneError
 from .lease import PATIENCE, Lease, is_suspended_past, owner_of
 from .servers import RETRY_PAUSE, Servers
 
@@ -17,7 +18,9 @@ from .servers import RETRY_PAUSE, Servers
 LONGEST_OUTAGE = 60.0
 
 
-def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wait: float, options: dict[str, object]) -> Lease:
+def acquire_through_outages(
+    servers: Servers, new_lease: Callable[[], Lease], wait: float, options: dict[str, object], cancel: Cancellation
+) -> Lease:
     """Acquires the lock of a job within `wait` seconds. If an outage costs it its session, it starts over with a new one.
 
     All attempts send the same `options`, so they ask for the same tick however late they are.
@@ -34,17 +37,21 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
         try:
             if abandoned is not None:
                 # If the old session holds the tick, ending it opens the tick again.
-                abandoned._delete_session(min(patience, until - now()))
+                abandoned._delete_session(min(patience, until - now()), cancel)
                 abandoned = None
-            lease._acquire(max(0.001, until - now()), options, min(patience, outage_until - now()))
+            lease._acquire(max(0.001, until - now()), options, cancel, min(patience, outage_until - now()))
             return lease
+        except AcquireAbortedError:
+            if abandoned is not None:
+                abandoned._end()
+            raise
         except TickDoneError:
-            if doubt is not None and _may_be_lost(servers, lease.name, options, min(PATIENCE, until - now())):
+            if doubt is not None and _may_be_lost(servers, lease.name, options, min(PATIENCE, until - now()), cancel):
                 raise doubt from doubt.__cause__
             raise
         except (EngineUnavailableError, SessionEndedError) as error:
             if lease._session:
-                abandoned, doubt = lease, error
+                abandoned, doubt = lease, error if lease._uses_up_tick else None
                 outage_until = lease._renewed_at + LONGEST_OUTAGE
             if now() + RETRY_PAUSE >= min(until, outage_until) or is_suspended_past(error, until):
                 if doubt is not None:
@@ -53,14 +60,14 @@ def acquire_through_outages(servers: Servers, new_lease: Callable[[], Lease], wa
         time.sleep(RETRY_PAUSE)
 
 
-def _may_be_lost(servers: Servers, name: str, options: dict[str, Any], patience: float) -> bool:
+def _may_be_lost(servers: Servers, name: str, options: dict[str, Any], patience: float, cancel: Cancellation) -> bool:
     """Whether nobody may have run a tick that the store calls done.
 
     A grant marks its tick as done. If the grant went to our own expired session, a TickDoneError would hide that the job never
     ran. Such a grant shows as a lost run for our tick with our owner labels.
     """
     try:
-        answer, _ = servers.call("GET", f"/v1/lock?name={quote(name, safe='')}", {}, patience)
+        answer, _ = servers.call("GET", f"/v1/lock?name={quote(name, safe='')}", {}, patience, cancel)
     except PawlError:
         return True
     run = (answer.get("job") or {}).get("lastRun") or {}

@@ -71,6 +71,9 @@ class Proxy(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         #: The next request whose first line has this in it is carried out, and its answer is lost.
         self.lose = ""
+        #: A request whose first line has this in it is carried out, and then stays open without a response until `resume` is set.
+        self.delay = ""
+        self.resume = threading.Event()
         self.down = False
         #: Whether the next request is answered as if it had arrived too slowly.
         self.late = False
@@ -110,6 +113,9 @@ class _Passing(BaseHTTPRequestHandler):
         if self.server.lose and self.server.lose in self.requestline:
             self.server.lose = ""
             self.server.down = self.server.fails_with_loss
+            return
+        if self.server.delay and self.server.delay in self.requestline:
+            self.server.resume.wait()
             return
         self.send_response(response.status)
         self.end_headers()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import json
 import os
+import socket
 import sys
 import time
 import unittest
@@ -125,11 +126,53 @@ class JobsTest(unittest.TestCase):
             self.runs(tick=1)
         self.assertEqual([True, False], [self.runs(tick=1), self.runs(tick=1)])
 
+    def test_j1_take_over_repeats_a_tick_until_a_run_succeeds(self) -> None:
+        """With take_over, the next call repeats a run that has failed or crashed (clients/python/README.md)."""
+        schedules: list[dict[str, Any]] = [{"tick": 1}, {"every": 3600}]
+        for schedule in schedules:
+            self.job += "+"
+            options = {**schedule, "take_over": True, "wait": 30}
+            for error in (OSError("503"), SystemExit()):
+                with self.assertRaises(type(error)), self.client.acquire(self.job, **options):
+                    raise error
+            self.client.acquire(self.job, ttl=600, max_hold=0.1, **options)
+            self.assertEqual([True, False], [self.runs(**options), self.runs(**options)])
+
+    def test_with_take_over_release_frees_the_lock_and_says_that_the_tick_is_still_open(self) -> None:
+        with self.assertRaisesRegex(pawl.InvalidArgumentError, "use a with block"):
+            self.client.acquire(self.job, tick=1, take_over=True, ttl=600).release()
+        self.assertTrue(self.runs(tick=1, take_over=True, wait=0))
+
+    def test_a_run_that_was_asked_to_finish_has_failed_if_it_has_watched_the_event(self) -> None:
+        for tick, take_over in ((1, False), (2, True)):
+            with self.client.acquire(self.job, tick=tick, take_over=take_over, ttl=3) as lease:
+                self.client.request_finish(self.job)
+                self.assertTrue(lease.finish_requested.wait(30))
+            last = self.state()["lastRun"]
+            self.assertEqual("failed", last["outcome"])
+            self.assertIn("may have stopped early", last["error"])
+            self.assertEqual(take_over, self.runs(tick=tick, take_over=take_over))
+
+    def test_a_run_is_done_if_nobody_has_asked_it_to_finish_or_it_has_not_watched_the_event(self) -> None:
+        with self.client.acquire(self.job, tick=1, take_over=True) as lease:
+            self.assertFalse(lease.finish_requested.is_set())
+        self.assertFalse(self.runs(tick=1, take_over=True))
+        with self.client.acquire(self.job, tick=2, take_over=True, ttl=3) as lease:
+            self.client.request_finish(self.job)
+            self.assertTrue(lease._finish_requested.wait(30))
+        self.assertFalse(self.runs(tick=2, take_over=True))
+
+    def test_owner_adds_to_the_host_and_the_process_id(self) -> None:
+        self.runs(tick=1, owner={"tenant": "6"})
+        self.assertEqual({"host": socket.gethostname(), "pid": str(os.getpid()), "tenant": "6"}, self.state()["lastRun"]["owner"])
+        self.runs(tick=2, owner={"host": "worker"})
+        self.assertEqual({"host": "worker", "pid": str(os.getpid())}, self.state()["lastRun"]["owner"])
+
     def test_an_interval_that_is_none_is_refused(self) -> None:
         for every in (0, -1, "1h", True, float("nan"), 1e9):
             with self.assertRaisesRegex(pawl.InvalidArgumentError, "^every must be"):
                 self.runs(every=every)
-        for options in ({"every": 60, "tick": 1}, {"overdue_after": 60}):
+        for options in ({"every": 60, "tick": 1}, {"overdue_after": 60}, {"take_over": True}, {"tick": 1, "take_over": "no"}):
             with self.assertRaises(pawl.InvalidArgumentError):
                 self.runs(**options)
 

@@ -147,6 +147,13 @@ class OutagesTest(unittest.TestCase):
                 self.client.acquire(f"{self.job} {wait}", tick=1, wait=wait, ttl=3)
             self.assertFalse(caught.exception.retryable)
 
+    def test_j2_with_take_over_a_grant_that_got_lost_in_an_outage_is_repeated(self) -> None:
+        self.proxy.lose, self.proxy.fails_with_loss = "/acquire", True
+        job = self.pool.submit(self.runs, tick=1, take_over=True, wait=60, ttl=3)
+        self.until(lambda: (self.state().get("job") or {}).get("lastRun"))
+        self.proxy.down = False
+        self.assertTrue(job.result())
+
     def test_j1_an_outage_is_not_retryable_with_every_because_a_retry_would_have_a_new_tick(self) -> None:
         self.proxy.down = True
         calls: list[dict[str, float]] = [{"every": 60}, {"every": 60, "wait": 0.1}, {"tick": 1, "wait": 0.1}]
