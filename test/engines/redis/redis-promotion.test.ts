@@ -3,6 +3,7 @@ import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { LockNode } from '../../../src/node/lock-node.ts';
+import { NO_REPLICA_SYNC_DELAY } from '../../support/servers/redis-pair.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { RedisShard } from '../../support/servers/redis-shard.ts';
 import { disconnectLater, LONG, PATIENT, SUSPENDED, startRedis, witnessOn } from './losing-redis.ts';
@@ -31,6 +32,27 @@ describe.skipIf(!haveRedis())('after Redis has promoted a replica', () => {
     await expect((await connectTo(shard.replica)).acquire('invoice')).rejects.toMatchObject(SUSPENDED);
   });
 
+  it('S2: nobody gets a lock that was granted while the replica restarted from its append-only file', async () => {
+    const primary = await startRedis({ flags: NO_REPLICA_SYNC_DELAY });
+    const replica = await startRedis({
+      persistent: true,
+      flags: ['--replicaof', '127.0.0.1', `${primary.port}`],
+    });
+    const holder = await primary.connect();
+    await holder.withLock('first', LONG, () => {});
+    await expect.poll(() => replica.admin.exists(STATE).catch(() => 0), PATIENT).toBe(1);
+    await expect
+      .poll(() => replica.admin.info('persistence'), PATIENT)
+      .toMatch(/aof_enabled:1\s+aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/);
+    // The replica's next copy doesn't arrive before its promotion.
+    await primary.admin.acl('SETUSER', 'default', '-psync', '-sync');
+    await replica.restart();
+    await holder.acquire('invoice', LONG);
+    await replica.admin.replicaof('NO', 'ONE');
+    expect(await replica.admin.exists(STATE)).toBe(1);
+    await expect((await replica.connect()).acquire('invoice')).rejects.toMatchObject(SUSPENDED);
+  });
+
   it('L1: the wait is as long as the TTL in use, and a past lock with a long one does not count', async () => {
     const { redis, pawl } = await inUse(3_600_000);
     await pawl.close();
@@ -44,9 +66,24 @@ describe.skipIf(!haveRedis())('after Redis has promoted a replica', () => {
     expect(await waitAfterPromotion(next)).toSatisfy((ms: number) => ms > 20_000 && ms <= 30_000);
   });
 
-  it('L1: a store that has been idle for minutes does not wait', async () => {
+  it('S2: the store waits although its last write is five minutes old, as on a replica whose link was down', async () => {
+    const { redis, pawl } = await inUse();
+    await pawl.close();
+    await redis.admin.hincrby(STATE, 'renewed', -300_000);
+    await redis.promote();
+    await expect((await redis.connect()).acquire('invoice')).rejects.toMatchObject(SUSPENDED);
+  });
+
+  it('S2: the store waits after two failovers without a call in between', async () => {
+    const { redis, pawl } = await inUse();
+    await redis.promote();
+    await redis.promote();
+    await expect(pawl.acquire('invoice', LONG)).rejects.toMatchObject(SUSPENDED);
+  });
+
+  it('L1: a store that has been idle for over six minutes does not wait', async () => {
     const { redis, pawl } = await inUse(10_000);
-    await redis.admin.hincrby(STATE, 'renewed', -120_000);
+    await redis.admin.hincrby(STATE, 'renewed', -400_000);
     await redis.promote();
     await pawl.acquire('invoice', { ttlMs: 10_000 });
   });

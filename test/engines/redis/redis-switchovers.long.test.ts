@@ -1,10 +1,10 @@
 import { fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Redis } from 'ioredis';
+import type { Redis } from 'ioredis';
 import { describe, it, type TestContext, vi } from 'vitest';
-import { RedisSentinel } from '../../support/servers/redis-sentinel.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { RedisShard } from '../../support/servers/redis-shard.ts';
+import { SentinelGroup } from '../../support/servers/sentinel-group.ts';
 
 const WAIT = { timeout: 90_000, interval: 100 };
 /** A failover can cost a call its connection, its session or its lease. It must not fail for any other reason. */
@@ -21,10 +21,10 @@ interface Run {
   readonly endMs: number;
 }
 
-async function startShard({ onTestFinished }: TestContext, topology: 'cluster' | 'standalone') {
+async function startCluster({ onTestFinished }: TestContext) {
   const shard = new RedisShard();
   onTestFinished(() => shard.stop());
-  await shard.start(topology);
+  await shard.start('cluster');
   for (const client of [shard.primary, shard.replica]) client.on('error', () => {});
   /** Waits until the replica is connected, lets `promote` swap the two, and returns once the clients have had time to follow. */
   async function switchOver(promote: () => Promise<unknown>) {
@@ -38,17 +38,17 @@ async function startShard({ onTestFinished }: TestContext, topology: 'cluster' |
   return { shard, switchOver };
 }
 
-/** Makes `count` failovers, each while the three processes are getting locks. */
+/** Makes `count` failovers, each while the processes are getting locks. Each process has the arguments of its client. */
 async function underTraffic(
   { expect, onTestFinished, annotate }: TestContext,
-  [topology, port]: [string, number],
+  clients: [topology: string, driver: string, ...ports: number[]][],
   count: number,
   failOver: (round: number) => Promise<void>,
 ) {
   const runs: Run[] = [];
   const failures: { code: string; message: string }[] = [];
-  const lastStartMs = ['ioredis', 'ioredis', 'redis'].map((driver, i) => {
-    const worker = fork(new URL('switchover-worker.ts', import.meta.url), [topology, driver, `${port}`]);
+  const lastStartMs = clients.map((client, i) => {
+    const worker = fork(new URL('switchover-worker.ts', import.meta.url), client.map(String));
     onTestFinished(() => void worker.kill('SIGKILL'));
     worker.on('message', (message) => {
       if ('code' in message) return failures.push(message);
@@ -81,26 +81,36 @@ async function underTraffic(
   ).toEqual([]);
 }
 
-describe.skipIf(!haveRedis()).concurrent('under traffic from three processes', { timeout: 1_200_000 }, () => {
-  it('S2: in 20 planned failovers with Sentinel, no callbacks overlap, and no call fails because of the wait', async (test) => {
-    const { shard, switchOver } = await startShard(test, 'standalone');
-    const sentinel = new RedisSentinel();
-    test.onTestFinished(() => sentinel.stop());
-    await sentinel.start(shard.port);
-    const control = new Redis(sentinel.port, '127.0.0.1');
-    test.onTestFinished(() => control.disconnect());
-    await underTraffic(test, ['Sentinel', sentinel.port], 20, () =>
-      switchOver(() => control.call('SENTINEL', 'FAILOVER', 'main')),
-    );
-  });
+describe
+  .skipIf(!haveRedis())
+  .concurrent('under traffic from several processes', { timeout: 1_200_000 }, () => {
+    it('S2: in 20 planned failovers with Sentinel, no callbacks overlap, and no call fails because of the wait', async (test) => {
+      const group = new SentinelGroup(3);
+      test.onTestFinished(() => group.stop());
+      await group.start();
+      const [first, second, third] = group.nodes.map(({ port }) => port);
+      // A client listens to the first Sentinel in its list, so each client's own one leads half of the failovers.
+      const clients = ['ioredis', 'redis'].flatMap((driver) => [
+        ['Sentinel', driver, first, second, third],
+        ['Sentinel', driver, second, first, third],
+      ]);
+      await underTraffic(test, clients, 20, async (round) => {
+        const finishFailover = await group.beginFailover(round % 2);
+        // The second replica's copy outlasts the new primary's suspension.
+        await sleep(14_000);
+        await finishFailover();
+      });
+    });
 
-  it('S2: in 10 planned failovers in a cluster, no callbacks overlap, and no call fails because of the wait', async (test) => {
-    const { shard, switchOver } = await startShard(test, 'cluster');
-    // A node only stands for election again after four times this timeout.
-    for (const node of [shard.primary, shard.replica]) await node.config('SET', 'cluster-node-timeout', 4000);
-    // With TAKEOVER, the replica doesn't wait for the primary's last writes.
-    await underTraffic(test, ['cluster', shard.port], 10, (round) =>
-      switchOver(() => shard.replica.call('CLUSTER', 'FAILOVER', ...(round % 2 === 0 ? [] : ['TAKEOVER']))),
-    );
+    it('S2: in 10 planned failovers in a cluster, no callbacks overlap, and no call fails because of the wait', async (test) => {
+      const { shard, switchOver } = await startCluster(test);
+      // A node only stands for election again after four times this timeout.
+      for (const node of [shard.primary, shard.replica])
+        await node.config('SET', 'cluster-node-timeout', 4000);
+      // With TAKEOVER, the replica doesn't wait for the primary's last writes.
+      const clients = ['ioredis', 'ioredis', 'redis'].map((driver) => ['cluster', driver, shard.port]);
+      await underTraffic(test, clients, 10, (round) =>
+        switchOver(() => shard.replica.call('CLUSTER', 'FAILOVER', ...(round % 2 === 0 ? [] : ['TAKEOVER']))),
+      );
+    });
   });
-});

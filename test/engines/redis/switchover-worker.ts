@@ -6,14 +6,14 @@ import { connect } from '../../../src/index.ts';
 
 /* Takes random locks with default settings, and reports when each callback has run, and each call that has failed. */
 
-const [topology, driver, portText] = process.argv.slice(2);
-const node = { host: '127.0.0.1', port: Number(portText) };
+const [topology, driver, ...ports] = process.argv.slice(2);
+const nodes = ports.map((port) => ({ host: '127.0.0.1', port: Number(port) }));
 const ignore = () => {};
 const clients = {
-  'Sentinel ioredis': () => new Redis({ name: 'main', sentinels: [node], failoverDetector: true }),
-  'Sentinel redis': () => createSentinel({ name: 'main', sentinelRootNodes: [node] }),
-  'cluster ioredis': () => new Cluster([node]),
-  'cluster redis': () => createCluster({ rootNodes: [{ socket: node }] }),
+  'Sentinel ioredis': () => new Redis({ name: 'main', sentinels: nodes, failoverDetector: true }),
+  'Sentinel redis': () => createSentinel({ name: 'main', sentinelRootNodes: nodes }),
+  'cluster ioredis': () => new Cluster(nodes),
+  'cluster redis': () => createCluster({ rootNodes: nodes.map((socket) => ({ socket })) }),
 };
 const client = clients[`${topology} ${driver}`]().on('error', ignore);
 if (driver === 'redis') await client.connect();

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { LocalServer } from '../../../packages/lab/src/torture/servers/local-server.ts';
 import { freePort } from './server-tools.ts';
 
-/** A Sentinel that knows one primary under the name `main`. */
+/** A Sentinel that knows one primary under the name `main`. After `kill`, it starts again on the same port. */
 export class RedisSentinel extends LocalServer {
   constructor() {
     super('Sentinel');
   }
 
   async start(primaryPort: number): Promise<void> {
-    this.port = await freePort();
+    this.port ||= await freePort();
     const file = join(this.folder, 'sentinel.conf');
     writeFileSync(
       file,
