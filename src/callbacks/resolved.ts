@@ -1,6 +1,6 @@
 /**
- * What a call returns for a callback that returns `T`. It is like `Awaited<T>`, except that the promises and lazy queries in an
- * array are replaced by their values too. Leave `Value` out.
+ * What a call returns for a callback that returns `T`. It is like `Awaited<T>`, except that the promises in an array
+ * are replaced by their values too. Leave `Value` out.
  */
 export type Resolved<T, Value = Awaited<T>> = Value extends unknown
   ? // This is a lookup rather than a condition, for the sake of wrappers such as `<T>(work: () => Promise<T>): Promise<T>`. While

@@ -27,19 +27,31 @@ async function save({ write, wait }, id) {
   return id;
 }
 
-const lazySave = (tools, id) => lazyQuery(() => save(tools, id));
+/** Like a process of execa, this has started, but is no promise. */
+function thenable(promise) {
+  const method = 'then';
+  return { [method]: (...handlers) => promise.then(...handlers) };
+}
 
 /** Each of these writes 1 and 2, and has the value next to it. */
 const ARRAYS = {
   'an array of promises': [(tools) => [1, 2].map((id) => save(tools, id)), [1, 2]],
   'a promise for such an array': [async (tools) => [1, 2].map((id) => save(tools, id)), [1, 2]],
-  'an array of lazy queries': [(tools) => [1, 2].map((id) => lazySave(tools, id)), [1, 2]],
-  'an array that also has a value': [(tools) => [0, save(tools, 1), lazySave(tools, 2)], [0, 1, 2]],
-  'an array of arrays': [(tools) => [[save(tools, 1)], [[lazySave(tools, 2)]]], [[1], [[2]]]],
+  'an array of other thenables': [(tools) => [1, 2].map((id) => thenable(save(tools, id))), [1, 2]],
+  'an array that also has a value': [(tools) => [0, save(tools, 1), save(tools, 2)], [0, 1, 2]],
+  'an array of arrays': [(tools) => [[save(tools, 1)], [[save(tools, 2)]]], [[1], [[2]]]],
   'an array whose promise has an array': [
-    (tools) => [save(tools, 1).then((id) => [id, lazySave(tools, 2)])],
+    (tools) => [save(tools, 1).then((id) => [id, save(tools, 2)])],
     [[1, 2]],
   ],
+};
+
+const PLACES_OF_QUERIES = {
+  'an array': (query) => [query],
+  'an array of arrays': (query) => [[query], 1],
+  'a field': (query) => ({ id: 1, query }),
+  "a field's list": (query) => ({ list: [query] }),
+  "an item's field": (query) => [{ query }],
 };
 
 const UNFINISHED = {
@@ -82,17 +94,11 @@ describe.each(Object.entries(entrances()))('%s', (_, entrance) => {
       },
     );
 
-    test(`H5: runs lazy queries ${rollsBack ? 'after' : 'next to'} the items before them`, async () => {
-      const events = [];
-      const step = (tools, id) => {
-        events.push(`start ${id}`);
-        return save(tools, id).then(() => events.push(`end ${id}`));
-      };
-      await run((tools) => [step(tools, 1), [2, 3].map((id) => lazyQuery(() => step(tools, id)))]);
-      const [starts, ends] = ['start', 'end'].map((what) => [1, 2, 3].map((id) => `${what} ${id}`));
-      expect(events).toEqual(
-        rollsBack ? starts.flatMap((start, i) => [start, ends[i]]) : [...starts, ...ends],
-      );
+    test('H5: waits for the promises next to a query, and then fails without running the query', async () => {
+      const query = vi.fn();
+      const { error, written } = await run((tools) => [lazyQuery(query), save(tools, 1)]);
+      expect(error.message).toMatch('a query that may not have run');
+      expect([written, query.mock.calls]).toEqual([rollsBack ? [] : [1], []]);
     });
 
     test('H5: waits for the other parts after one has failed, and reports the error that came first', async () => {
@@ -116,23 +122,29 @@ describe.each(Object.entries(entrances()))('%s', (_, entrance) => {
     expect(written).toEqual(rollsBack ? [] : [1]);
   });
 
-  test('H5: leaves a generator or a lazy query alone if it is inside an object', async () => {
+  test.each(Object.entries(PLACES_OF_QUERIES))('H5: fails for a query in %s', async (_, place) => {
+    const query = vi.fn();
+    const { error, written } = await runReturning(() => place(lazyQuery(query)));
+    expect(error.message).toMatch(/a query that (may not have|hasn't) run/);
+    expect(error.message).not.toMatch('return it inside an object');
+    if (!logs) expect(error.code).toBe(code);
+    expect([written, query.mock.calls]).toEqual([rollsBack ? [] : [1], []]);
+  });
+
+  test('H5: leaves a generator or a promise alone if it is inside an object', async () => {
     allowWarning('PAWL_ONCE_PARTIAL_RESULT', 'JSON');
-    const value = { lines: (function* () {})(), query: lazyQuery(expect.unreachable) };
+    const value = { lines: (function* () {})(), done: thenable(new Promise(() => {})) };
     const { error, written } = await runReturning(() => value);
     expect({ error, written }).toEqual({ written: [1] });
   });
 
-  test(`H5: ${judgesFailures ? 'fails for' : 'passes on'} a batch that has only failures`, async () => {
-    const outcome = await runReturning(() => [NOT_SENT, NOT_SENT]);
+  test.each([
+    ['only failures', [NOT_SENT, NOT_SENT]],
+    ['one failure', [SENT, NOT_SENT]],
+  ])(`H5: ${judgesFailures ? 'fails for' : 'passes on'} a batch that has %s`, async (_, batch) => {
+    const outcome = await runReturning(() => batch);
     if (judgesFailures) expect(outcome.error.message).toMatch('Over the limit');
-    else expect(outcome).toEqual(succeeded([NOT_SENT, NOT_SENT], [1]));
-  });
-
-  test(`H5: ${logs ? 'reports' : 'passes on'} a batch of which one item has failed`, async () => {
-    const outcome = await runReturning(() => [SENT, NOT_SENT]);
-    if (logs) expect(outcome.error.message).toMatch('Over the limit');
-    else expect(outcome).toEqual(succeeded([SENT, NOT_SENT], [1]));
+    else expect(outcome).toEqual(succeeded(batch, [1]));
   });
 });
 
@@ -167,37 +179,67 @@ it.skipIf(!havePostgres())(
   },
 );
 
+it.skipIf(!havePostgres()).each([
+  [
+    'next to a promise',
+    (tx) => [tx`DELETE FROM item`, (async () => await tx`INSERT INTO item VALUES (2)`)()],
+  ],
+  ['in a nested list', (tx) => [[tx`DELETE FROM item`], tx`INSERT INTO item VALUES (2)`]],
+])('H5: rolls back for a query of postgres.js %s, which could be overtaken', async (_, callback) => {
+  const database = new PostgresDatabase();
+  await database.create();
+  const sql = closing(postgres(database.url), 'end');
+  await sql`CREATE TABLE item AS SELECT 1 AS id`;
+  const call = new World().process().pawl.transaction('x', sql, callback);
+  await expect(call).rejects.toMatchObject({ code: 'PAWL_FENCE_USAGE' });
+  expect([...(await sql`TABLE item`)]).toEqual([{ id: 1 }]);
+});
+
 describe('a batch of which one item has failed', () => {
   const batch = () => [SENT, NOT_SENT].map(async (response) => response);
+  const settle = (...items) => Promise.allSettled(items.map(async (item) => item()));
+  const fail = () => Promise.reject(new Error('Unknown address'));
 
-  it('O2: is the final result of once', async () => {
-    const [store, send] = [memoryOnceStore(), vi.fn(batch)];
-    for (const _ of [1, 2])
-      expect(await once(store, 'k', send, { onCrash: 'repeat' })).toEqual([SENT, NOT_SENT]);
-    expect(send).toHaveBeenCalledOnce();
+  it("O2: isn't the final result of once", async () => {
+    const [store, send] = [memoryOnceStore(), vi.fn(() => [SENT, SENT]).mockImplementationOnce(batch)];
+    const call = () => once(store, 'k', send, { onCrash: 'repeat' });
+    await expect(call()).rejects.toMatchObject({ code: 'PAWL_UNEXPECTED_RESPONSE' });
+    expect(await call()).toEqual([SENT, SENT]);
   });
 
   it.each([
-    ['ends the tick of a job, and is recorded as failed', batch, 1],
-    ['is repeated if no item has succeeded', () => [NOT_SENT], 3],
-  ])('J4: %s', async (_, job, runs) => {
+    ['an array', batch],
+    ['a field', () => ({ results: [SENT, NOT_SENT] })],
+    ['a field behind another failure', () => ({ mail: NOT_SENT, results: [SENT, NOT_SENT] })],
+  ])('O2: keeps its key blocked in %s, whatever didNothing says', async (_, operation) => {
+    const store = memoryOnceStore();
+    await expect(once(store, 'k', operation, { ...REFUSE, didNothing: () => true })).rejects.toThrow();
+    expect(store.unfinished()).toHaveLength(1);
+  });
+
+  it.each([
+    ['is repeated', batch, 3, 'failed'],
+    ['is done with allSettled (docs/reference/locks.md)', () => settle(() => SENT, fail), 1, 'succeeded'],
+    ['is repeated with allSettled if all items have failed', () => settle(() => NOT_SENT, fail), 3, 'failed'],
+  ])('J4: %s', async (_, job, runs, outcome) => {
     const world = new World();
     const { pawl, clock } = world.process({ log() {} });
     const [tickMs, run] = [clock.wallMs() + 1000, vi.fn(job)];
     pawl.every('x', (after) => (after < tickMs ? new Date(tickMs) : null), run, { onCrash: 'repeat' });
     await world.advance(20_000);
     expect(Math.min(run.mock.calls.length, 3)).toBe(runs);
-    expect((await pawl.inspect('x')).job.lastRun.outcome).toBe('failed');
-    await pawl.oncePer('y', { everyMs: 1000 }, job);
-    expect((await pawl.inspect('y')).job.lastRun.outcome).toBe('failed');
+    expect((await pawl.inspect('x')).job.lastRun.outcome).toBe(outcome);
+    const again = vi.fn(job);
+    for (const _ of [1, 2, 3]) await pawl.oncePer('y', new Date(tickMs), again, { takeOver: true });
+    expect(again).toHaveBeenCalledTimes(runs);
   });
 
-  it("E2: doesn't end a leader's term", async () => {
+  it("E2: ends a leader's term", async () => {
     const world = new World();
     const tokens = new Set();
     world.process({ log() {} }).pawl.lead('x', (lease) => tokens.add(lease.token) && batch());
-    await world.advance(5000);
-    expect(tokens.size).toBe(1);
+    await world.advance(20_000);
+    expect(tokens.size).toBeGreaterThan(1);
   });
 });
 
@@ -227,7 +269,7 @@ it("H1: keeps a surrounding call's lock for the parts of a list's callback that 
 it('H1: starts a lazy query inside its callback, so that it can share the lease', async () => {
   const { pawl } = new World().process();
   const nested = lazyQuery(() => pawl.withLock('x', { reentrant: true, waitMs: 0 }, () => 'shared'));
-  expect(await pawl.withLock('x', async () => [nested])).toEqual(['shared']);
+  expect(await pawl.withLock('x', async () => nested)).toBe('shared');
 });
 
 it('returns the same array if it has nothing to wait for, even if it contains itself', async () => {
@@ -240,6 +282,32 @@ it('G1: gives the callers of singleFlight the values of an array that read has r
   const { pawl } = new World().process();
   const read = () => [Promise.resolve(1)];
   expect(await pawl.singleFlight('x', { read, compute: expect.unreachable })).toEqual([1]);
+});
+
+it('G1: rejects a query in what read has returned, instead of giving its callers a wrong value', async () => {
+  const { pawl } = new World().process();
+  const read = () => [lazyQuery(() => 1)];
+  await expect(pawl.singleFlight('x', { read, compute: expect.unreachable })).rejects.toThrow('a query');
+});
+
+it('H5: fails for an array of queries after waitUntil too, because nobody would run them', async () => {
+  const { pawl, clock } = new World().process();
+  const call = pawl.withLock('x', (lease) => lease.waitUntil(sleep(clock, 1000)) && [lazyQuery(() => 1)]);
+  await expect(call).rejects.toThrow('a query');
+});
+
+it('H5: takes neither a proxy nor a getter that throws for a query', async () => {
+  const { proxy: revoked, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const value = {
+    client: new Proxy({}, { get: () => () => {} }),
+    revoked,
+    get broken() {
+      throw new Error('not recorded');
+    },
+  };
+  for (const each of [value, { client: value.client }, { revoked }])
+    expect((await new World().process().pawl.withLock('x', () => each)) === each).toBe(true);
 });
 
 it('S7: a synchronous fence starts no lazy query, which would write after its check', async () => {

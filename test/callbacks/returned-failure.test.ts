@@ -12,7 +12,6 @@ describe('returnedFailure', () => {
       description: `a response with the status ${status}`,
       status,
       cause,
-      isPartial: false,
     });
   });
 
@@ -62,7 +61,6 @@ describe('returnedFailure', () => {
       description: expect.stringContaining('Try again later'),
       status,
       cause: envelope.error,
-      isPartial: false,
     };
     expect([returnedFailure(envelope), returnedFailure({ sent: envelope })]).toEqual([failure, failure]);
   });
@@ -76,7 +74,7 @@ describe('returnedFailure', () => {
     ['a network error', undefined, undefined],
   ])("finds the error that Hey API's client for axios returns after %s", (_, response, status) => {
     const cause = Object.assign(new Error('Request failed'), { isAxiosError: true, error: {}, response });
-    expect(returnedFailure(cause)).toMatchObject({ status, cause, isPartial: false });
+    expect(returnedFailure(cause)).toMatchObject({ status, cause });
   });
 
   const [sent, notSent] = [
@@ -84,27 +82,32 @@ describe('returnedFailure', () => {
     { data: null, error },
   ];
   const settled = (status: number) => ({ status: 'fulfilled', value: response(status) });
-  const shared = { response: response(200) };
+  const rejected = { status: 'rejected', reason: new Error('Unknown address') };
   it.each([
     ['a batch of responses', [response(503), response(200)], true],
     ["a batch of an SDK's results", [sent, notSent], true],
-    ['the result of Promise.allSettled', [settled(200), settled(401)], true],
     ['a batch in a field', { results: [sent, notSent] }, true],
-    ['a batch of batches', [[sent, notSent], [notSent]], true],
-    ['a batch whose success is also in another field', { first: shared, all: [shared, notSent] }, true],
-    ['a batch of failures', [notSent, response(503)], false],
-    ['a batch whose other item was rejected for good', [response(404), response(503)], false],
+    ['a failed step next to a batch', { mail: notSent, results: [sent, notSent] }, true],
+    ['a result of Promise.allSettled that has only failures', [rejected, settled(401)], true],
     ['steps of which the first has succeeded', { user: sent, mail: notSent }, false],
-    ['such steps as the only item of a batch', [{ user: sent, mail: notSent }], false],
-    ['a failed step next to a batch', { results: [sent, notSent], mail: notSent }, false],
     ["a helper's success around a failure", { data: notSent, error: null }, false],
-  ])('O2: knows whether a retry would repeat a success in %s', (_, value, isPartial) => {
-    expect(returnedFailure(value)?.isPartial).toBe(isPartial);
+  ])('O2: finds the failure in %s, and knows whether it is part of a batch', (_, value, isInBatch) => {
+    expect(returnedFailure(value).isInBatch ?? false).toBe(isInBatch);
   });
 
   const circular = { id: 7 };
   circular.self = circular;
   it.each([
+    ['a result of Promise.allSettled with one success', [settled(200), settled(503), rejected]],
+    ['an empty batch', []],
+    [
+      "the user's own rejections",
+      [
+        { status: 'rejected', reason: 'too late' },
+        { id: 1, ...rejected },
+      ],
+    ],
+    ['rows that have such a status', [{ id: 1, ...rejected }]],
     ['a decline', { error: 'card_declined' }],
     ['a decline with a flag', { ok: false, error }],
     ['a decline with its own fields', { id: 'pi_1', data: null, error }],

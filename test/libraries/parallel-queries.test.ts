@@ -9,13 +9,10 @@ import { havePostgres } from '../support/servers/postgres-server.ts';
 const sample = { page: 'docs/client.md', declares: 'function uploadAll' };
 
 describe.skipIf(!havePostgres())('lazy queries as parallel steps (docs/client.md)', () => {
-  it.each([
-    ['in an async function', {}],
-    ['by itself', { 'async (file)': '(file)' }],
-  ])('H5: a query of Knex or Drizzle runs once %s', async (_, replace) => {
+  it('H5: a query of Knex or Drizzle runs once in an async function', async () => {
     const { url, pool, select, newClient } = await databaseFor(sample.page, 'CREATE TABLE file (id int)');
     const pawl = newClient({ defaults: { ttlMs: 60_000 } });
-    const uploadAll = await loadSample({ ...sample, replace }, { pawl, upload: (query) => query });
+    const uploadAll = await loadSample(sample, { pawl, upload: (query) => query });
     await uploadAll([
       closing(knex({ client: 'pg', connection: url }), 'destroy')('file').insert({ id: 1 }),
       drizzle({ client: pool }).execute(sql`INSERT INTO file VALUES (2)`),

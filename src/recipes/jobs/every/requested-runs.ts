@@ -64,7 +64,7 @@ export class RequestedRuns {
         throw new Error(
           `It has not started, because that is not one of its ticks. The closest is ${tickText(timetable.closestTo(tickMs))}.`,
         );
-      running = callJob(this.#locks, this.#plan, lease, tickMs);
+      running = callJob(this.#plan, lease, tickMs);
       return running.finally(() => (running = undefined));
     };
     const owner = { ...settings.owner, [REQUEST_LABEL]: id, [EXTRA_LABEL]: String(tickMs) };

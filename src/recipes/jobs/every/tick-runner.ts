@@ -63,7 +63,7 @@ export class TickRunner {
           throw new Error(`It got the lock after ${limit}, so it has not started.`);
         }
         overrun = this.#watchOverrun(tickMs, nextMs);
-        return await callJob(this.#locks, this.#plan, lease, tickMs);
+        return await callJob(this.#plan, lease, tickMs);
       } finally {
         isOver = true;
       }

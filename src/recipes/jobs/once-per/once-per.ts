@@ -24,7 +24,7 @@ export interface JobSettings
   /**
    * If true, the other instances wait while one runs the job, and one of them runs it again if that instance crashes or
    * fails. The job can then run twice, so it must be idempotent. A run doesn't count as completed if its `lease.signal`
-   * aborted, or if it may have stopped early for a shutdown. If false (the default), each run starts at most once, and is
+   * aborted, or if it has used `lease.finishRequested` and was asked to finish. If false (the default), each run starts at most once, and is
    * lost if its instance crashes.
    */
   readonly takeOver?: boolean | undefined;
@@ -137,18 +137,16 @@ export async function oncePer<T>(
   onStart(held);
   if (everyMs !== undefined)
     warnings.checkGap(name, atMs, everyMs, async () => (await locks.inspect(name)).job);
-  let returned: { readonly error: unknown; readonly isPartial: boolean } | undefined;
+  let returned: { readonly error: unknown } | undefined;
   // The caller still gets the value, so only the run's record has the failure.
   const onFailure = (failure: ReturnedFailure) => {
-    returned = { error: jobError(failure), isPartial: failure.isPartial };
+    returned = { error: jobError(failure) };
   };
   const report = (thrown: { readonly error: unknown } | undefined): RunReport => {
     const failure = thrown ?? returned;
     const doneTickMs = takeOver ? atMs : undefined;
     if (failure === undefined) return { result: { outcome: 'succeeded' }, doneTickMs };
     return {
-      // Repeating a batch would repeat its items that have succeeded.
-      ...(thrown === undefined && returned?.isPartial && { doneTickMs }),
       result: {
         outcome: 'failed',
         error: recordError ? thrownText(failure.error, MAX_ERROR_LENGTH) : undefined,
