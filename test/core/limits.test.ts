@@ -70,7 +70,6 @@ describe('a semaphore whose requests have different limits', () => {
     world.store.commit({ conditions: [], puts, deletes: [], alive: [], messages: [] }, world.nowMs);
     world.run(release(world, 'a', 'r'));
     expect(holders(world)).toEqual(['b1', 'c0']);
-    // Its request now has the lock's limit, as after a handover by 0.11.0.
     expect(world.run(permit('c', 1)).kind).toBe('granted');
   });
 
@@ -84,4 +83,15 @@ describe('a semaphore whose requests have different limits', () => {
     expect(world.run(permit('c', 1, { barging: true })).kind).toBe('granted');
     expect(world.lock('x').permits).toBe(3);
   });
+});
+
+it.each([
+  ['a semaphore', { permits: 3 }, {}],
+  ['a lock', {}, { permits: 3 }],
+])('S2: a list that queues in the commit that frees %s changes the kind of that name', (_, before, after) => {
+  const world = worldWith('abcd');
+  world.run(acquire('a', 'r', 'ledger'));
+  world.run(acquire('b', 'r', [before]));
+  world.runAll([release(world, 'b', 'r'), acquire('c', 'r', [after, 'ledger'])]);
+  expect(world.run(acquire('d', 'r', [before])).kind).toBe('shape');
 });
