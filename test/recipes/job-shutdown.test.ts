@@ -4,6 +4,7 @@ import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
 
 const STEPS = 5;
+const DAY_MS = 86_400_000;
 const SHUTDOWNS = [
   ['close()', ({ pawl }) => pawl.close()],
   ['close({ drainMs })', ({ pawl }) => pawl.close({ drainMs: 5000 })],
@@ -90,8 +91,51 @@ describe.each(SHUTDOWNS)('a job with takeOver, in a shutdown by %s', (_, shutDow
   });
 });
 
-it("J1: a job with takeOver doesn't run again after an operator has stopped it", async () => {
-  expect(await stepsOf(polls, 2, ({ pawl }) => pawl.requestFinish('job'))).toEqual([2]);
+describe('a job that an operator asks to finish', () => {
+  const stop = ({ pawl }) => pawl.requestFinish('job');
+
+  it.each([polls, listens, combines])(
+    'J1: is taken over if it may have stopped early (%#)',
+    async (watch) => {
+      expect(await stepsOf(watch, 2, stop)).toEqual([2, STEPS]);
+    },
+  );
+
+  it("J1: doesn't run again if it never uses the signal", async () => {
+    expect(await stepsOf(() => () => false, 2, stop)).toEqual([STEPS]);
+  });
+
+  it("J1: has succeeded if it only watches a lock inside, which the request doesn't reach", async () => {
+    const world = new World();
+    const { pawl, clock } = world.process();
+    const inner = (lease) => sleep(clock, 500).then(() => lease.finishRequested.aborted);
+    const call = pawl.oncePer('job', { exactly: 1 }, () => pawl.withLock('ledger', inner));
+    await world.advance(200);
+    await world.settle(stop({ pawl }));
+    expect(await world.settle(call)).toMatchObject({ value: false });
+    expect((await world.settle(pawl.inspect('job'))).job.lastRun.outcome).toBe('succeeded');
+  });
+
+  it('J7: finishes its tick after the pause (docs/tasks/operate-jobs.md)', async () => {
+    const world = new World();
+    const { pawl, clock } = world.process({ log() {} });
+    const [tickMs, runs] = [clock.wallMs() + 1000, []];
+    async function bill(lease) {
+      const run = runs.push(0) - 1;
+      for (; runs[run] < STEPS && !lease.finishRequested.aborted; runs[run] += 1) await sleep(clock, 100);
+    }
+    const daily = (after) => new Date(tickMs + (Math.floor((after - tickMs) / DAY_MS) + 1) * DAY_MS);
+    pawl.every('job', daily, bill, { onCrash: 'repeat', catchUpMs: 7 * DAY_MS });
+    await world.advance(1150);
+    await world.settle(pawl.pauseJob('job'));
+    await world.settle(stop({ pawl }));
+    await world.advance(60_000);
+    expect(runs).toEqual([2]);
+    expect((await world.settle(pawl.inspect('job'))).job.lastRun.outcome).toBe('failed');
+    await world.settle(pawl.resumeJob('job'));
+    await world.advance(120_000);
+    expect(runs).toEqual([2, STEPS]);
+  });
 });
 
 it("C8: Nest's hook also waits for a job that starts during it, and asks it and its locks to finish", async () => {
@@ -107,7 +151,7 @@ it("C8: Nest's hook also waits for a job that starts during it, and asks it and 
   expect(asked).toEqual([true]);
   expect((await world.settle(pawl.inspect('second'))).job.lastRun).toMatchObject({
     outcome: 'failed',
-    error: expect.stringContaining('for a shutdown'),
+    error: expect.stringContaining('asked to finish'),
   });
 });
 
