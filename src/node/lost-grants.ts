@@ -1,4 +1,4 @@
-import { LOST_PREFIX, lostPrefix, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
+import { LOST_PREFIX, lostKey, lostPrefix, nameOfKey, REFUSED_PREFIX, refusedKey } from '../core/names.ts';
 import { decodeLost, type LockRecord, type LostGrant, parse } from '../core/records.ts';
 import type { Engine, Entry } from '../engines/engine.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -27,6 +27,15 @@ export async function readLosses(engine: Engine): Promise<Loss[]> {
 /** Reads all records of one lock's lost grants, without their rejected writes. */
 export async function readLossesOf(engine: Engine, name: string): Promise<Loss[]> {
   return lossesOf(await listAll(engine, lostPrefix(name)), []);
+}
+
+/** Whether the store has a record that this grant was force-released. */
+export async function wasBroken(
+  engine: Engine,
+  { name, token, slot }: Pick<Loss, 'name' | 'token' | 'slot'>,
+): Promise<boolean> {
+  const { entries } = await engine.read({ keys: [lostKey(name, token, slot, 'broken')], ranges: [] });
+  return entries.size > 0;
 }
 
 /** Ending a lock-delay records a forced release of a grant that has already expired. That is still only one loss. */

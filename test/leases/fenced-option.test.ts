@@ -70,16 +70,24 @@ async function inPostgres(write) {
   };
 }
 
-/** Two clients. `lose` takes the lock `x` from the first, which notices that. */
+/** Two clients. The first loses the lock `x` through an outage with `lose`, or to an operator with `force`. */
 function setUp() {
   const world = new World();
   const [a, b] = [world.process(), world.process()];
-  const lose = async (name = 'x') => {
-    const [{ token, slot }] = (await b.pawl.inspect(name)).holders;
-    await b.pawl.breakLock(name, { token, slot, reason: 'a test' });
+  const lose = async (meanwhile?) => {
+    a.faults.unreachable = true;
+    a.faults.onMessage = () => 0;
+    await meanwhile?.();
+    await world.advance(11_000);
+    a.faults.unreachable = false;
+    a.faults.onMessage = undefined;
+  };
+  const force = async () => {
+    const [{ token, slot }] = (await b.pawl.inspect('x')).holders;
+    await b.pawl.breakLock('x', { token, slot, reason: 'a test' });
     await world.advance(100);
   };
-  return { world, a, b, lose };
+  return { world, a, b, lose, force };
 }
 
 describe.skipIf(!havePostgres()).each(Object.entries(WRITES))(
@@ -90,6 +98,19 @@ describe.skipIf(!havePostgres()).each(Object.entries(WRITES))(
       await a.pawl.withLock('x', FENCED, (lease) => lose().then(() => write(lease)));
       expect(await isWritten()).toBe(true);
     });
+
+    it.each([
+      ['has heard of it', ({ force }) => force(), 'a test'],
+      ['was cut off until its lease expired', ({ lose, force }) => lose(force), 'force-released'],
+    ])(
+      'C6: is rejected after a forced release if the holder %s (docs/troubleshooting.md)',
+      async (_, end, why) => {
+        const [scene, { write, isWritten }] = [setUp(), await prepare()];
+        const late = scene.a.pawl.withLock('x', FENCED, (lease) => end(scene).then(() => write(lease)));
+        await expect(late).rejects.toMatchObject({ ...REJECTED, message: expect.stringContaining(why) });
+        expect(await isWritten()).toBe(false);
+      },
+    );
 
     it("C6: is rejected if the next holder hasn't used the fence yet", async () => {
       const [{ a, b, lose }, { write, isWritten }] = [setUp(), await prepare()];
@@ -126,6 +147,17 @@ describe.skipIf(!havePostgres()).each(Object.entries(WRITES))(
     });
   },
 );
+
+it.skipIf(!havePostgres()).each([
+  ['a transaction', FENCED],
+  ['a transaction', {}],
+  ['writeFile', FENCED],
+  ['writeFile', {}],
+])('C6: %s with %j is undone if the lock is force-released during it', async (kind, options) => {
+  const [{ a, force }, { write, isWritten }] = [setUp(), await WRITES[kind]()];
+  await expect(a.pawl.withLock('x', options, (lease) => write(lease, force))).rejects.toMatchObject(REJECTED);
+  expect(await isWritten()).toBe(false);
+});
 
 describe('with fenced: true', () => {
   it.skipIf(!havePostgres()).each([

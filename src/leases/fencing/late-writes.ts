@@ -3,9 +3,11 @@
  *
  * The fence only knows the holders that have used it. The next holder may have read its data without the fence, and would then
  * overwrite a late write that the fence has accepted. So the store must also confirm that nobody else has the lock.
+ *
+ * Whoever forces a release wants the holder to stop, so no write goes ahead after that, with or without the option.
  */
 
-import { LeaseLostError } from '../../errors/index.ts';
+import { InvalidArgumentError, LeaseLostError } from '../../errors/index.ts';
 import type { Check } from '../../fences/bearer.ts';
 import type { GrantedLock } from '../../protocol/service.ts';
 import { within } from '../../runtime/clock.ts';
@@ -24,8 +26,9 @@ export interface LeaseCheck extends Check {
 
 export type LeaseChecks = readonly [LeaseCheck, ...LeaseCheck[]];
 
+/** Without `fenced`, a write only gets this far if it began under a valid lease, and then only a forced release stops it. */
 export function isLate({ fenced, request }: LeaseCheck): boolean {
-  return fenced && request.leaseState === 'lost';
+  return fenced ? request.leaseState === 'lost' : request.why?.cause === 'broken';
 }
 
 /** Reports that the client itself rejects a write. @throws LeaseLostError */
@@ -48,16 +51,30 @@ export function confirmIfLate(checks: LeaseChecks): Promise<void> | undefined {
 }
 
 async function objectionTo({ request, grant }: LeaseCheck): Promise<(() => never) | undefined> {
+  if (request.why?.cause === 'broken') return () => rejectLateWrite(request, grant);
   const { service, clock } = request.context;
-  const asked = service.ask({ method: 'inspect', name: grant.name }).catch(() => undefined);
-  const lock = (await within(clock, STORE_TIMEOUT_MS, asked))?.value;
+  const { name, token, slot } = grant;
+  // A process that was frozen finds its lease expired when it wakes up, and has missed the message about a forced release.
+  const asked = Promise.all([
+    service.ask({ method: 'inspect', name }),
+    service.ask({ method: 'wasBroken', name, token, slot }).catch(falseIfUnknownCall),
+  ]).catch(() => undefined);
+  const [lock, wasBroken] = (await within(clock, STORE_TIMEOUT_MS, asked))?.value ?? [];
   // Silence is no consent, because others take over precisely when this client is cut off from the store.
   if (lock === undefined)
     return () => rejectLateWrite(request, grant, ", because the store didn't say who has the lock now");
+  if (wasBroken)
+    return () => rejectLateWrite(request, grant, ', because somebody has force-released the lock');
   const hasRival = lock.holders.some(
-    ({ token, slot }) => token !== grant.token && (!request.isPermit || slot === grant.slot),
+    (holder) => holder.token !== token && (!request.isPermit || holder.slot === slot),
   );
   // A waiter gets the lock as soon as the store has noticed the loss.
   if (!hasRival && lock.waiting === 0) return undefined;
   return () => rejectLateWrite(request, grant, ', because another caller has the lock or is waiting for it');
+}
+
+/** A lock server of 0.12.0 doesn't have the call. */
+function falseIfUnknownCall(error: unknown): false {
+  if (error instanceof InvalidArgumentError && error.parameter === 'method') return false;
+  throw error;
 }
