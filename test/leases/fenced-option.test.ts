@@ -87,7 +87,13 @@ function setUp() {
     await b.pawl.breakLock('x', { token, slot, reason: 'a test' });
     await world.advance(100);
   };
-  return { world, a, b, lose, force };
+  /** Drops the store's messages, so that only the next renewal shows what has happened. */
+  const miss = async (meanwhile) => {
+    a.faults.onMessage = () => 0;
+    await meanwhile();
+    await world.advance(4000);
+  };
+  return { world, a, b, lose, force, miss };
 }
 
 describe.skipIf(!havePostgres()).each(Object.entries(WRITES))(
@@ -101,6 +107,7 @@ describe.skipIf(!havePostgres()).each(Object.entries(WRITES))(
 
     it.each([
       ['has heard of it', ({ force }) => force(), 'a test'],
+      ['has only noticed at its renewal', ({ miss, force }) => miss(force), 'force-released'],
       ['was cut off until its lease expired', ({ lose, force }) => lose(force), 'force-released'],
     ])(
       'C6: is rejected after a forced release if the holder %s (docs/troubleshooting.md)',

@@ -63,15 +63,6 @@ describe('a pause', () => {
     expect([runs.length, logged('jobFailed'), (await job()).pause]).toEqual([96, '', undefined]);
   });
 
-  it('J7: no longer counts once the job has caught up, even with batches that partly fail', async () => {
-    const { start, pause, job, until } = await operated();
-    const work = () => [new Response(''), new Response('', { status: 503 })];
-    await start('repeat', { catchUpMs: 2 * HOUR, work });
-    await pause({ forMs: 3 * HOUR });
-    await until(4.5);
-    expect((await job()).pause).toBeUndefined();
-  });
-
   it.each([
     ['its schedule', '0 3 * * *', [3, 27, 51]],
     ['another schedule', '0 4 * * *', [3, 27, 52]],

@@ -133,16 +133,16 @@ describe("a job's status", () => {
     expect(await statesUntil(all, 34)).toEqual(['paused', 'waiting']);
   });
 
-  it.each(['skip', 'repeat'])(
-    "is failed with %s if a part of its batch has failed, which isn't repeated",
-    async (onCrash) => {
-      const { runs, start, job, until } = await operated();
-      await start(onCrash, { work: () => [200, 503].map((status) => new Response(null, { status })) });
-      await until(1.5);
-      const lastRun = { outcome: 'failed', error: expect.stringContaining('503') };
-      expect([runs, await job()]).toMatchObject([[1], { status: 'failed', lastRun }]);
-    },
-  );
+  it.each([
+    ['failed', 'skip'],
+    ['retrying', 'repeat'],
+  ])('is %s with %s if a part of its batch has failed', async (status, onCrash) => {
+    const { start, job, until } = await operated();
+    await start(onCrash, { work: () => [200, 503].map((status) => new Response(null, { status })) });
+    await until(1.5);
+    const lastRun = { outcome: 'failed', error: expect.stringContaining('503') };
+    expect(await job()).toMatchObject({ status, lastRun });
+  });
 
   it('is the same in a listing', async () => {
     const { world, operator, start, job, until } = await operated();

@@ -28,7 +28,7 @@ export type LeaseChecks = readonly [LeaseCheck, ...LeaseCheck[]];
 
 /** Without `fenced`, a write only gets this far if it began under a valid lease, and then only a forced release stops it. */
 export function isLate({ fenced, request }: LeaseCheck): boolean {
-  return fenced ? request.leaseState === 'lost' : request.why?.cause === 'broken';
+  return fenced ? request.leaseState === 'lost' : request.why?.isForced === true;
 }
 
 /** Reports that the client itself rejects a write. @throws LeaseLostError */
@@ -51,7 +51,7 @@ export function confirmIfLate(checks: LeaseChecks): Promise<void> | undefined {
 }
 
 async function objectionTo({ request, grant }: LeaseCheck): Promise<(() => never) | undefined> {
-  if (request.why?.cause === 'broken') return () => rejectLateWrite(request, grant);
+  if (request.why?.isForced === true) return () => rejectLateWrite(request, grant);
   const { service, clock } = request.context;
   const { name, token, slot } = grant;
   // A process that was frozen finds its lease expired when it wakes up, and has missed the message about a forced release.

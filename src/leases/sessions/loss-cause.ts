@@ -8,6 +8,8 @@ export interface LossCause {
   readonly cause: 'storeSilent' | 'storeForgot' | 'processPaused' | 'clockJumped' | 'broken' | 'maxHoldMs';
   /** A human-readable cause, which completes "The lease was lost:". */
   readonly reason: string;
+  /** Whether the store has reported a forced release. A grant that is just missing is `broken` too, but may be a failover's loss. */
+  readonly isForced?: boolean;
 }
 
 export const ENDED_BY_ENGINE: LossCause = {
