@@ -74,6 +74,26 @@ describe('pawl once', () => {
     });
   });
 
+  it('prefers PAWL_ONCE and reads PAWL_ONCE_TABLE, which pawl fence clean ignores', async () => {
+    await bench.run('migrate');
+    using db = new DatabaseSync(bench.path('app.db'));
+    const store = sqliteOnceStore(db, { table: 'payments' });
+    store.begin('a', 'r1', { runMs: 0, takeOver: false });
+    const run = (line: string) =>
+      bench.runWith({ PAWL_ONCE: bench.path('app.db'), PAWL_ONCE_TABLE: 'payments' }, ...line.split(' '));
+    expect(await run('once finish a --run r1 --value 1')).toMatchObject({ code: 0 });
+    expect((await run('fence clean --once-older-than 0')).stdout).toContain('Deleted 0 records of once');
+    expect(await once(store, 'a', () => 2, { onCrash: 'refuse' })).toBe(1);
+  });
+
+  it("doesn't clean up for an age that may mean months or minutes", async () => {
+    await bench.run('migrate');
+    const clean = (age: string) => bench.run('fence', 'clean', '--once-older-than', age);
+    for (const age of ['3m', '1.5 m'])
+      expect(await clean(age)).toMatchObject({ code: 64, stderr: expect.stringMatching(/months\sas\sdays/) });
+    for (const age of ['3min', '1h30m', '500ms', '90d']) expect(await clean(age)).toMatchObject({ code: 0 });
+  });
+
   it('reports what it has settled as JSON', async () => {
     leave(['a', 'r1', 1], ['b', 'r2', 1]);
     const finished = await pawlOnce('finish', 'a', '--run', 'r1', '--no-value', '--keep', '1h', '--json');
@@ -98,6 +118,7 @@ describe('pawl once', () => {
     ['finish k --run r --value 1e999', 'too large'],
     ['finish k --run r --no-value --keep 30', 'with its unit'],
     ['finish k --run r --no-value --keep 0', 'above 0'],
+    ['finish k --run r --no-value --keep 6m', '30min'],
   ])('rejects "%s", and changes nothing', async (line, advice) => {
     leave(['k', 'r', 1]);
     expect(await pawlOnce(...line.split(' '))).toMatchObject({

@@ -115,11 +115,11 @@ tests:
           - { labels: '{alertname="PawlJobFailed", name="digest"}', value: 1 }
           - { labels: '{alertname="PawlJobFailed", name="invoice"}', value: 1 }
       - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
-        eval_time: 17m
+        eval_time: 18m
         exp_samples:
           - { labels: '{alertname="PawlJobFailed", name="digest"}', value: 1 }
       - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
-        eval_time: 22m
+        eval_time: 24m
         exp_samples: []
 
   - name: a late, a stopped and a forgotten job each fire one alert, which ends
@@ -146,7 +146,7 @@ tests:
           - { labels: '{alertname="PawlJobStopped", name="billing"}', value: 1 }
           - { labels: '{alertname="PawlJobPausedTooLong", name="report"}', value: 1 }
       - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
-        eval_time: 12m
+        eval_time: 15m
         exp_samples: []
 
   - name: PawlJobsUnnamed fires once, and ends
@@ -255,7 +255,43 @@ tests:
         exp_samples:
           - { labels: '{alertname="PawlClientsRefused"}', value: 1 }
 
-  - name: PawlOnceOutcomeUnknown fires once, and ends
+  - name: PawlOnceOutcomeUnknown ignores failures that are retried within seconds, and fires for one that isn't
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x60 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="unfinished"}', values: 2x20 }
+      - { series: 'pawl_once_unknown_seconds{job="pawl", instance="a"}', values: 10x10 70+60x9 }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS[1h]))
+        eval_time: 11m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="PawlOnceOutcomeUnknown"}', value: 1 }
+
+  - name: a failed scrape resolves no alert
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pawl", instance="a"}', values: 1x9 0 1x10 }
+      - { series: 'pawl_once_runs{job="pawl", instance="a", state="unfinished"}', values: 1x9 stale 1x10 }
+      - { series: 'pawl_once_unknown_seconds{job="pawl", instance="a"}', values: 500x9 stale 500x10 }
+      - { series: 'pawl_once_up{job="pawl", instance="a"}', values: 0x9 stale 0x10 }
+      - series: 'pawl_store_job_needs_attention{job="pawl", instance="a", name="billing", status="stopped", failed="true", overdue="true"}'
+        values: 1x9 stale 1x10
+      - series: 'pawl_refused_total{job="pawl", instance="a", code="PAWL_ENGINE_UNAVAILABLE"}'
+        values: 0+1x9 stale 11+1x10
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing"}[9m30s]))
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="PawlOnceOutcomeUnknown"}', value: 10 }
+          - { labels: '{alertname="PawlOnceUnreadable"}', value: 10 }
+          - { labels: '{alertname="PawlJobFailed"}', value: 10 }
+          - { labels: '{alertname="PawlJobStopped"}', value: 10 }
+          - { labels: '{alertname="PawlStoreUnavailable"}', value: 10 }
+
+  - name: PawlOnceOutcomeUnknown fires once, and ends, even if the servers don't report the age
     interval: 1m
     input_series:
       - { series: 'up{job="pawl", instance="a"}', values: 1x60 }

@@ -202,6 +202,7 @@ const IS: Readonly<Record<string, (given: unknown) => boolean>> = {
   text: isText,
   list: (given) => Array.isArray(given) && given.length > 0 && given.every(isText),
   duration: isWhole,
+  retention: isWhole,
   count: isWhole,
   share: (given) => typeof given === 'number' && given >= 0 && given <= 1,
   token: (given) => typeof given === 'bigint' && given > 0n && given < 2n ** 63n,

@@ -85,6 +85,53 @@ describe('after a long outage', () => {
   });
 });
 
+describe('a process that has made no call for a while', () => {
+  /** The second process uses the store, and then stays quiet through an outage that outlasts a run's 90 seconds. */
+  async function afterOutage(
+    operation: (clock: SimulatedClock) => unknown,
+    { options = {}, dies = false } = {},
+  ) {
+    const { clock, goDown, first, second } = setUp();
+    void first.call(() => operation(clock), options);
+    await clock.advance(1000);
+    await second.call(() => 'too early', { onCrash: 'refuse' });
+    if (dies) first.store.renew.mockImplementation(async () => {});
+    goDown(100_000);
+    await clock.advance(100_000);
+    const ended = vi.fn();
+    void second.call(() => 'again').then(ended);
+    await clock.advance(1);
+    return { clock, ended };
+  }
+  const hang = () => new Promise(() => {});
+
+  it('O2: leaves a living run alone just after an outage that it has missed', async () => {
+    const { clock, ended } = await afterOutage(hang);
+    await clock.advance(10_000);
+    expect(ended).toHaveBeenCalledWith(RUNNING);
+  });
+
+  it('O2: still repeats a crashed run in one call, 10 seconds later', async () => {
+    const { clock, ended } = await afterOutage(hang, { dies: true });
+    expect(ended).not.toHaveBeenCalled();
+    await clock.advance(11_000);
+    expect(ended).toHaveBeenCalledWith('again');
+  });
+
+  it("O2: doesn't wait for a run that has thrown or exceeded its runMs", async () => {
+    expect((await afterOutage(fail)).ended).toHaveBeenCalledWith('again');
+    expect((await afterOutage(hang, { options: { runMs: 5000 } })).ended).toHaveBeenCalledWith('again');
+  });
+
+  it("O2: doesn't wait if it is new, because a short-lived function could then never repeat a run", async () => {
+    const { clock, first, second } = setUp();
+    first.store.renew.mockImplementation(async () => {});
+    void first.call(hang);
+    await clock.advance(100_000);
+    expect(await second.call(() => 'again')).toBe('again');
+  });
+});
+
 describe('a run that has failed is repeated immediately', () => {
   it('O2: after a broken connection, if the store has responded shortly before', async () => {
     const { clock, first } = setUp();

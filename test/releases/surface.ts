@@ -66,10 +66,10 @@ async function flagsOf(load): Promise<string[]> {
   const { COMMANDS } = await load('cli/options');
   return Object.entries(COMMANDS).flatMap(([command, { options }]) => [
     `command ${command}`,
-    ...Object.entries(options).flatMap(([flag, { type, short, env }]) => [
+    ...Object.entries(options).flatMap(([flag, { type, short, env, fallbackEnv }]) => [
       `flag ${command} --${flag}: ${type}`,
       ...(short === undefined ? [] : [`flag ${command} -${short}`]),
-      ...(env === undefined ? [] : [`variable ${command} ${env}`]),
+      ...[env, fallbackEnv].filter(Boolean).map((variable) => `variable ${command} ${variable}`),
     ]),
   ]);
 }

@@ -168,11 +168,29 @@ describe.skipIf(CHROMIUM === undefined)('the tab for once (in Chromium)', () => 
     await waitForText(page, '#authentication', 'Enter an access token');
     await page.enter('#token', 'viewer');
     await page.click('#authentication button');
-    expect(await waitForText(page, '#once', 'shop/1', 'only covers some keys')).not.toMatch(
-      /bank|Settle|secret/,
+    expect(await waitForText(page, '#once', 'needs the read and break permissions')).not.toMatch(/shop|bank/);
+    await page.click('#to-locks');
+    await waitForText(
+      page,
+      '#attention',
+      '1 operation has an unknown outcome',
+      'You need the break permission',
     );
+    await page.click('#to-once');
 
     const as = (token: string) => ({ authorization: `Bearer ${token}` });
+    const list = async (token: string, query = '') =>
+      (await ask(url, 'GET', `/v1/once${query}`, undefined, as(token))).body;
+    expect(await list('viewer', '?search=shop')).toMatchObject({
+      unfinished: 1,
+      found: 0,
+      runs: [],
+      readsAll: false,
+    });
+    expect(await list('operator')).toMatchObject({
+      unfinished: 1,
+      runs: [{ key: 'shop/1', error: 'timeout' }],
+    });
     const settle = async (token: string, key: string, outcome: object = { happened: false }) => {
       const [{ run } = { run: 'gone' }] = await store.list({ key });
       return (await ask(url, 'POST', '/v1/once/settle', { key, run, ...outcome }, as(token))).status;
@@ -197,6 +215,14 @@ describe('pawl serve --once', () => {
   ])('rejects %j at startup', async (flags, text) => {
     const { code, stderr } = await bench.start(['serve', '--port', '0', ...flags]).ended;
     expect([code, stderr.replace(/\s+/g, ' ')]).toEqual([64, expect.stringContaining(text)]);
+  });
+
+  it('finds the records through PAWL_ONCE and PAWL_ONCE_TABLE (docs/monitoring.md)', async () => {
+    using db = new DatabaseSync(bench.path('app.db'));
+    await fail(sqliteOnceStore(db, { table: 'payments' }), 'charge');
+    const env = { PAWL_ONCE: bench.path('app.db'), PAWL_ONCE_TABLE: 'payments' };
+    const url = await bench.start(['serve', '--port', '0'], env).url();
+    await expect.poll(() => metrics(url), SLOWLY).toContain('pawl_once_runs{state="unfinished"} 1');
   });
 
   it('reports a named table that is missing (docs/monitoring.md)', async () => {

@@ -3,6 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { sqliteOnceStore } from '../../src/once/index.ts';
 import { LIMIT } from '../../src/once/open-runs.ts';
 import { sleep } from '../../src/runtime/clock.ts';
+import { ServerMetrics } from '../../src/server/metrics.ts';
+import { addOnceGauges } from '../../src/server/once/metrics.ts';
 import { MAX_RUNS, OnceWatch } from '../../src/server/once/watch.ts';
 import { SimulatedTime } from '../../src/testing/index.ts';
 
@@ -24,7 +26,7 @@ function watching() {
   const watch = new OnceWatch({ isNamed: false, list, settle: store.settle }, clock);
   const crash = (key: string) => store.begin(key, 'r', { runMs: 0, takeOver: false });
   const view = async () => (await Promise.all([watch.view(), time.advance(2000)]))[0];
-  return { time, scan, watch, crash, view };
+  return { time, clock, db, scan, watch, crash, view };
 }
 
 describe("the server's read of the runs of once", () => {
@@ -33,6 +35,37 @@ describe("the server's read of the runs of once", () => {
     scan.ms = 1000;
     for (let poll = 0; poll < 500; poll += 1) await Promise.all([watch.view(), watch.view(), view()]);
     expect(scan.count).toBeLessThanOrEqual(23);
+  });
+
+  it('shows a new unknown outcome within a minute, even if the last reads were slow', async () => {
+    const { time, scan, crash, view } = watching();
+    scan.ms = 10_000;
+    while (scan.count < 4) await view();
+    await time.advance(10_000);
+    scan.ms = 1;
+    crash('charge');
+    await time.advance(60_000);
+    expect((await view()).runs).toHaveLength(1);
+  });
+
+  it('exports how long the oldest unknown outcome had been unknown at the read', async () => {
+    const { time, clock, db, watch, crash } = watching();
+    const metrics = new ServerMetrics(0);
+    const refresh = addOnceGauges(metrics, watch, clock);
+    const seconds = async () => {
+      await Promise.all([refresh(), time.advance(1000)]);
+      return Math.round(Number(/^pawl_once_unknown_seconds (.*)$/m.exec(metrics.text())?.[1]));
+    };
+    for (const [key, ageMs] of Object.entries({ old: 300_000, young: 20_000 })) {
+      crash(key);
+      db.prepare('UPDATE pawl_once SET until = ? WHERE key = ?').run(Math.floor(clock.wallMs()) - ageMs, key);
+    }
+    const ages = [await seconds()];
+    for (const key of ['old', 'young']) {
+      watch.noteSettled({ key, run: 'r' });
+      ages.push(await seconds());
+    }
+    expect(ages).toEqual([300, 20, 0]);
   });
 
   it('reports a read that hangs, and starts no second one', async () => {

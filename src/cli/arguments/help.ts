@@ -165,9 +165,12 @@ function optionLabel(option: string, spec: OptionSpec): string {
 }
 
 function describeOption(spec: OptionSpec): string {
-  const defaults = [spec.env && `$${spec.env}`, spec.default, spec.otherwise].filter(
-    (each) => each !== undefined,
-  );
+  const defaults = [
+    spec.env && `$${spec.env}`,
+    spec.fallbackEnv && `$${spec.fallbackEnv}`,
+    spec.default,
+    spec.otherwise,
+  ].filter((each) => each !== undefined);
   return defaults.length === 0 ? spec.meaning : `${spec.meaning} (default: ${defaults.join(', else ')})`;
 }
 

@@ -38,9 +38,18 @@ export const oncePage = named(
     ),
     problem: described('Why the state is partial, absent or unreadable.', optional(text)),
     readAtMs: described('When the server read these runs.', nullable(number)),
-    readsAll: described('False if you may only read some keys, so that the others are left out.', flag),
-    unfinished: described('How many runs have an unknown outcome, regardless of the search.', number),
-    hanging: described('How many runs have been renewed for an hour, regardless of the search.', number),
+    readsAll: described(
+      'False if you lack the read or break permission for some keys, so that their runs are left out.',
+      flag,
+    ),
+    unfinished: described(
+      'How many runs that you may read have an unknown outcome, even if they are not listed.',
+      number,
+    ),
+    hanging: described(
+      'How many runs that you may read have been renewed for an hour, even if they are not listed.',
+      number,
+    ),
     you: described(
       'The name of your access token or certificate, or null without authentication.',
       nullable(text),
