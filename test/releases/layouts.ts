@@ -12,6 +12,7 @@ export const COMMITS = {
   '0.9.10': '4eff49df',
   '0.10.0': '019ebfce',
   '0.11.0': 'c8cc3238',
+  '0.12.0': '4fd19428',
 };
 
 export type Layout = keyof typeof COMMITS;

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { promisify } from 'node:util';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -52,6 +53,16 @@ describe.each([
       await rival.acquire('preempted', { preemptAfterMs: 50 });
       await expect.poll(() => preempted.signal.reason?.message).toContain('preempted it');
       expect(kept.held).toBe(true);
+    });
+
+    it('U3, C6: saves a late write with fenced: true if nobody else has the lock', async () => {
+      const [pawl] = await clients();
+      using db = new DatabaseSync(':memory:');
+      const saved = pawl.withLock('x', { fenced: true, ttlMs: 1000 }, (lease) => {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+        return lease.transaction(db, () => lease.state);
+      });
+      expect(await saved).toBe('lost');
     });
 
     it("U3: counts the other release's waiter for maxWaiters", async () => {

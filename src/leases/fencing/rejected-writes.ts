@@ -92,7 +92,7 @@ export class RejectedWrites {
     const { name, token, slot } = grant;
     const cause = this.#context.service
       .ask({ method: 'noteRefusal', name, token, slot, highest })
-      // The store is down, or the server is too old for this call. The next rejected write tries again.
+      // If the store is down, the next rejected write tries again.
       .catch(() => void this.#reports.delete(grant))
       .finally(() => this.#inFlight.delete(cause));
     this.#inFlight.add(cause);

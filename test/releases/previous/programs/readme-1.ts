@@ -16,7 +16,7 @@ await pawl.withLock('invoice:42', async (lease) => {
   // Rejected if this process stalled and a newer holder has since run such a transaction.
   await lease.transaction(pool, (tx) => saveTax(tx, 42, tax));
 });
-pawl.every('sync-prices', 3_600_000, (lease) => syncPrices(lease), { onCrash: 'repeat' });
+pawl.every('sync-prices', '0 * * * *', (lease) => syncPrices(lease), { onCrash: 'repeat' });
 
 const store = onceStore(process.env.DATABASE_URL);
 await once(store, 'charge-order-7', ({ key }) => charge({ idempotencyKey: key }), {

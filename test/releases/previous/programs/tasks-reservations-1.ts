@@ -63,7 +63,7 @@ async function settleReservations(lease: Lease) {
     await chargeAndConfirm(booking).catch((error) => console.error(booking.id, error));
   }
 }
-pawl.every('settle-reservations', 300_000, settleReservations, { onCrash: 'skip', maxHoldMs: 600_000 });
+pawl.every('settle-reservations', '*/5 * * * *', settleReservations, { onCrash: 'skip', maxHoldMs: 600_000 });
 
 console.log(await buySeat(1, 'broke')); // prints: declined
 console.log(...(await Promise.all([buySeat(1, 'a'), buySeat(1, 'b')])).sort()); // prints: booked taken

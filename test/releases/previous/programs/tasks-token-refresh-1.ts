@@ -56,7 +56,6 @@ function accessToken(account: string) {
       return fresh.accessToken;
     },
     waitMs: 30_000,
-    maxHoldMs: Infinity,
   });
 }
 const token = await accessToken(account);
