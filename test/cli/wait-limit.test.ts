@@ -1,10 +1,14 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withinWait } from '../../src/cli/run/wait-limit.ts';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
+import { connect } from '../../src/index.ts';
+import { Gateway } from '../engines/gateway.ts';
 import { client, running } from '../server/setup.ts';
+import { PostgresDatabase } from '../support/servers/postgres-database.ts';
+import { havePostgres } from '../support/servers/postgres-server.ts';
 import { Bench } from './cli.ts';
 
 const bench = new Bench();
@@ -18,21 +22,45 @@ async function silent() {
 }
 
 it.each([
-  ['--server', 'http://'],
-  ['--db', 'postgres://app:secret@'],
-])('L5: --wait limits the time to connect to an unresponsive %s %s…', async (option, scheme) => {
+  ['--server', 'http://', []],
+  ['--db', 'postgres://app:secret@', []],
+  ['--db', 'postgres://app:secret@', ['--tick-every', '1h', '--on-failure', 'skip']],
+])('L5: --wait limits the time to connect to an unresponsive %s %s… %j', async (option, scheme, flags) => {
   const { host } = await silent();
-  const args = ['run', 'x', '--wait', '100ms', option, scheme + host, '--', 'true'];
+  const args = ['run', 'x', '--wait', '100ms', ...flags, option, scheme + host, '--', 'true'];
   const { code, stderr } = await bench.start(args, { PAWL_DB: undefined }).ended;
   expect(code).toBe(69);
   expect(stderr).toContain(`${host} did not respond in time`);
   expect(stderr).not.toContain('secret');
 });
 
-it('J2: a job with a short --wait gets extra time to connect', async () => {
-  const wait = { signal: new AbortController().signal, waitMs: 200, isPatient: true };
-  expect(await withinWait({ db: bench.db }, wait, async (_, { waitMs }) => waitMs)).toBe(450);
-});
+describe.skipIf(!havePostgres())(
+  'with a Postgres that takes longer than a short --wait to connect to',
+  () => {
+    const database = new PostgresDatabase();
+    beforeAll(async () => {
+      await database.create();
+      await (await connect(database.url)).close();
+    });
+
+    it.each([
+      ['a lock', false],
+      ['a job', true],
+    ])('the wait for %s only begins once it has connected', async (_, isPatient) => {
+      const url = new URL(database.url);
+      // Five round trips then take longer than the wait and its second of overtime.
+      const gateway = await new Gateway(Number(url.port), 125).start();
+      onTestFinished(() => gateway.stop());
+      url.port = `${gateway.port}`;
+      const wait = { signal: new AbortController().signal, waitMs: 200, isPatient };
+      const askedAfter = await withinWait({ db: url.href }, wait, async (_, { waitMs }) => ({
+        waitMs,
+        sent: gateway.messages,
+      }));
+      expect(askedAfter).toEqual({ waitMs: 200, sent: expect.toSatisfy((count: number) => count >= 5) });
+    });
+  },
+);
 
 it('L5: a signal ends the wait for a connection', async () => {
   const { server, host } = await silent();

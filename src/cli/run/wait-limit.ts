@@ -1,15 +1,16 @@
 import type { Pawl } from '../../client/pawl.ts';
 import { AcquireTimeoutError, EngineUnavailableError } from '../../errors/index.ts';
 import { OVERTIME_MS } from '../../leases/retries.ts';
-import { systemClock, type Timer } from '../../runtime/clock.ts';
+import { disposable, systemClock, type Timer, within } from '../../runtime/clock.ts';
 import { type Place, storeName, withPawl } from '../stores/store.ts';
 import { LazyClient } from './lazy-client.ts';
+import { whenStoreIsSilent } from './store-silence.ts';
 
 /** How long the acquire may wait if connecting has used up `--wait`, in ms. That is enough to get a free lock. */
 const MIN_WAIT_MS = 250;
 /**
  * A job that retries through outages connects during its acquire, so on a slow network, connecting alone could use up a short
- * `--wait`. A wait below this many ms therefore gets {@link MIN_WAIT_MS} on top.
+ * `--wait`. With a wait below this many ms, it therefore connects first, for as long as the store keeps responding.
  */
 const SHORT_WAIT_MS = 10_000;
 
@@ -21,7 +22,8 @@ export interface Wait {
 
 /**
  * Connects, calls `callback`, and closes the client. Until `callback` has its lock, `wait` limits all three steps: this
- * function gives up on an unresponsive store {@link OVERTIME_MS} after the wait has ended.
+ * function gives up on an unresponsive store {@link OVERTIME_MS} after the wait has ended. A store that responds, but is too far
+ * away to connect within the wait, still gets asked for the lock.
  *
  * @param wait with `isPatient`, `callback` starts before the client has connected, so that it can retry through an outage.
  * @param callback acquires a lock within the wait that it gets, and may then work under the lock. If it has more to do after
@@ -52,19 +54,18 @@ export async function withinWait<T>(
     for (const timer of timers) timer.cancel();
   };
   signal.addEventListener('abort', onAbort);
-  if (waitMs) giveUpAfter(waitMs);
+  const lazy = isPatient ? new LazyClient(place) : undefined;
   // Connecting has a shorter deadline, because there is no request to cancel yet.
-  const connecting = waitMs
-    ? systemClock.setTimer(Math.max(waitMs + MIN_WAIT_MS, OVERTIME_MS), giveUp)
-    : undefined;
+  const connecting = waitMs && !isPatient ? whenStoreIsSilent(waitMs + MIN_WAIT_MS, giveUp) : undefined;
   if (connecting !== undefined) timers.push(connecting);
+  let isConnected = !isPatient;
 
   const withClient = (pawl: Pawl) => {
     connecting?.cancel();
     pawl.on('acquired', clearDeadline);
     const spentMs = Math.floor(systemClock.monotonicMs() - fromMs);
-    const connectMs = isPatient && waitMs && waitMs < SHORT_WAIT_MS ? MIN_WAIT_MS : 0;
-    const leftMs = waitMs && Math.max(waitMs - spentMs, Math.min(waitMs, MIN_WAIT_MS)) + connectMs;
+    const leftMs = waitMs && Math.max(waitMs - spentMs, Math.min(waitMs, MIN_WAIT_MS));
+    if (waitMs && leftMs) giveUpAfter(isConnected ? leftMs : Math.max(waitMs - spentMs, -OVERTIME_MS));
     const result: Promise<T> = callback(
       pawl,
       { signal: AbortSignal.any([signal, tooLate.signal]), waitMs: leftMs },
@@ -85,8 +86,9 @@ export async function withinWait<T>(
     });
     return result;
   };
-  const lazy = isPatient ? new LazyClient(place) : undefined;
   try {
+    if (lazy !== undefined && waitMs && waitMs < SHORT_WAIT_MS)
+      isConnected = await connectFirst(lazy, signal);
     return await Promise.race([lazy?.use(withClient) ?? withPawl(place, withClient), givenUp]);
   } catch (error) {
     // The acquire only knows that it ran out of time. The failed connection says why.
@@ -96,6 +98,19 @@ export async function withinWait<T>(
   } finally {
     clearDeadline();
   }
+}
+
+/** Waits for the client's first attempt to connect, unless the store is silent or `signal` aborts. @returns whether it has connected */
+async function connectFirst(lazy: LazyClient, signal: AbortSignal): Promise<boolean> {
+  const { promise: isSilent, resolve } = Promise.withResolvers<boolean>();
+  using _silence = disposable(whenStoreIsSilent(0, () => resolve(false)));
+  const attempt = await within(
+    systemClock,
+    SHORT_WAIT_MS,
+    Promise.race([lazy.connectEarly(), isSilent]),
+    signal,
+  );
+  return attempt?.value === true;
 }
 
 /** The error for a store or server that has let a deadline pass. */
