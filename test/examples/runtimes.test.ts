@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memoryEngine } from '../../src/engines/memory/index.ts';
 import { serve } from '../../src/server/index.ts';
+import { ClosingRelay } from '../support/closing-relay.ts';
 import { EtcdServer, haveEtcd } from '../support/servers/etcd-server.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMongodb, MongodbReplicaSet } from '../support/servers/mongodb-server.ts';
@@ -154,6 +155,22 @@ describe.each(STORES)(
       );
   },
 );
+
+describe.skipIf(!havePostgres())('a connection to Postgres with TLS', () => {
+  const server = new PostgresServer();
+  beforeAll(() => server.start().then(() => server.useTls()), 600_000);
+  afterAll(() => server.stop(), 60_000);
+
+  it.each([
+    ['on Bun', BUN],
+    ['on Deno', `${DENO} ${NETWORK}`],
+  ])('ends without a reset %s', async (_, runtime) => {
+    using relay = await ClosingRelay.start(server.port);
+    const address = `postgres://postgres@127.0.0.1:${relay.port}/postgres`;
+    expect(await use(runtime, `'${address}'`)).toMatchObject(ALL_WELL);
+    expect(await relay.resets()).toBe(0);
+  });
+});
 
 describe('the SQLite store', () => {
   it.concurrent.each([

@@ -10,11 +10,14 @@ import mysql2 from 'mysql2/promise';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { pgOpener } from '../../src/engines/postgres/opener.ts';
+import { gotNoConnection } from '../../src/once/store-failures.ts';
 import { Gateway } from '../engines/gateway.ts';
+import { ClosingRelay } from '../support/closing-relay.ts';
 import { OpeningRelay } from '../support/opening-relay.ts';
 import { haveMariadb, MariadbServer } from '../support/servers/mariadb-server.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
+import { freePort } from '../support/servers/server-tools.ts';
 import { pem } from '../support/servers/tls-servers.ts';
 import { LEAN } from './databases/mysql.ts';
 
@@ -116,19 +119,88 @@ describe.skipIf(!havePostgres())('a connection string for Postgres', () => {
     });
   });
 
-  it('names sslmode=disable if only TLS needs a password, and then works with it, or with PGSSLMODE', async () => {
-    await admit('hostssl all shopper all scram-sha-256', 'host all shopper all trust');
-    for (const login of ['shopper', 'shopper:wrong'])
-      expect(await use(at(secure, login), '', KINDS)).toEqual(
-        each(KINDS, expect.stringContaining('sslmode=disable')),
+  it.each([
+    ['hangs up on', (socket) => socket.end()],
+    ['resets the connection after', (socket) => socket.resetAndDestroy()],
+    ['responds with an error to', (socket) => socket.end('E')],
+  ])('names sslmode=disable if a proxy %s the request for TLS', async (_, react) => {
+    const port = await listen((socket) => socket.once('data', () => react(socket)));
+    expect(await use(at({ port }), '', ALL)).toEqual(each(ALL, expect.stringContaining('sslmode=disable')));
+  });
+
+  it('names sslmode=disable if a proxy ignores the request for TLS, and counts that as getting no connection', async () => {
+    const url = at({ port: await listen((socket) => socket.resume()) });
+    const pool = (await pgOpener('address', { scheme: 'postgres', url })).pool({
+      connectionTimeoutMillis: 1000,
+    });
+    const error = await pool.query('SELECT').catch((thrown) => thrown);
+    expect(error.message).toContain('sslmode=disable');
+    expect(gotNoConnection(error)).toBe(true);
+  });
+
+  it("doesn't name sslmode=disable for a closed port, or a wrong or missing password", async () => {
+    await admit('host all shopper all scram-sha-256');
+    const notAdvised = each(KINDS, expect.not.stringMatching(/sslmode|^works$/));
+    for (const url of [at({ port: await freePort() }), at(secure), at(secure, 'shopper:wrong')])
+      expect(await use(url, '', KINDS)).toEqual(notAdvised);
+  });
+
+  it.each([
+    ['with TLS', secure],
+    ['without TLS', plain],
+  ])(
+    "doesn't name sslmode=disable in an outage of a server %s that has responded before",
+    async (_, server) => {
+      const gateway = await new Gateway(server.port).start();
+      onTestFinished(() => gateway.stop());
+      const opener = await pgOpener('address', { scheme: 'postgres', url: at(gateway, 'postgres') });
+      await (await opener.client().connect()).end();
+      gateway.dropsAt = () => true;
+      await expect(opener.client({ connectionTimeoutMillis: 500 }).connect()).rejects.toThrow(
+        /^timeout expired$/,
       );
+    },
+  );
+
+  it('uses no TLS with sslmode=disable, or with PGSSLMODE', async () => {
+    await admit('hostssl all shopper all scram-sha-256', 'host all shopper all trust');
     expect(await use(`${at(secure)}?sslmode=disable`, '', KINDS)).toEqual(each(KINDS, 'works'));
     expect(await use(at(secure), '', KINDS, { PGSSLMODE: 'disable' })).toEqual(each(KINDS, 'works'));
+  });
+
+  it('never logs in if it demands a verification that pg ignores', async () => {
+    const gateway = await new Gateway(secure.port).start();
+    onTestFinished(() => gateway.stop());
+    const naming = (name: string) => each(ALL, expect.stringContaining(name));
+    expect(await use(`${at(gateway)}?sslaccept=strict`, '', ALL)).toEqual(naming('"sslaccept"'));
+    expect(await use(at(gateway), '', ALL, { PGSSLROOTCERT: 'system' })).toEqual(naming('PGSSLROOTCERT'));
+    expect(gateway.connections).toBe(0);
+  });
+
+  it.each([
+    ['optional TLS', '', ''],
+    ['optional TLS and the oldest driver', '', '-oldest'],
+    ['required TLS', '?sslmode=no-verify', ''],
+  ])('ends its connections without a reset, with %s', async (_, parameters, suffix) => {
+    using relay = await ClosingRelay.start(secure.port);
+    expect(await use(at(relay, 'postgres') + parameters, suffix, ALL)).toEqual(each(ALL, 'works'));
+    expect(await relay.resets()).toBe(0);
+  });
+
+  it('closes its side too if the server ignores the end of the session', async () => {
+    const gateway = await new Gateway(secure.port).start();
+    onTestFinished(() => gateway.stop());
+    const opener = await pgOpener('address', { scheme: 'postgres', url: at(gateway, 'postgres') });
+    const client = await opener.client().connect();
+    gateway.dropInSilence();
+    await client.end();
+    expect(client.connection.stream.destroyed).toBe(true);
   });
 
   it('never falls back to plain text if it asks for TLS', async () => {
     const results = await use(`${at(plain)}?sslmode=no-verify`, '', KINDS);
     expect(results).toEqual(each(KINDS, expect.stringContaining('does not support SSL')));
+    expect(results.onceStore).toMatch(/cannot be used.*Turn on TLS/);
   });
 
   it('reads a certificate file again for each connection, because it may have been renewed', async () => {
@@ -195,6 +267,12 @@ describe('a connection string for MySQL', () => {
       },
     );
 
+    it('ends its connections without a reset', async () => {
+      using relay = await ClosingRelay.start(server.port);
+      expect(await use(at(relay), '', ALL)).toEqual(each(ALL, 'works'));
+      expect(await relay.resets()).toBe(0);
+    });
+
     it.each(['ssl=false', 'sslmode=disable'])('uses no TLS with %s', async (parameter) => {
       for (const name of KINDS) {
         const gateway = await watch(server);
@@ -239,6 +317,7 @@ describe('a connection string for MySQL', () => {
     it('never falls back to plain text if it asks for TLS', async () => {
       const results = await use(`${at(server)}?ssl-mode=REQUIRED`, '', KINDS);
       expect(results).toEqual(each(KINDS, expect.stringContaining('does not support secure')));
+      expect(results.onceStore).toMatch(/cannot be used.*Turn on TLS/);
     });
   });
 });

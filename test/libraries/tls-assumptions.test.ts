@@ -1,5 +1,5 @@
 /**
- * What `optional-tls.ts` in `src/engines/postgres` and `src/engines/mysql` assume about the drivers and the servers. If a test fails after
+ * What `optional-tls.ts` in `src/engines/postgres` and `src/engines/mysql`, and `quiet-close.ts`, assume about the drivers and the servers. If a test fails after
  * an upgrade, search those files for its title.
  */
 
@@ -12,7 +12,7 @@ import olderMysql2 from 'mysql2-3.14';
 import oldestMysql2 from 'mysql2-oldest';
 import pg from 'pg';
 import oldestPg from 'pg-oldest';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { settingsForMysql2 } from '../../src/engines/mysql/url.ts';
 import { haveMysql, MysqlServer } from '../support/servers/mysql-server.ts';
 import { havePostgres, PostgresServer } from '../support/servers/postgres-server.ts';
@@ -31,6 +31,7 @@ describe.skipIf(!havePostgres())('Postgres', () => {
     const lines = [
       'local all all trust',
       'hostnossl all postgres all trust',
+      'hostssl template1 postgres all trust',
       `hostssl all other all ${ldap}`,
       '',
     ];
@@ -61,6 +62,27 @@ describe.skipIf(!havePostgres())('Postgres', () => {
         code: '28000',
         routine: 'auth_failed',
       });
+    });
+
+    it('reports the accepted socket and the finished handshake with these events', async () => {
+      const client = clientOf(secure);
+      const { connection } = client;
+      const events = [];
+      connection.once('connect', () => events.push('accepted'));
+      connection.once('sslconnect', () =>
+        connection.stream.once('secureConnect', () => events.push('secure')),
+      );
+      await expect(client.connect()).rejects.toMatchObject({ code: '28000' });
+      expect(events).toEqual(['accepted', 'secure']);
+    });
+
+    it('ends its socket with end() after it has told the server, which then closes its side', async () => {
+      const client = clientOf(secure, { user: 'postgres', database: 'template1' });
+      await Promise.all([once(client, 'connect'), client.connect()]);
+      const { stream } = client.connection;
+      const end = vi.spyOn(stream, 'end').mockReturnValue(stream);
+      await Promise.all([client.end(), once(stream, 'end').then(() => stream.destroy())]);
+      expect(end).toHaveBeenCalled();
     });
 
     it('connects again after it has been given the fields of a new client', async () => {
