@@ -116,7 +116,10 @@ export class InvalidSequencerError extends FenceError {
   }
 }
 
-/** Other writers kept the fence locked for too long, or a Redis server can't take the write right now. Nothing was written. */
+/**
+ * Other writers kept the fence locked for too long, a Redis server can't take the write right now, or a transaction on MariaDB has an
+ * outdated snapshot. Nothing was written.
+ */
 export class FenceBusyError extends FenceError {
   static override readonly name: string = 'FenceBusyError';
   readonly code = 'PAWL_FENCE_BUSY';

@@ -64,8 +64,8 @@ describe.skipIf(!haveMongodb())('MongoDB', () => {
 describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
   it('S1, J1: a move into a custom schema keeps tokens, ticks and guards (docs/operations.md, docs/reference/postgres.md)', async () => {
     const { url, pool, total } = await newShop();
-    const write = (pawl, fence?) =>
-      pawl.transaction('invoice', pool, (tx) => tx.query('UPDATE invoice SET total = total + 1'), fence);
+    const write = (pawl) =>
+      pawl.transaction('invoice', pool, (tx) => tx.query('UPDATE invoice SET total = total + 1'));
     const install = ['fence', 'install', '--db', url, '--table', 'invoice', '--enforce'];
     await succeeds(bench, ...install);
     await succeeds(bench, 'token-floor', '--db', url, '--at-least', AHEAD);
@@ -80,9 +80,10 @@ describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
     expect(await runsJob(after)).toBe(false);
     await write(after);
 
-    await expect(write(after, { schema: 'shop_fence' })).rejects.toThrow('fence');
+    await using moved = await connect(url, { schema: 'shop_locks', fence: { schema: 'shop_fence' } });
+    await expect(write(moved)).rejects.toThrow('fence');
     await succeeds(bench, ...install, '--fence', 'shop_fence');
-    await write(after, { schema: 'shop_fence' });
+    await write(moved);
     expect(await total()).toBe(103);
   });
 
@@ -93,7 +94,8 @@ describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
     await using other = await connect(url);
     await cleaned.transaction('a', pool, () => {});
     await succeeds(bench, 'fence', 'clean', '--db', url, '--locks', bench.db);
-    await other.transaction('b', pool, () => {}, { schema: 'fence_1' });
+    await using separate = await connect(url, { fence: { schema: 'fence_1' } });
+    await separate.transaction('b', pool, () => {});
     await expect(other.transaction('b', pool, () => {})).rejects.toMatchObject(STALE);
   });
 });

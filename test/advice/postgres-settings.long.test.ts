@@ -23,14 +23,13 @@ const add = (tx) => tx.query('UPDATE invoice SET total = total + 50');
 const pay = (store, result: string) => once(store, 'order', () => result, { onCrash: 'refuse' });
 
 const FENCED_WRITES = {
-  'lease.transaction': (pawl, pool, fence) =>
-    pawl.withLock('invoice', (lease) => lease.transaction(pool, add, fence)),
-  'pawl.transaction': (pawl, pool, fence) => pawl.transaction('invoice', pool, add, fence),
-  'lease.fence': async (pawl, pool, fence) => {
+  'lease.transaction': (pawl, pool) => pawl.withLock('invoice', (lease) => lease.transaction(pool, add)),
+  'pawl.transaction': (pawl, pool) => pawl.transaction('invoice', pool, add),
+  'lease.fence': async (pawl, pool) => {
     await using lease = await pawl.acquire('invoice');
     const tx = closing(await pool.connect(), 'release');
     await tx.query('BEGIN');
-    await lease.fence(tx, fence);
+    await lease.fence(tx);
     await add(tx);
     await tx.query('COMMIT');
   },
@@ -38,15 +37,16 @@ const FENCED_WRITES = {
 
 describe.skipIf(!havePostgres())('Postgres', () => {
   it.each(Object.keys(FENCED_WRITES))(
-    "S7: %s only shuts a stale holder out if it gets the fence's schema (docs/reference/postgres.md)",
+    'S7: %s only shuts a stale holder out if its client has the option fence (docs/reference/postgres.md)',
     async (call) => {
       const [{ url, pool }, fence] = [await newShop(), { schema: 'shop_fence' }];
       await using pawl = await connect(url, { schema: 'shop_locks' });
       const oldToken = await pawl.withLock('invoice', ({ token }) => token);
       const staleWrite = () => postgresFence(fence).transaction(pool, 'invoice', oldToken, add);
-      await FENCED_WRITES[call](pawl, pool, undefined);
+      await FENCED_WRITES[call](pawl, pool);
       await staleWrite();
-      await FENCED_WRITES[call](pawl, pool, fence);
+      await using shop = await connect(url, { schema: 'shop_locks', fence });
+      await FENCED_WRITES[call](shop, pool);
       await expect(staleWrite()).rejects.toMatchObject(STALE);
     },
   );

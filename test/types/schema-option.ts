@@ -3,7 +3,7 @@ import { PawlModule } from 'pawl/nest';
 
 await connect('postgres://', { schema: 'shop_locks' });
 createPawl('postgres://', { schema: process.env.LOCK_SCHEMA, maxWaiters: 5 });
-PawlModule.forRoot({ schema: 'shop_locks' });
+PawlModule.forRoot({ schema: 'shop_locks', fence: { schema: process.env.FENCE_SCHEMA } });
 // @ts-expect-error The option is misspelled.
 createPawl('postgres://', { schemas: 'shop_locks' });
 

@@ -27,8 +27,16 @@ STALE_TOKEN = "PW001"
 MISSING_TOKEN = "PW002"
 #: SQLSTATEs for a missing schema, table or procedure.
 MISSING_OBJECT = ("3F000", "42P01", "42883")
+RECORD_CHANGED = 1020
 NO_SUCH_TABLE = 1146
 NO_SUCH_SAVEPOINT = 1305
+
+#: Only MariaDB runs these comments. See src/fences/mysql/old-snapshots.ts.
+SNAPSHOT_ISOLATION = (
+    "SELECT CONCAT_WS(' ', NULL /*M! , (SELECT VARIABLE_VALUE FROM information_schema.SESSION_VARIABLES "
+    "WHERE VARIABLE_NAME = 'INNODB_SNAPSHOT_ISOLATION') */)"
+)
+REJECT_OLD_SNAPSHOT = "/*M! SET STATEMENT innodb_snapshot_isolation = ON FOR */ "
 
 
 def check_token(cursor: Cursor, resource: str, token: int, remaining: float, schema: str | None, table: str | None) -> None:
@@ -117,16 +125,21 @@ def _check_mysql(cursor: Cursor, table: str, resource: str, token: int) -> None:
         raise
     name = f"X'{resource.encode().hex()}'"
     read = f"SELECT CAST(token AS CHAR) FROM {table} WHERE resource ="
+    isolation = query(cursor, SNAPSHOT_ISOLATION)
+    if isolation == "OFF":
+        # At SERIALIZABLE, a transaction whose first statement turned the setting on would fail if it had to wait at the fence.
+        query(cursor, f"{read} X'' LOCK IN SHARE MODE")
     # The row with the empty name has the lowest token that is still allowed. If it is missing, restore it and try once more.
     for was_emptied in (False, True):
         if was_emptied:
             cursor.execute(f"INSERT IGNORE INTO {table} (resource, token) VALUES (X'', 0)")
             _warn_of_lost_tokens(table)
-        cursor.execute(
-            f"INSERT INTO {table} (resource, token) SELECT {name}, {token:d} FROM {table} forgotten "
-            f"WHERE forgotten.resource = X'' AND forgotten.token <= {token:d} LOCK IN SHARE MODE "
-            f"ON DUPLICATE KEY UPDATE token = GREATEST({table}.token, {token:d})"
-        )
+        try:
+            cursor.execute(_upsert(table, name, token, checks_snapshot=isolation in ("ON", "OFF")))
+        except Exception as error:
+            if has_code(error, RECORD_CHANGED):
+                raise _old_snapshot(resource) from error
+            raise
         stored = query(cursor, f"{read} {name} FOR UPDATE")
         if stored == str(token):
             return
@@ -136,6 +149,20 @@ def _check_mysql(cursor: Cursor, table: str, resource: str, token: int) -> None:
         if lowest:
             break
     raise _unconfirmed(resource)
+
+
+def _upsert(table: str, name: str, token: int, *, checks_snapshot: bool) -> str:
+    """Stores the token, unless the fence has a higher one."""
+    prefix, steps, order, stored = "", "", "", f"{token:d}"
+    if checks_snapshot:
+        # The row must really change in every transaction, so the upsert runs twice, and first stores one less.
+        prefix, steps = REJECT_OLD_SNAPSHOT, ", (SELECT 1 AS dip UNION ALL SELECT 0) step"
+        order, stored = "ORDER BY step.dip DESC ", f"{token:d} - step.dip"
+    return (
+        f"{prefix}INSERT INTO {table} (resource, token) SELECT {name}, {token:d} FROM {table} forgotten{steps} "
+        f"WHERE forgotten.resource = X'' AND forgotten.token <= {token:d} {order}LOCK IN SHARE MODE "
+        f"ON DUPLICATE KEY UPDATE token = IF({table}.token <= {token:d}, {stored}, {table}.token)"
+    )
 
 
 def _fence_name(argument: str, name: object, pattern: str, letters: str) -> str:
@@ -167,6 +194,15 @@ def _stale(resource: str, token: int) -> StaleTokenError:
         "Roll back, acquire the lock again, and reread your data. "
         'If new leases are rejected too, the lock store is behind the fence, and you need to run "pawl token-floor".',
         {"retryable": True},
+    )
+
+
+def _old_snapshot(resource: str) -> PawlError:
+    return PawlError(
+        f"The fence of {resource!r} has been used since this transaction's snapshot, so its reads could be outdated, "
+        "and MariaDB has rolled it back. Repeat the whole transaction. "
+        "To avoid this, take the lock first, and call lease.fence before you read any table.",
+        {"code": "PAWL_FENCE_BUSY", "retryable": True},
     )
 
 

@@ -2,7 +2,7 @@ import mysql, { type RowDataPacket } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mysqlFence } from '../../../src/fences/mysql/index.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
-import { hasSnapshotIsolation, RECORD_CHANGED } from '../../support/servers/snapshot-isolation.ts';
+import { OLD_SNAPSHOT, snapshotIsolationOf } from '../../support/servers/snapshot-isolation.ts';
 import { forgettingFence } from '../forgetting-fence.ts';
 import { twoHolders } from '../two-holders.ts';
 
@@ -93,7 +93,7 @@ describe.skipIf(!haveMariadb())('lease transactions and forget in MariaDB', () =
   }, isRepeatable);
 
   it('S7: rejects a stale token in a transaction whose snapshot predates forget', async () => {
-    const isIsolated = await hasSnapshotIsolation(server);
+    const isIsolated = (await snapshotIsolationOf(server)) !== undefined;
     const { fence, table } = await createFence();
     const connection = await pool.getConnection();
     await connection.query('START TRANSACTION');
@@ -101,7 +101,7 @@ describe.skipIf(!haveMariadb())('lease transactions and forget in MariaDB', () =
     await fence.raise(pool, 'a', 5n);
     await fence.forget(pool, 6n);
     await expect(fence.fenced(connection, 'a', 3n)).rejects.toMatchObject(
-      isIsolated ? RECORD_CHANGED : { code: 'PAWL_STALE_TOKEN', highest: 6n },
+      isIsolated ? OLD_SNAPSHOT : { code: 'PAWL_STALE_TOKEN', highest: 6n },
     );
     // A commit would save the stale token if the fence had written it.
     await connection.query('COMMIT');

@@ -11,7 +11,7 @@ import { PREVIOUS } from '../../releases/release.ts';
 import { restore } from '../../releases/saved.ts';
 import { haveMariadb, MariadbServer } from '../../support/servers/mariadb-server.ts';
 import { runDocumented } from '../../support/servers/server-tools.ts';
-import { hasSnapshotIsolation, RECORD_CHANGED } from '../../support/servers/snapshot-isolation.ts';
+import { OLD_SNAPSHOT, snapshotIsolationOf } from '../../support/servers/snapshot-isolation.ts';
 import { databaseFence } from '../database-fences.ts';
 import { pausedHolderTests } from '../pauses.ts';
 import { expectReportedRejection } from '../reported-rejection.ts';
@@ -129,7 +129,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
   });
 
   it('S7: rejects a stale token in a transaction whose snapshot predates the raise', async () => {
-    const isIsolated = await hasSnapshotIsolation(server);
+    const isIsolated = (await snapshotIsolationOf(server)) !== undefined;
     const rejection = { code: 'PAWL_STALE_TOKEN', highest: 2n };
     const { id, resource } = await newAccount();
     await fence.raise(pool, resource, 1n);
@@ -139,7 +139,7 @@ describe.skipIf(!have)('the fence in MariaDB', () => {
       await set(connection, id, 7);
       await fence.raise(pool, resource, 2n);
       await expect(fence.fenced(connection, resource, 1n)).rejects.toMatchObject(
-        isIsolated ? RECORD_CHANGED : rejection,
+        isIsolated ? OLD_SNAPSHOT : rejection,
       );
       // The server has already rolled back, so even a commit saves nothing.
       if (isIsolated) await connection.query('COMMIT');
