@@ -38,6 +38,34 @@ describe.skipIf(!server.have).each(Object.entries({ pg, 'the oldest pg': oldestP
     };
   }
 
+  it("emits each query's columns and rows on the protocol connection, and then the transaction's state", async () => {
+    const client = await connected();
+    const heard = [];
+    const { connection } = client;
+    connection.prependListener('bindComplete', () => heard.push('prepared'));
+    connection.prependListener('rowDescription', ({ fields }) => heard.push(fields[0].name));
+    connection.prependListener('dataRow', ({ fields }) => heard.push(fields[0]));
+    connection.prependListener('errorMessage', () => heard.push('error'));
+    connection.prependListener('readyForQuery', ({ status }) => heard.push(status));
+    await client.query("BEGIN; SELECT 'row' AS first");
+    await client.query('SELECT $1::text AS second', ['value']);
+    await client.query('NONSENSE').catch(() => {});
+    await client.query('ROLLBACK');
+    expect(heard).toEqual(['first', 'row', 'T', 'prepared', 'second', 'value', 'T', 'error', 'E', 'I']);
+  });
+
+  it('writes a queued query as soon as the one before it has ended, which bytesWritten shows', async () => {
+    const client = await connected();
+    const { stream } = client.connection;
+    let sentBytes: number;
+    client.connection.prependOnceListener('readyForQuery', () => (sentBytes = stream.bytesWritten));
+    const first = client.query('SELECT 1');
+    const second = client.query('SELECT 2');
+    await first;
+    expect(stream.bytesWritten).toBeGreaterThan(sentBytes);
+    await second;
+  });
+
   it("throws a connection's loss through the protocol connection", async () => {
     const { connection, processID } = await connected();
     const emit = connection.emit.bind(connection);
