@@ -62,10 +62,18 @@ class Cancellation:
         """Opens the connection of a request. Raises AcquireAbortedError if the request must no longer be sent."""
         if self._event is None:
             return
-        connection.connect()
+        if connection.sock is None:
+            connection.connect()
         with self._socket_lock:
             self.check()
             self._socket = connection.sock
+
+    def forget_connection(self) -> None:
+        """Call this when the request has ended, because another one may use its connection next."""
+        # Without an event, all threads share this object, and a forked process may have inherited its lock while it was held.
+        if self._event is not None:
+            with self._socket_lock:
+                self._socket = None
 
     def _abandon(self) -> None:
         """Hangs up, which ends the request's thread, and keeps the server from asking the store again on its behalf."""
