@@ -12,8 +12,14 @@ describe('once in SQLite, if another process writes between two statements', () 
     const slow = sqliteOnceStore({
       exec: (text) => db.exec(text),
       prepare(text) {
-        beforeStatement();
-        return db.prepare(text);
+        const statement = db.prepare(text);
+        const step =
+          (method) =>
+          (...values) => {
+            beforeStatement();
+            return statement[method](...values);
+          };
+        return { all: step('all'), get: step('get'), run: step('run') };
       },
     });
     function race(step, call, rivals) {
