@@ -1,13 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { createSentinel, RESP_TYPES } from 'redis';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { nodeRedis } from '../../../src/adapters/node-redis.ts';
 import { redisEngine } from '../../../src/engines/redis/index.ts';
 import { redisFence } from '../../../src/fences/redis/index.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { SimulatedClock } from '../../../src/testing/index.ts';
 import { holdingProxy } from '../../support/holding-proxy.ts';
 import { haveRedis } from '../../support/servers/redis-server.ts';
 import { SentinelGroup } from '../../support/servers/sentinel-group.ts';
+import { Gateway } from '../gateway.ts';
 import { documentedUser } from './documented-acl.ts';
 import { disconnectLater, LONG, PATIENT, startRedis, witnessOn } from './losing-redis.ts';
 
@@ -147,6 +150,25 @@ describe.skipIf(!haveRedis())('a Sentinel client of node-redis', { timeout: 120_
       await redisFence(each).commands('account', 1n, [['SET', 'balance', 1]]);
     await engine.list('', 1);
     expect(logins).toBe(afterLocks);
+  });
+
+  it("doesn't make a busy client wait for its check", async () => {
+    const group = await startGroup();
+    const { port } = group.primary.options;
+    const gateway = await new Gateway(port).start();
+    onTestFinished(() => gateway.stop());
+    const nodeAddressMap = { [`${host}:${port}`]: { host, port: gateway.port } };
+    const redis = nodeRedis.open(await clientOf(group.sentinels[0].port, { nodeAddressMap }));
+    const now = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    await redis.send(['EVAL', 'return 1', 0]);
+    now.mockReturnValue(600);
+    let sent = '';
+    gateway.onMessage = (data) => (sent += data);
+    // From here on, no response arrives.
+    gateway.dropInSilence();
+    redis.send(['EVAL', 'return 2', 0]).catch(() => {});
+    await expect.poll(() => sent, PATIENT).toMatch(/INFO.*return 2|return 2.*INFO/s);
   });
 
   it('sends nothing while it is idle, and at most two checks a second while it is busy', async () => {
