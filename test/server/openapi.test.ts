@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { FIELDS } from '../../src/protocol/errors.ts';
 import { memoryEngine, SimulatedClock } from '../../src/testing/index.ts';
 import { acquireMessage, ask, greeted, running } from './setup.ts';
 
@@ -52,6 +53,30 @@ describe("the server's API", () => {
     expect(paths['/openapi.json'].get.responses[200].content['application/json'].schema).toEqual({
       type: 'object',
     });
+  });
+
+  it('gives each route an operationId that can name a function', async () => {
+    const { paths } = (await ask((await running()).server.url, 'GET', '/openapi.json')).body;
+    const ids = Object.values<object>(paths)
+      .flatMap(Object.values)
+      .map(({ operationId }) => operationId);
+    expect(new Set(ids).size).toBe(ids.length);
+    for (const id of ids) expect(id).toMatch(/^[a-z][A-Za-z]+$/);
+    // Generated clients break if these change.
+    expect(ids).toEqual(
+      expect.arrayContaining(['openSession', 'acquire', 'acquireByField', 'pauseJob', 'getOverview']),
+    );
+  });
+
+  it('documents every field of an error', async () => {
+    const { url } = (await running()).server;
+    const { properties } = (await ask(url, 'GET', '/openapi.json')).body.components.schemas.Problem;
+    const acquire = async (fields: object) => (await ask(url, 'POST', '/v1/locks/x/acquire', fields)).body;
+    await acquire({ ttlMs: 60_000 });
+    const errors = [await acquire({ ttlMs: 60_000, waitMs: 1 }), await acquire({ ttlMs: 'long' })];
+    const sent = errors.flatMap(Object.keys);
+    expect(sent).toEqual(expect.arrayContaining(['waitedMs', 'parameter']));
+    expect(Object.keys(properties)).toEqual(expect.arrayContaining([...sent, ...FIELDS]));
   });
 
   it("doesn't read request parameters from __proto__", async () => {
