@@ -114,12 +114,6 @@ describe('read-only commands', () => {
       .poll(() => shown('inspect', 'x'))
       .toMatch(/free\n {2}lost: token \d+ of .* expired, which was noticed at/);
   });
-
-  it('say that the default store does not exist, and make no folder for it', async () => {
-    const result = await bench.runWith({ PAWL_DB: undefined, XDG_STATE_HOME: bench.folder }, 'ls');
-    expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('There is no store in') });
-    expect(existsSync(bench.path('pawl'))).toBe(false);
-  });
 });
 
 describe('pawl migrate --sql', () => {

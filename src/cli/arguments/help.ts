@@ -18,6 +18,16 @@ const COMMON: Readonly<Record<string, OptionSpec>> = { db, schema, server, json 
 
 const names = Object.keys(COMMANDS).filter(isCommandName);
 
+/** The headings of `pawl help`, and the commands below each. */
+const TASKS: Readonly<Record<string, readonly CommandName[]>> = {
+  'Run a command under a lock': ['run'],
+  'Inspect and release locks': ['ls', 'inspect', 'top', 'request-finish', 'break'],
+  'Operate scheduled jobs': names.filter((name) => name.includes('job')),
+  'Protect your data': ['fence', 'fence-write', 'once', 'token-floor'],
+  'Set up a store or a server': ['migrate', 'move', 'engines', 'advise', 'serve', 'token'],
+  'Learn about Pawl': ['demo', 'help', 'version'],
+};
+
 /**
  * The text that `pawl help` prints.
  *
@@ -45,12 +55,15 @@ export function noCommand(name: string): UsageError {
 
 function overview(): string {
   const column = Math.max(...names.map((name) => name.length)) + 4;
-  const lines = names.map((name) => entry(`  ${name}`, column, COMMANDS[name].meaning));
+  const lines = Object.entries(TASKS).flatMap(([task, commands]) => [
+    paint('bold', `${task}:`),
+    ...commands.map((name) => entry(`  ${name}`, column, COMMANDS[name].meaning)),
+    '',
+  ]);
   return `${[
     'Pawl: distributed locks with fencing tokens.',
     '',
     ...lines,
-    '',
     'pawl COMMAND --help shows the options and exit codes of a command.',
     'pawl demo shows why a lock needs fencing tokens.',
   ].join('\n')}\n`;
