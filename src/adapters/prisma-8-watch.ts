@@ -18,6 +18,8 @@ export interface Runtime {
 /** A transaction or a savepoint of Prisma's driver. */
 interface DriverTransaction {
   query(request: { sql: string }): AsyncIterable<unknown>;
+  /** Since Prisma 8.1, a faster form of `query`. If it returns `undefined`, Prisma calls `query` instead. */
+  queryAll?(): unknown;
   execute(request: { sql: string }): Promise<unknown>;
   savepoint(name: string): Promise<DriverTransaction>;
 }
@@ -81,6 +83,7 @@ async function runWatched<T>(driverTx: unknown, guard: StatementGuard, body: () 
 
 function watchStatements(tx: DriverTransaction, send: StatementGuard['send']): DriverTransaction {
   const { query, execute, savepoint } = tx;
+  tx.queryAll = () => undefined;
   tx.execute = (request) => send(request.sql, () => execute.call(tx, request));
   tx.savepoint = async (name) =>
     watchStatements(await send('SAVEPOINT', () => savepoint.call(tx, name)), send);
