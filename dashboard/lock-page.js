@@ -5,7 +5,15 @@ import { element } from './dom.js';
 import { jobParts } from './job-page.js';
 import { isRenewed, leaseOf } from './lock-table.js';
 import { age, left } from './running.js';
-import { describeForcedRelease, explain, explainKnownLoss, WARNING_EXPIRY_NOTE, who } from './sentences.js';
+import {
+  describeForcedRelease,
+  explain,
+  explainKnownLoss,
+  explainOldExpiry,
+  isOldExpiry,
+  WARNING_EXPIRY_NOTE,
+  who,
+} from './sentences.js';
 import { countText, leftText, nameText, ownerText, processText, shortOwnerText, timeText } from './text.js';
 
 /** @import { Lease, LockEvent, LockPage } from './api.js' */
@@ -30,15 +38,13 @@ export function lockParts({
   const kind = kindOf(lock, holders.length);
   const [jobPart, ticksPart] = job === undefined ? [] : jobParts(job, history, mayBreak);
   const behind = waiting - waiters.length;
-  const warnings = troubles.map((incident) =>
-    incident.kind === 'lost' && !incident.refusedAtMs && knownLosses.includes(incident.token)
-      ? element('li', { class: 'known' }, ...explainKnownLoss(incident))
-      : element(
-          'li',
-          { class: incident.refusedAtMs ? 'refused' : incident.kind },
-          ...explain(incident, lock, nowMs),
-        ),
-  );
+  const warnings = troubles.map((incident) => {
+    const { kind, token, refusedAtMs } = incident;
+    if (kind === 'lost' && !refusedAtMs && knownLosses.includes(token))
+      return element('li', { class: 'known' }, ...explainKnownLoss(incident));
+    if (isOldExpiry(incident, nowMs)) return element('li', { class: 'past' }, ...explainOldExpiry(incident));
+    return element('li', { class: refusedAtMs ? 'refused' : kind }, ...explain(incident, lock, nowMs));
+  });
   if (troubles.some(({ kind }) => kind === 'lost'))
     warnings.push(element('li', { class: 'quiet' }, WARNING_EXPIRY_NOTE));
   return [

@@ -16,7 +16,7 @@ import { Server } from './server.js';
 import { openSettleDialog } from './settle-dialog.js';
 import { lockText } from './text.js';
 import { Trouble, troubleText } from './trouble.js';
-import { onWarningClick } from './warnings.js';
+import { onWarningClick, showStaleHeadline } from './warnings.js';
 
 /** @import { LockPage, Overview } from './api.js' */
 
@@ -24,6 +24,8 @@ import { onWarningClick } from './warnings.js';
 const OVERVIEW_MS = 2000;
 const LOCK_MS = 1000;
 const ANIMATION_MS = 200;
+/** If the overview is this far behind its usual update, its headline is withdrawn. In ms. */
+const MAX_LATE_MS = 15_000;
 /** The search starts when the user has not typed for this time, in ms. */
 const DEBOUNCE_MS = 250;
 
@@ -53,6 +55,8 @@ let overviewLink = linkTo({ ...view, lock: undefined });
 let overviewScrollY = 0;
 /** @type {Overview | undefined} */
 let lastOverview;
+/** When the page last got the overview. The browser's monotonic clock can stand still while a laptop sleeps. */
+let overviewAtMs = Number.POSITIVE_INFINITY;
 /** @type {LockPage | undefined} */
 let shownLock;
 /** The number of the latest refresh. Responses to earlier ones are ignored. */
@@ -126,6 +130,7 @@ async function fetchAndRender(isLatest) {
     reveal(overview);
     showOverview(page, once, view);
     lastOverview = page;
+    overviewAtMs = Date.now();
   }
   // The server can report its activity even if it cannot reach its store.
   if (isLatest() && activity.status === 'fulfilled') {
@@ -242,6 +247,7 @@ function showError(error) {
   forget.hidden = !server.hasToken || wantsToken;
   byId('footer', HTMLElement).hidden = !knowsGuarantees;
   if (wantsToken || error?.status === 403) clearData();
+  else if (isShown && !overview.hidden) showStaleHeadline();
   if (wantsToken) {
     setText(byId('server', HTMLElement), '');
     setText(byId('why', HTMLElement), troubleText(error, server.hasToken));
@@ -253,6 +259,7 @@ function showError(error) {
 /** Removes everything that an earlier access token could see. */
 function clearData() {
   lastOverview = undefined;
+  overviewAtMs = Number.POSITIVE_INFINITY;
   loaded.clear();
   for (const dialog of document.querySelectorAll('dialog')) dialog.close();
   if (view.lock === undefined) document.title = 'Pawl';
@@ -395,5 +402,10 @@ document.addEventListener('visibilitychange', () => {
 guardButtons();
 updateViewFromUrl();
 showView();
-setInterval(updateTimes, ANIMATION_MS);
+setInterval(() => {
+  updateTimes();
+  // A page in the background doesn't poll, and keeps its last title.
+  const isShown = !overview.hidden && !document.hidden;
+  if (isShown && Date.now() - overviewAtMs > OVERVIEW_MS + MAX_LATE_MS) showStaleHeadline();
+}, ANIMATION_MS);
 void refresh();

@@ -22,6 +22,9 @@ const MAX_TEXT_LENGTH = 60;
 /** The maximum number of processes that a sentence names. */
 const MAX_NAMED = 5;
 
+/** How long an expired lease is urgent, in ms. It must be the same as in the server's code. */
+const URGENT_MS = 2 * 60_000;
+
 /** The 15 minutes must be the same as `RECENT_MS` in the server's code. */
 export const WARNING_EXPIRY_NOTE = 'Warnings about lost locks disappear after 15 minutes.';
 
@@ -182,11 +185,38 @@ export function explainKnownLoss({ owner, atMs }, locks = 1) {
 }
 
 /**
+ * Whether a lease expired so long ago that its process has probably ended. After a forced release, it may well live on.
+ *
+ * @param {Trouble} trouble
+ * @param {number} nowMs
+ */
+export function isOldExpiry({ kind, by, refusedAtMs, atMs }, nowMs) {
+  return kind === 'lost' && by === null && refusedAtMs === null && nowMs - atMs >= URGENT_MS;
+}
+
+/**
+ * @param {Trouble} loss
+ * @param {number} [locks]
+ */
+export function explainOldExpiry({ owner, atMs }, locks = 1) {
+  const lost = ` lost ${locks === 1 ? 'the lock' : countText(locks, 'lock')}`;
+  return [
+    element('p', {}, who(processOf(owner)), lost, ...noticed(atMs), ', and has not been seen since.'),
+    element(
+      'p',
+      {},
+      'It has probably ended. If it is only paused or cut off, it may still continue its work.',
+    ),
+  ];
+}
+
+/**
  * Describes the expired leases of several processes. Unrelated crashes look the same in the store as one outage does.
  *
  * @param {Warning} warning
+ * @param {number} nowMs
  */
-export function explainLosses({ trouble, locks, processes, unheard }) {
+export function explainLosses({ trouble, locks, processes, unheard }, nowMs) {
   const lost = `${countText(processes, 'process', 'processes')} lost ${countText(locks, 'lock')}`;
   const observed = element('p', {}, `${lost}. Pawl noticed one of these losses `, age(trouble.atMs), ' ago.');
   if (unheard.length === 0)
@@ -201,7 +231,7 @@ export function explainLosses({ trouble, locks, processes, unheard }) {
   const names = unheard.slice(0, MAX_NAMED).map((name) => abridged(printable(name), MAX_TEXT_LENGTH));
   const more = unheard.length > names.length ? ` and ${countText(unheard.length - names.length)} more` : '';
   return [
-    danger('Work may still be running, without its lock.'),
+    ...(isOldExpiry(trouble, nowMs) ? [] : [danger('Work may still be running, without its lock.')]),
     observed,
     element('p', {}, 'Not seen since: ', element('bdi', {}, names.join(', ')), `${more}. Check their logs.`),
   ];

@@ -6,7 +6,15 @@ import { explainGroup } from './groups.js';
 import { explainJob } from './jobs.js';
 import { lockLink } from './lock-table.js';
 import { onceWarnings } from './once.js';
-import { danger, explain, explainKnownLoss, explainLosses, WARNING_EXPIRY_NOTE } from './sentences.js';
+import {
+  danger,
+  explain,
+  explainKnownLoss,
+  explainLosses,
+  explainOldExpiry,
+  isOldExpiry,
+  WARNING_EXPIRY_NOTE,
+} from './sentences.js';
 import { countText, printable, scopeText } from './text.js';
 
 /** @import { Group, OncePage, Overview, Warning } from './api.js' */
@@ -18,9 +26,20 @@ const DISMISSED_MS = 24 * 3_600_000;
 /** The prefix of the `localStorage` keys of dismissed warnings. Each value is the time at which the warning reappears. */
 const KEY_PREFIX = 'pawl-dismissed-';
 
+/** What the headline adds for each state of the runs of `once`, unless the server sees all of them. */
+const ONCE_GAPS = {
+  complete: undefined,
+  absent: 'the runs of once are not checked',
+  reading: 'the current runs of once are not known',
+  partial: 'some runs of once are not known',
+  unreadable: 'the runs of once can’t be read',
+};
+const UNKNOWN_STATE = 'The current state of your locks, jobs and runs of once is not known';
+
 /** @type {[Overview, OncePage] | undefined} */
 let lastShown;
 let showsAll = false;
+let isStale = false;
 
 /**
  * @param {Overview} overview
@@ -28,6 +47,32 @@ let showsAll = false;
  */
 export function showWarnings(overview, once) {
   lastShown = [overview, once];
+  isStale = false;
+  render(overview, once);
+}
+
+/** Withdraws the headline until the next response, because the last one is too old to back it. */
+export function showStaleHeadline() {
+  isStale = true;
+  showHeadline('unsure', UNKNOWN_STATE, '(?) Pawl');
+}
+
+/**
+ * @param {'calm' | 'unsure' | 'warning'} mood only `calm` has a green tick
+ * @param {string} text
+ * @param {string} title of the window
+ */
+function showHeadline(mood, text, title) {
+  for (const each of ['calm', 'unsure']) byId('attention', HTMLElement).classList.toggle(each, each === mood);
+  setText(byId('attention-title', HTMLElement), text);
+  document.title = title;
+}
+
+/**
+ * @param {Overview} overview
+ * @param {OncePage} once
+ */
+function render(overview, once) {
   const all = [
     ...overview.warnings.map((warning) => lockWarning(warning, overview.nowMs)),
     ...overview.jobWarnings.map(({ id, job }) =>
@@ -44,15 +89,20 @@ export function showWarnings(overview, once) {
     ({ dataset }) => Number(localStorage.getItem(KEY_PREFIX + dataset.key)) < Date.now(),
   );
   const dismissed = all.length - open.length;
+  open.sort((a, b) => Number(a.matches('.past')) - Number(b.matches('.past')));
   open.unshift(...overview.groups.filter(({ unowned }) => unowned).map(groupWarning));
   open.unshift(...onceWarnings(once));
   if (overview.storeProblem !== undefined) open.unshift(storeWarning(overview.storeProblem));
   const count = open.length + overview.moreWarnings;
-  byId('attention', HTMLElement).classList.toggle('calm', count === 0);
-  const scope = scopeText(overview) || (once.state === 'reading' ? ' among the locks and jobs' : '');
+  const gap = ONCE_GAPS[once.state];
+  const scope = scopeText(overview) || (gap === undefined ? '' : ' among the locks and jobs');
   const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scope}`;
-  setText(byId('attention-title', HTMLElement), count === 0 ? calm : countText(count, 'warning'));
-  document.title = count === 0 ? 'Pawl' : `(${count}) Pawl`;
+  if (isStale) showStaleHeadline();
+  else if (count > 0) {
+    const more = gap === undefined || once.state === 'absent' ? '' : `, and ${gap}`;
+    showHeadline('warning', countText(count, 'warning') + more, `(${count}) Pawl`);
+  } else if (gap !== undefined) showHeadline('unsure', `${calm}, but ${gap}`, 'Pawl');
+  else showHeadline(overview.complete ? 'calm' : 'unsure', calm, 'Pawl');
 
   const items = showsAll ? [...open] : open.slice(0, MAX_SHOWN);
   /** @type {(Node | string)[]} */
@@ -63,7 +113,8 @@ export function showWarnings(overview, once) {
     notes.push(
       `The table below has the locks of ${countText(count - items.length, 'more warning')}, and the list of jobs has their jobs. `,
     );
-  if (items.some((each) => each.matches('.lost, .refused, .known'))) notes.push(`${WARNING_EXPIRY_NOTE} `);
+  if (items.some((each) => each.matches('.lost, .refused, .known, .past')))
+    notes.push(`${WARNING_EXPIRY_NOTE} `);
   if (dismissed > 0) notes.push(plainButton('restore', `Show ${countText(dismissed)} dismissed`));
   if (notes.length > 0) items.push(element('li', { class: 'quiet' }, ...notes));
   show(byId('reasons', HTMLElement), ...items);
@@ -92,7 +143,7 @@ export function onWarningClick(target) {
   const { key, dismissMs = DISMISSED_MS } = target.closest('li')?.dataset ?? {};
   if (target.matches('.dismiss'))
     localStorage.setItem(KEY_PREFIX + key, String(Date.now() + Number(dismissMs)));
-  showWarnings(...lastShown);
+  render(...lastShown);
   // The button is gone, and a keyboard user must not lose their place.
   byId('attention-title', HTMLElement).focus({ preventScroll: true });
 }
@@ -144,9 +195,18 @@ function lockWarning(warning, nowMs) {
       : element('a', { class: 'kind', href: linkTo({ find: search }) }, others);
   const more = locks > 1 ? [link] : [];
   const isKnown = trouble.kind === 'lost' && trouble.by === null && unheard.length === 0;
-  if (processes > 1) return item(id, isKnown ? 'known' : 'lost', lock.name, more, explainLosses(warning));
+  const isOld = isOldExpiry(trouble, nowMs);
+  if (processes > 1)
+    return item(
+      id,
+      isKnown ? 'known' : isOld ? 'past' : 'lost',
+      lock.name,
+      more,
+      explainLosses(warning, nowMs),
+    );
   if (isKnown && !trouble.refusedAtMs)
     return item(id, 'known', lock.name, more, explainKnownLoss(trouble, locks));
+  if (isOld) return item(id, 'past', lock.name, more, explainOldExpiry(trouble, locks));
   const shown = item(
     id,
     trouble.refusedAtMs ? 'refused' : trouble.kind,

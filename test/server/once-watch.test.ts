@@ -78,12 +78,24 @@ describe("the server's read of the runs of once", () => {
     expect([(await view()).state, scan.count]).toEqual(['unreadable', 2]);
   });
 
-  it('backs off after a failure, and recovers within a minute', async () => {
+  it('stops vouching for its last result when a read is 15 seconds late', async () => {
+    const { time, scan, view } = watching();
+    await view();
+    scan.ms = 40_000;
+    await time.advance(4000);
+    expect((await view()).state).toBe('complete');
+    await time.advance(13_000);
+    expect((await view()).state).toBe('reading');
+    await time.advance(25_000);
+    expect((await view()).state).toBe('complete');
+  });
+
+  it('backs off after a failure, and recovers within 10 seconds', async () => {
     const { time, scan, view } = watching();
     Object.assign(scan, { ms: 1400, fails: true });
-    for (let poll = 0; poll < 10; poll += 1) expect((await view()).problem).toBe('no route to host');
+    for (let poll = 0; poll < 4; poll += 1) expect((await view()).problem).toBe('no route to host');
     scan.fails = false;
-    await time.advance(42_000);
+    await time.advance(4000);
     expect([(await view()).state, scan.count]).toEqual(['complete', 2]);
   });
 

@@ -258,7 +258,9 @@ describe('incidentsOf', () => {
     });
     const queue = { ...lock, holders: [seen(10)], waiting: 2, waitingSinceMs: nowMs - minuteMs };
     const losses = [lost(nowMs - 15 * minuteMs), lost(nowMs - 14 * minuteMs)];
-    expect(incidentsOf(queue, losses, nowMs).map(({ kind }) => kind)).toEqual(['late', 'lost', 'queue']);
+    const kinds = (grants) => incidentsOf(queue, grants, nowMs).map(({ kind }) => kind);
+    expect(kinds([lost(nowMs - minuteMs)])).toEqual(['late', 'lost', 'queue']);
+    expect(kinds(losses)).toEqual(['late', 'queue', 'lost']);
     expect(incidentsOf({ ...lock, waiting: 99, waitingSinceMs: nowMs - 59_999 }, [], nowMs)).toEqual([]);
     expect(incidentsOf({ ...lock, waiting: 100 }, [], nowMs)).toMatchObject([
       { kind: 'queue', waiting: 100 },
