@@ -4,7 +4,7 @@
  * @typedef {object} View
  * @property {string | undefined} lock the lock to show; `undefined` for the overview
  * @property {'locks' | 'jobs' | 'once'} tab
- * @property {string} find the text in the search field
+ * @property {string} find the text in the search field of the tab, or of the lock's queue
  * @property {number} from how many rows to skip
  */
 

@@ -134,10 +134,15 @@
  * @property {string | null} reason
  * @property {boolean} [followsLoss] true for a grant that directly followed a loss
  *
+ * @typedef {{ mode: string, owner: Owner, sinceMs: number, permits?: number }} Waiter
+ * @typedef {{ found: number, waiters: readonly (Waiter & { ahead: number })[] }} QueuePage
+ *
  * @typedef {object} LockPage
  * @property {number} nowMs
  * @property {Lock} lock
- * @property {readonly { mode: string, owner: Owner, sinceMs: number }[]} waiters
+ * @property {readonly Waiter[]} waiters
+ * @property {string} [holdUp] says why the first waiter holds up the queue
+ * @property {{ kind: 'granted' | 'noWaiter' | 'noRoom' | 'needsOthers' | 'barging' | 'tick', others: number }} [succession]
  * @property {readonly Trouble[]} troubles
  * @property {readonly string[]} knownLosses
  * @property {boolean} mayBreak

@@ -1,6 +1,7 @@
 /** The page of one lock: its holders, its queue and its history. */
 
-import { isCandidate, kindOf } from './api.js';
+import { linkTo } from './address.js';
+import { kindOf } from './api.js';
 import { element } from './dom.js';
 import { jobParts } from './job-page.js';
 import { isRenewed, leaseOf } from './lock-table.js';
@@ -14,36 +15,32 @@ import {
   WARNING_EXPIRY_NOTE,
   who,
 } from './sentences.js';
-import { countText, leftText, nameText, ownerText, processText, shortOwnerText, timeText } from './text.js';
+import { leftText, nameText, ownerText, processText, shortOwnerText, timeText } from './text.js';
 
 /** @import { Lease, LockEvent, LockPage } from './api.js' */
 
 /**
  * @param {LockPage} page
+ * @param {HTMLElement} queue
  * @returns {HTMLElement[]}
  */
-export function lockParts({
-  lock,
-  waiters,
-  troubles,
-  knownLosses,
-  mayBreak,
-  you,
-  events,
-  nowMs,
-  job,
-  history = [],
-}) {
-  const { holders, waiting } = lock;
+export function lockParts(
+  { lock, holdUp, troubles, knownLosses, mayBreak, you, events, nowMs, job, history = [] },
+  queue,
+) {
+  const { holders } = lock;
   const kind = kindOf(lock, holders.length);
   const [jobPart, ticksPart] = job === undefined ? [] : jobParts(job, history, mayBreak);
-  const behind = waiting - waiters.length;
   const warnings = troubles.map((incident) => {
     const { kind, token, refusedAtMs } = incident;
     if (kind === 'lost' && !refusedAtMs && knownLosses.includes(token))
       return element('li', { class: 'known' }, ...explainKnownLoss(incident));
     if (isOldExpiry(incident, nowMs)) return element('li', { class: 'past' }, ...explainOldExpiry(incident));
-    return element('li', { class: refusedAtMs ? 'refused' : kind }, ...explain(incident, lock, nowMs));
+    return element(
+      'li',
+      { class: refusedAtMs ? 'refused' : kind },
+      ...explain(incident, { ...lock, holdUp }, nowMs),
+    );
   });
   if (troubles.some(({ kind }) => kind === 'lost'))
     warnings.push(element('li', { class: 'quiet' }, WARNING_EXPIRY_NOTE));
@@ -60,13 +57,7 @@ export function lockParts({
         element('p', { class: 'quiet' }, kind),
         ...holders.map((holder) => holderPart(holder, mayBreak ? (you ?? '') : undefined, nowMs)),
       ),
-      element(
-        'section',
-        { id: 'waiters', class: 'card waiters' },
-        element('h2', {}, waiting === 0 ? 'No waiters' : `${countText(waiting)} waiting`),
-        element('ol', {}, ...waiters.map(waiterPart)),
-        element('p', { class: 'quiet' }, behind > 0 ? `and ${countText(behind)} more behind them` : ''),
-      ),
+      queue,
     ),
     element(
       'div',
@@ -95,18 +86,6 @@ export function lockParts({
 const HISTORY_NOTE =
   'Holders that used another server, or the database directly, only appear while they hold the lock or after they have lost it.';
 
-/** @param {LockPage['waiters'][number]} waiter */
-function waiterPart({ mode, owner, sinceMs }) {
-  return element(
-    'li',
-    {},
-    who(owner),
-    isCandidate(owner) ? ' (standby)' : mode === 'shared' ? ' (shared)' : '',
-    ', for ',
-    age(sinceMs),
-  );
-}
-
 /**
  * @param {Lease} holder
  * @param {string | undefined} you the user's name, or `''` if the server does not know it. `undefined` if the user may not break
@@ -130,6 +109,12 @@ function holderPart(holder, you, nowMs) {
     leasePart(holder, nowMs),
     tokenPart(token),
   );
+  const process = processText(owner);
+  // A holder that seems to hang may itself be in the queue of another lock.
+  if (process !== undefined && !lockDelay) {
+    const href = linkTo({ find: `${owner.host} · pid ${owner.pid}` });
+    part.append(element('p', {}, element('a', { href }, 'Which locks does this process hold or wait for?')));
+  }
   if (you === undefined) return part;
   const grant = {
     'data-token': token,
@@ -140,7 +125,6 @@ function holderPart(holder, you, nowMs) {
   };
   const label = lockDelay ? 'End the lock-delay …' : `Break the lock of ${nameText(owner)} …`;
   const button = element('button', { type: 'button', class: 'break', ...grant }, label);
-  const process = processText(owner);
   if (process !== undefined) button.dataset.process = process;
   // This button stays after a click, or the one that breaks the lock would move under the mouse.
   const finish = element(

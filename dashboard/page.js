@@ -1,7 +1,7 @@
 /** The main module of the dashboard. It polls the server every 1 or 2 seconds, and renders the responses. */
 
 import { linkTo, viewAt } from './address.js';
-import { openBreakDialog } from './break-dialog.js';
+import { openBreakDialog, showSuccession } from './break-dialog.js';
 import { Figures } from './charts.js';
 import { guardButtons, noteUpdate } from './clicks.js';
 import { byId, element, setText, show } from './dom.js';
@@ -11,6 +11,7 @@ import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
 import { showOnce } from './once.js';
 import { ROWS, showOverview, showPagination } from './overview.js';
+import { queuePart } from './queue.js';
 import { setClock, updateTimes } from './running.js';
 import { Server } from './server.js';
 import { openSettleDialog } from './settle-dialog.js';
@@ -51,7 +52,7 @@ const figures = new Figures(byId('figures', HTMLElement));
 
 let view = viewAt(location.hash);
 /** A link to the overview that the user saw last. The page of a lock shows this link. */
-let overviewLink = linkTo({ ...view, lock: undefined });
+let overviewLink = linkTo({ tab: view.tab });
 let overviewScrollY = 0;
 /** @type {Overview | undefined} */
 let lastOverview;
@@ -59,6 +60,8 @@ let lastOverview;
 let overviewAtMs = Number.POSITIVE_INFINITY;
 /** @type {LockPage | undefined} */
 let shownLock;
+/** @type {import('./queue.js').ReadQueue | undefined} */
+let readQueue;
 /** The number of the latest refresh. Responses to earlier ones are ignored. */
 let latestRefresh = 0;
 /** @type {number | undefined} */
@@ -103,12 +106,17 @@ async function fetchAndRender(isLatest) {
   // Send this request before the others, so that the server rejects and logs only one if it requires an access token.
   if (!knowsGuarantees) showGuarantees(await server.json('v1/guarantees'));
   const { lock, tab, find: search, from } = view;
+  const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
   if (lock !== undefined) {
     const page = await server.json(`v1/timeline?${new URLSearchParams({ lock })}`);
+    // This can take a read of the whole queue, so the polls don't repeat it.
+    if (readQueue === undefined && (search !== '' || from > 0)) {
+      const found = await server.json(`v1/lock/waiters?${query}&${new URLSearchParams({ name: lock })}`);
+      if (isLatest()) readQueue = { ...found, readAtMs: page.nowMs };
+    }
     if (isLatest()) showLock(page);
     return;
   }
-  const query = new URLSearchParams({ search, from: String(from), limit: String(ROWS) });
   if (tab !== 'locks') {
     const page = await server.json(`${tab === 'jobs' ? 'v1/overview/jobs' : 'v1/once'}?${query}`);
     if (!isLatest() || leaveMissingPage(page.found)) return;
@@ -162,7 +170,8 @@ function leaveMissingPage(found) {
 function showLock(page) {
   shownLock = page;
   setClock(page.nowMs);
-  show(byId('lock-parts', HTMLElement), ...lockParts(page));
+  show(byId('lock-parts', HTMLElement), ...lockParts(page, queuePart(page, view, readQueue)));
+  showSuccession(page);
 }
 
 /** Shows the page for the current URL, with the data that it had last. The server's next response updates it. */
@@ -260,6 +269,7 @@ function showError(error) {
 function clearData() {
   lastOverview = undefined;
   overviewAtMs = Number.POSITIVE_INFINITY;
+  readQueue = undefined;
   loaded.clear();
   for (const dialog of document.querySelectorAll('dialog')) dialog.close();
   if (view.lock === undefined) document.title = 'Pawl';
@@ -301,25 +311,36 @@ token.addEventListener('input', () => {
 });
 forget.addEventListener('click', () => useToken(''));
 
-for (const { find } of Object.values(TABS))
-  find.addEventListener('input', () => {
-    const link = linkTo({ tab: view.tab, find: find.value });
+document.addEventListener(
+  'input',
+  ({ target }) => {
+    if (!(target instanceof HTMLInputElement && target.matches('.find'))) return;
+    const link = linkTo({ ...view, find: target.value, from: 0 });
     clearTimeout(timer);
     timer = setTimeout(() => {
       // Replace the history entry, so that the back button doesn't undo the search letter by letter.
-      history.replaceState(null, '', link);
+      history.replaceState(history.state, '', link);
       updateViewFromUrl();
       void refresh();
     }, DEBOUNCE_MS);
-  });
+  },
+  { capture: true },
+);
 
 /** @returns {import('./address.js').View} the view before this one */
 function updateViewFromUrl() {
   const before = view;
   view = viewAt(location.hash);
-  if (view.lock === undefined) overviewLink = linkTo(view);
-  const { find } = TABS[view.tab];
-  if (document.activeElement !== find) find.value = view.find;
+  readQueue = undefined;
+  if (view.lock === undefined) {
+    overviewLink = linkTo(view);
+    const { find } = TABS[view.tab];
+    if (document.activeElement !== find) find.value = view.find;
+  } else {
+    // The history entry remembers where the user came from, which a reload or the back button would otherwise lose.
+    overviewLink = history.state?.overviewLink ?? overviewLink;
+    history.replaceState({ overviewLink }, '');
+  }
   return before;
 }
 
@@ -332,8 +353,9 @@ window.addEventListener('hashchange', async () => {
     byId('lock-title', HTMLElement).focus();
   }
   await refresh();
-  if (view.lock !== undefined) return;
-  if (before.lock !== undefined) {
+  if (view.lock !== undefined) {
+    if (before.lock === view.lock) document.getElementById('waiters-title')?.focus();
+  } else if (before.lock !== undefined) {
     scrollTo(0, overviewScrollY);
     const link = linkTo({ lock: before.lock });
     const links = [...TABS[view.tab].section.querySelectorAll('a')].filter(
@@ -355,7 +377,9 @@ document.addEventListener('keydown', (event) => {
     event.preventDefault();
     find.focus();
   }
-  if (event.key === 'Escape' && view.lock !== undefined) location.hash = overviewLink;
+  // In a search field, Escape clears the text.
+  const isSearching = event.target instanceof HTMLInputElement && event.target.value !== '';
+  if (event.key === 'Escape' && view.lock !== undefined && !isSearching) location.hash = overviewLink;
 });
 
 /**
@@ -387,6 +411,10 @@ document.addEventListener('click', async ({ target }) => {
     openBreakDialog(server, view.lock, target, reporter());
   if (target.matches('.finish[aria-disabled="false"]') && view.lock !== undefined)
     openFinishDialog(server, view.lock, target, reporter());
+  if (target.id === 'reread') {
+    readQueue = undefined;
+    void refresh();
+  }
   if (target.id !== 'copy') return;
   const command = byId('command', HTMLElement);
   getSelection()?.selectAllChildren(command);

@@ -64,7 +64,7 @@ export function describeForcedRelease({ owner, by, reason }, ...when) {
  * happened to a lock, so no sentence may claim to know why.
  *
  * @param {Trouble} trouble
- * @param {Lock} lock
+ * @param {Lock & { held?: number, holdUp?: string | undefined }} lock
  * @param {number} nowMs
  * @param {number} [locks] how many locks of the same holder have this incident
  * @returns {HTMLElement[]}
@@ -77,7 +77,12 @@ export function explain(trouble, lock, nowMs, locks = 1) {
   if (kind === 'queue') {
     const text = countText(waiting, 'waiter');
     const since = sinceMs === null ? ['.'] : [', the first has waited for ', age(sinceMs), '.'];
-    return [element('p', {}, text, ...since, ' Check that the holder makes progress.')];
+    const { permits, holders, held = holders.length, holdUp } = lock;
+    const advice =
+      held < (permits ?? 1)
+        ? 'The lock has room, so the first waiter holds up the queue.'
+        : 'Check that the holder makes progress.';
+    return [element('p', {}, text, ...since, ` ${holdUp ?? advice}`)];
   }
   const untilMs = nowMs + leftMs;
   const process = processText(owner);

@@ -1,4 +1,5 @@
 /** How long the dashboard's views take to load from a large store, and how much its viewers make the database of `once` scan. */
+import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,12 +14,14 @@ import { isChosen, scaled } from '../settings.ts';
 import { median } from '../statistics.ts';
 import { printTable } from '../table.ts';
 
-/** The numbers of jobs, and of unfinished runs. */
+/** The numbers of jobs, of unfinished runs, and of waiters in one queue. */
 const SIZES = [scaled(1000), scaled(10_000)];
 const FINISHED = scaled(1_000_000);
 const VIEWERS = 20;
 const WATCH_MS = scaled(120_000);
 const BATCH_SIZE = 10_000;
+/** A renewal reads all requests of its session, so frequent ones would disturb the measurement. */
+const QUEUE_TTL_MS = 600_000;
 
 /** What the page requests for each view. */
 const VIEWS = {
@@ -26,6 +29,12 @@ const VIEWS = {
   Jobs: ['v1/overview/jobs?limit=50'],
   'Jobs, with a search': ['v1/overview/jobs?limit=50&search=job-19'],
   "a job's page": ['v1/timeline?lock=job-1'],
+  'a long queue': ['v1/timeline?lock=busy'],
+  'its last page': ['v1/timeline?lock=busy', 'v1/lock/waiters?name=busy&limit=50&from=LAST'],
+  'that queue, with a search': [
+    'v1/timeline?lock=busy',
+    'v1/lock/waiters?name=busy&limit=50&search=tenant-19',
+  ],
   Once: ['v1/once?limit=50'],
   'Once, with a search': ['v1/once?limit=50&search=failed-19'],
 };
@@ -93,8 +102,13 @@ async function measure(kind: string, url: string): Promise<void> {
       ? sqliteOnceStore(resources.use(new DatabaseSync(url, { timeout: 5000 })))
       : resources.use(onceStore(url));
   const fail = () => Promise.reject(new Error('The provider is down.'));
+  await pawl.acquire('busy', { ttlMs: QUEUE_TTL_MS });
+  const queueing = new AbortController();
+  const { signal } = queueing;
+  setMaxListeners(0, signal);
   const add = async (id: number) => {
     await pawl.oncePer(`job-${id}`, { everyMs: 86_400_000 }, id % 10 === 0 ? fail : () => {}).catch(() => {});
+    pawl.acquire('busy', { owner: { tenant: `tenant-${id}` }, ttlMs: QUEUE_TTL_MS, signal }).catch(() => {});
     await once(store, `failed-${id}`, fail, { onCrash: 'refuse' }).catch(() => {});
   };
 
@@ -102,20 +116,26 @@ async function measure(kind: string, url: string): Promise<void> {
   let count = 0;
   for (const size of SIZES) {
     while (count < size) await Promise.all(Array.from({ length: 20 }, () => add(++count)));
+    while ((await pawl.inspect('busy')).waiting < count) await sleep(100);
+    const last = String(Math.max(0, count - 50));
     for (const [i, paths] of Object.values(VIEWS).entries())
       rows[i].push(
         await medianMs(async () => {
           // A new server has nothing in its caches, which is the slowest case.
           const server = await serve(TODAY, url);
-          return timeMs(() => Promise.all(paths.map((path) => load(server.url, path)))).finally(server.kill);
+          return timeMs(() =>
+            Promise.all(paths.map((path) => load(server.url, path.replace('LAST', last)))),
+          ).finally(server.kill);
         }),
       );
   }
   printTable(`${kind}: the first load of each view on a new server, in ms`, [
-    ['', ...SIZES.map((size) => `${size} jobs and runs`), 'growth'],
+    ['', ...SIZES.map((size) => `${size} jobs, runs and waiters`), 'growth'],
     ...rows.map(([view, smallMs, largeMs]) => [view, smallMs, largeMs, largeMs / smallMs]),
   ]);
 
+  queueing.abort();
+  while ((await pawl.inspect('busy')).waiting > 0) await sleep(100);
   await addFinished(url);
   const scanMs = await medianMs(() => timeMs(() => store.list()));
   const server = await serve(TODAY, url);
