@@ -4,8 +4,9 @@
  */
 
 import { byId, setText } from './dom.js';
+import { RESPONSE_TIMEOUT_MS } from './server.js';
 import { countText } from './text.js';
-import { actionFailureText } from './trouble.js';
+import { actionFailureText, isUnconfirmed } from './trouble.js';
 
 /**
  * @typedef {object} Action
@@ -24,6 +25,10 @@ export class ActionDialog {
   #problem;
   /** @type {Action | undefined} */
   #action;
+  /** @type {string | undefined} says that the action may still take effect, which closing the dialog doesn't prevent */
+  #warning;
+  /** @type {WeakSet<Action>} */
+  #succeeded = new WeakSet();
 
   /** @param {string} id */
   constructor(id) {
@@ -32,6 +37,11 @@ export class ActionDialog {
     this.#cancel = byId(`${id}-not`, HTMLButtonElement);
     this.#problem = byId(`${id}-problem`, HTMLElement);
     this.#cancel.addEventListener('click', () => this.#dialog.close());
+    this.#dialog.addEventListener('close', () => {
+      const action = this.#action;
+      if (action !== undefined && this.#warning !== undefined && !this.#succeeded.has(action))
+        action.onDone(this.#warning);
+    });
     this.#dialog.addEventListener('submit', (event) => {
       event.preventDefault();
       if (this.#action !== undefined && this.#submit.ariaDisabled !== 'true')
@@ -45,6 +55,7 @@ export class ActionDialog {
    */
   open(action, first = this.#cancel) {
     this.#action = action;
+    this.#warning = undefined;
     this.#setBusy(action, false);
     setText(this.#problem, '');
     this.#dialog.showModal();
@@ -66,17 +77,32 @@ export class ActionDialog {
   async #perform(action) {
     this.#setBusy(action, true);
     setText(this.#problem, '');
+    // The request stays open, so that a late response can still replace this warning.
+    const timer = setTimeout(() => this.#fail(action, undefined), RESPONSE_TIMEOUT_MS);
     try {
       const outcome = await action.perform();
+      this.#succeeded.add(action);
       if (this.#action === action) this.#dialog.close();
       action.onDone(outcome);
     } catch (error) {
-      const failure = actionFailureText(action.name, error);
-      if (this.#action === action && this.#dialog.open) setText(this.#problem, failure);
-      else action.onDone(failure);
+      this.#fail(action, error);
     } finally {
-      if (this.#action === action) this.#setBusy(action, false);
+      clearTimeout(timer);
     }
+  }
+
+  /**
+   * @param {Action} action
+   * @param {unknown} error `undefined` if the response is overdue
+   */
+  #fail(action, error) {
+    // Another attempt has been confirmed in the meantime.
+    if (this.#succeeded.has(action)) return;
+    const failure = actionFailureText(action.name, error);
+    if (this.#action !== action || !this.#dialog.open) return action.onDone(failure);
+    this.#setBusy(action, false);
+    setText(this.#problem, failure);
+    this.#warning = isUnconfirmed(error) ? failure : undefined;
   }
 
   /**

@@ -98,6 +98,7 @@
  * @property {boolean} readsAll
  * @property {number} unfinished
  * @property {number} hanging
+ * @property {string} [hangingKey]
  * @property {string | null} you
  * @property {number} found
  * @property {readonly OnceRun[]} runs

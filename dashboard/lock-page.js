@@ -56,6 +56,7 @@ export function lockParts(
         element('h2', {}, holders.length === 0 ? 'No holder' : 'Held by'),
         element('p', { class: 'quiet' }, kind),
         ...holders.map((holder) => holderPart(holder, mayBreak ? (you ?? '') : undefined, nowMs)),
+        element('p', { class: 'quiet' }, mayBreak || holders.length === 0 ? '' : PERMISSION_NOTE),
       ),
       queue,
     ),
@@ -83,6 +84,7 @@ export function lockParts(
   ];
 }
 
+const PERMISSION_NOTE = 'You need the break permission to ask a holder to finish, or to force a release.';
 const HISTORY_NOTE =
   'Holders that used another server, or the database directly, only appear while they hold the lock or after they have lost it.';
 

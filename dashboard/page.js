@@ -95,7 +95,9 @@ async function refresh() {
   showError(failure);
   updateTimes();
   noteUpdate();
-  if (!document.hidden) timer = setTimeout(refresh, view.lock === undefined ? OVERVIEW_MS : LOCK_MS);
+  const isHopeless = failure?.status === 400 || failure?.status === 431;
+  if (!document.hidden && !isHopeless)
+    timer = setTimeout(refresh, view.lock === undefined ? OVERVIEW_MS : LOCK_MS);
 }
 
 /**
@@ -347,6 +349,7 @@ function updateViewFromUrl() {
 window.addEventListener('hashchange', async () => {
   if (view.lock === undefined) overviewScrollY = scrollY;
   const before = updateViewFromUrl();
+  if (before.tab === 'once' && view.tab !== 'once') setText(byId('once-outcome', HTMLElement), '');
   showView();
   if (view.lock !== undefined) {
     scrollTo(0, 0);
@@ -394,7 +397,7 @@ function reporter() {
     if (view.lock !== lock || !authentication.hidden) return;
     const outcome = byId(lock === undefined ? 'once-outcome' : 'outcome', HTMLElement);
     setText(outcome, text);
-    outcome.focus({ preventScroll: lock !== undefined });
+    outcome.focus({ preventScroll: true });
     void refresh();
   };
 }

@@ -1,7 +1,9 @@
 import { FROM_PROXY, Trouble, troubleIn } from './trouble.js';
 
 /** Timeout of a request, in ms. */
-const RESPONSE_TIMEOUT_MS = 10_000;
+export const RESPONSE_TIMEOUT_MS = 10_000;
+/** An action can still take effect long after that, and its user should hear of it. */
+const ACTION_TIMEOUT_MS = 300_000;
 const TOKEN_STORAGE_KEY = 'pawl-token';
 
 /**
@@ -58,6 +60,7 @@ export class Server {
       method: 'POST',
       headers: { ...this.#headers(), 'content-type': 'application/json' },
       body: JSON.stringify(fields),
+      signal: AbortSignal.timeout(ACTION_TIMEOUT_MS),
     });
     if (!isSuccess(status, headers)) throw troubleIn(status, body, headers);
     return JSON.parse(body);
@@ -99,7 +102,7 @@ function isSuccess(status, headers) {
 async function send(path, request) {
   try {
     const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
-    const response = await fetch(path, { ...request, signal, cache: 'no-store', redirect: 'error' });
+    const response = await fetch(path, { signal, ...request, cache: 'no-store', redirect: 'error' });
     return { status: response.status, headers: response.headers, body: await response.text() };
   } catch (error) {
     throw new Trouble(0, String(error));

@@ -3,6 +3,7 @@
 import { ActionDialog, showAuthor } from './action-dialog.js';
 import { byId, setText } from './dom.js';
 import { ageText, lockText, printable, titleText } from './text.js';
+import { isUnconfirmed, Trouble } from './trouble.js';
 
 /** @import { Server } from './server.js' */
 
@@ -54,21 +55,37 @@ export function openSettleDialog(server, { dataset }, onDone) {
       ? ''
       : `After ${ageText(Number(keepMs))}, which is the keepMs of its call, it can run again.`,
   );
+  /** How many attempts may have changed something. */
+  let attempts = 0;
   const perform = async () => {
     const valueJson = happened.checked ? (noValue.checked ? '' : value.value) : undefined;
-    await server.post('v1/once/settle', {
-      key,
-      run,
-      happened: happened.checked,
-      valueJson,
-      by: by.value.trim(),
-    });
+    attempts += 1;
+    try {
+      await server.post('v1/once/settle', {
+        key,
+        run,
+        happened: happened.checked,
+        valueJson,
+        by: by.value.trim(),
+      });
+    } catch (error) {
+      if (!isUnconfirmed(error)) attempts -= 1;
+      // Only the server that has settled a run remembers it, and only until it restarts.
+      if (attempts > 0 && error instanceof Trouble && error.message.includes('has no run to settle'))
+        return `“${titleText(key)}” is no longer unfinished, so your earlier attempt has probably settled it. The server’s log says how.`;
+      throw error;
+    }
     return valueJson === undefined
-      ? `Recorded that “${titleText(key)}” did not happen. Your application’s next call runs it again.`
-      : `Recorded that “${titleText(key)}” happened. Your application’s next call gets your result.`;
+      ? `Recorded that “${titleText(key)}” did not happen, so that your application can run it again.`
+      : `Recorded that “${titleText(key)}” happened, so that your application gets your result.`;
+  };
+  /** @param {string} outcome */
+  const report = (outcome) => {
+    Object.assign(byId('once-outcome', HTMLElement).dataset, { onceKey: key, run });
+    onDone(outcome);
   };
   dialog.open(
-    { label: 'Settle the run', busyLabel: 'Settling …', name: 'Settling the run', perform, onDone },
+    { label: 'Settle the run', busyLabel: 'Settling …', name: 'Settling the run', perform, onDone: report },
     happened,
   );
 }

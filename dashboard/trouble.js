@@ -54,11 +54,23 @@ export function troubleText({ status, message, code }, hasToken) {
         : 'This server requires authentication. Enter an access token with the read permission.';
     case 403:
       return `${message} To use another access token, sign out.`;
+    case 400:
+    case 431:
+      return `The server can’t show what this address asks for. ${message}`;
     case -1:
       return message;
     default:
       return `The server responded with an error: ${message} The data is stale. Retrying …`;
   }
+}
+
+/**
+ * Whether a request that has ended with this error may still have had an effect, or have one later.
+ *
+ * @param {unknown} error
+ */
+export function isUnconfirmed(error) {
+  return !(error instanceof Trouble && error.status >= 400 && error.status < 500);
 }
 
 /**
@@ -70,7 +82,7 @@ export function troubleText({ status, message, code }, hasToken) {
  */
 export function actionFailureText(action, error) {
   const { status = 0, message = '' } = error instanceof Trouble ? error : {};
-  if (status >= 400 && status < 500) return `${action} has failed. ${printable(message)}`;
+  if (!isUnconfirmed(error)) return `${action} has failed. ${printable(message)}`;
   const cause = status >= 500 ? ` ${printable(message)}` : '';
-  return `${action} may or may not have worked, because the server didn’t confirm it.${cause} It is safe to try again.`;
+  return `${action} may or may not have worked, because the server didn’t confirm it.${cause} It can still take effect later. It is safe to try again.`;
 }

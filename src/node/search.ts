@@ -11,7 +11,8 @@ export function searchIn(search: string): (strings: readonly string[], owners: r
     search === '' ||
     texts.some(
       (text) =>
-        strings.some((each) => contains(each, text)) || owners.some((owner) => matchesOwner(owner, text)),
+        strings.some((each) => contains(each, text) || contains(onOneLine(each), text)) ||
+        owners.some((owner) => matchesOwner(owner, text)),
     );
 }
 
@@ -20,6 +21,11 @@ export function formsOf(search: string): string[] {
   // A name that was copied from a log often has spaces around it.
   const text = search.trim() || search;
   return [...new Set([text, unescaped(text)])].map((each) => each.toLowerCase());
+}
+
+/** The page shows an error without its line breaks. */
+function onOneLine(text: string): string {
+  return text.replace(/\s+/g, ' ');
 }
 
 /** The page shows invisible characters by their codes, as in `\u{200b}`. */

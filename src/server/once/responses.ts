@@ -50,6 +50,7 @@ export const oncePage = named(
       'How many runs that you may read have been renewed for an hour, even if they are not listed.',
       number,
     ),
+    hangingKey: described('The key of the oldest of those that you may list.', optional(text)),
     you: described(
       'The name of your access token or certificate, or null without authentication.',
       nullable(text),
