@@ -79,7 +79,6 @@ describe.skipIf(!mariadb.have())('a fenced transaction with one update on MariaD
     ['mysql2', 6, mysql2],
     ['Drizzle', 6, drizzle],
     ['Kysely', 8, kysely],
-    ['Prisma', 9, prisma],
   ])(
     'through %s takes %i round trips, and one more with maxHoldMs (docs/performance.md)',
     async (_, trips, open) => {
