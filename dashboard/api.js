@@ -59,16 +59,17 @@
  * @property {number | null} overdueAfterMs
  * @property {boolean} overdue
  * @property {number} [nextTickMs]
- * @property {{ catchUpMs?: number, maxLateMs?: number }} [schedule]
- * @property {{ sinceMs: number, untilMs?: number, by: string, reason?: string }} [pause]
- * @property {{ by: string, atMs: number, untilMs: number }} [request]
+ * @property {{ cron?: string, periodMs?: number, catchUpMs?: number, maxLateMs?: number, pollMs?: number }} [schedule]
+ * @property {{ sinceMs: number, untilMs?: number, by: string, reason?: string, renamedTo?: string }} [pause]
+ * @property {{ by: string, atMs: number, untilMs: number, asleep?: boolean }} [request]
+ * @property {boolean} [oldFormat]
  * @property {Run} [extraRun]
- * @property {EndedRun} [failedExtraRun]
+ * @property {EndedRun} [lastExtraRun]
  *
  * @typedef {object} PastTick
  * @property {number} tickMs
  * @property {number} [untilMs] only for a range of ticks that have not run
- * @property {EndedRun['outcome'] | 'running' | 'dropped' | 'missed' | 'paused' | 'reset'} outcome
+ * @property {EndedRun['outcome'] | 'running' | 'dropped' | 'missed' | 'paused' | 'skipped'} outcome
  * @property {number} attempts
  * @property {number | null} durationMs
  * @property {Owner} owner

@@ -1,4 +1,4 @@
-/** The dialog in which a user pauses a job, resumes it, or runs one of its ticks. */
+/** The dialog in which a user pauses a job, resumes it, runs one of its ticks, or skips those that it owes. */
 
 import { ActionDialog, reasonProblem, showAuthor } from './action-dialog.js';
 import { byId, element, setText } from './dom.js';
@@ -17,6 +17,9 @@ import { Trouble } from './trouble.js';
  * @typedef {(path: string, fields?: object) => Promise<{ job: Job }>} Post
  */
 
+/** How long a request waits for the restart of an instance, if the job may be asleep. */
+const ASLEEP_WAIT_MS = 900_000;
+
 const dialog = new ActionDialog('operate');
 const by = byId('operate-by', HTMLInputElement);
 const reason = byId('operate-reason', HTMLInputElement);
@@ -27,7 +30,7 @@ reason.addEventListener('input', () => dialog.reject(reason, reasonProblem(reaso
 /**
  * @param {Server} server
  * @param {LockPage} page what the user sees
- * @param {string | undefined} kind `pause`, `resume` or `run`
+ * @param {string | undefined} kind `pause`, `resume`, `run` or `skip`
  * @param {(outcome: string) => void} onDone
  */
 export function openJobDialog(server, page, kind, onDone) {
@@ -41,15 +44,22 @@ export function openJobDialog(server, page, kind, onDone) {
       ? pausing(job, post)
       : kind === 'resume'
         ? resuming(job, post, server)
-        : running(job, page, post, server);
+        : kind === 'skip'
+          ? skipping(job, page, post)
+          : running(job, page, post, server);
   setText(byId('operate-title', HTMLElement), action.label);
   setText(byId('operate-job', HTMLElement), titleText(job.name));
   setText(byId('operate-effect', HTMLElement), effect);
-  for (const each of ['pause', 'run']) {
+  for (const [each, isShown] of Object.entries({
+    pause: kind === 'pause',
+    run: kind === 'run',
+    upgrade: job.oldFormat,
+  })) {
     const fields = byId(`operate-${each}`, HTMLFieldSetElement);
-    fields.hidden = each !== kind;
-    fields.disabled = each !== kind;
+    fields.hidden = !isShown;
+    fields.disabled = !isShown;
   }
+  byId('operate-upgraded', HTMLInputElement).checked = false;
   showAuthor(by, you ?? '');
   dialog.open({ ...action, onDone }, first);
 }
@@ -108,6 +118,28 @@ function resuming(job, post, server) {
   };
 }
 
+/**
+ * @param {Job} job
+ * @param {LockPage} page
+ * @param {Post} post
+ * @returns {JobAction}
+ */
+function skipping({ nextTickMs }, { nowMs }, post) {
+  // A tick that falls due while the dialog is open stays owed.
+  const throughMs = Math.floor(nowMs);
+  const range = `${nextTickMs === undefined ? '' : `from ${tickText(nextTickMs)} `}up to ${tickText(throughMs)}`;
+  return {
+    label: 'Skip the ticks',
+    busyLabel: 'Skipping …',
+    name: 'Skipping the ticks',
+    effect: `The job gives up its ticks ${range}. You can’t undo that, but you can still run them by hand.`,
+    async perform() {
+      await post('skip-job', { throughMs });
+      return `You have skipped the ticks up to ${tickText(throughMs)}.`;
+    },
+  };
+}
+
 /** @param {Job} job */
 function pauseId({ pause }) {
   return JSON.stringify([pause?.sinceMs, pause?.untilMs, pause?.by, pause?.reason]);
@@ -128,11 +160,21 @@ function running(
 ) {
   // A job that owes a tick runs no other.
   const isOwed = nextTickMs <= nowMs;
+  const isFunction = (schedule?.cron ?? schedule?.periodMs) === undefined;
   const choices = isOwed
     ? [{ tickMs: nextTickMs, note: 'owed' }]
-    : history
-        .filter(({ untilMs }) => untilMs === undefined)
-        .map(({ tickMs, outcome }) => ({ tickMs, note: OUTCOMES[outcome] }));
+    : history.flatMap(({ tickMs, untilMs = tickMs, outcome }) =>
+        // A skip of a function's ticks can end at any time.
+        [outcome === 'skipped' && isFunction ? tickMs : untilMs, tickMs].map((each) => ({
+          tickMs: each,
+          note: OUTCOMES[outcome],
+        })),
+      );
+  const waitMs = isOwed || schedule?.pollMs !== undefined ? undefined : ASLEEP_WAIT_MS;
+  const restart =
+    waitMs === undefined
+      ? ''
+      : ' The job has no pollMs, so unless it has recently failed, you then have to restart one of its instances.';
   tick.replaceChildren(
     ...choices
       .filter(({ tickMs }, i) => choices.findIndex((each) => each.tickMs === tickMs) === i)
@@ -152,7 +194,7 @@ function running(
     name: 'Asking for the run',
     effect: isOwed
       ? 'An instance starts the tick that the job owes, without waiting for its next attempt.'
-      : `An instance calls the job once more for this tick. Whatever the earlier run did, such as sending emails, can happen twice.${limit}`,
+      : `An instance calls the job once more for this tick. Whatever the earlier run did, such as sending emails, can happen twice.${limit}${restart}`,
     first: tick,
     async perform() {
       const tickMs = Number(tick.value);
@@ -164,12 +206,12 @@ function running(
           409,
           'This tick has run since you opened the dialog. Close it, and look at that run first.',
         );
-      const { request } = (await post('run-job', { tickMs, request: requestId })).job;
+      const { request } = (await post('run-job', { tickMs, waitMs, request: requestId })).job;
       const expiry =
         request === undefined
           ? ''
           : ` If no instance takes it within ${ageText(request.untilMs - request.atMs)}, it won’t run.`;
-      return `You have asked for a run of the tick ${tickText(tickMs)}.${expiry}`;
+      return `You have asked for a run of the tick ${tickText(tickMs)}.${request?.asleep ? ' Restart one instance to start it.' : ''}${expiry}`;
     },
   };
 }

@@ -20,7 +20,7 @@ const HISTORY_LENGTH = 20;
  * @returns {HTMLElement[]}
  */
 export function jobParts(job, history, mayBreak) {
-  const { words, schedule, request, extraRun, failedExtraRun, running, needsAttention } = job;
+  const { words, request, extraRun, lastExtraRun, running, needsAttention } = job;
   /** @param {...(Node | string)} text */
   const line = (...text) => element('p', {}, ...text);
   const parts = needsAttention ? explainJob(job, Number.POSITIVE_INFINITY) : [];
@@ -30,19 +30,21 @@ export function jobParts(job, history, mayBreak) {
       parts.push(line(who(running.owner), ' has been running it for ', age(running.startMs), '.'));
     if (words.advice !== undefined) parts.push(element('p', { class: 'advice' }, words.advice));
   }
-  if (request !== undefined)
-    parts.push(line(`${authorText(request.by)} has asked for a run, which has not started yet.`));
+  if (request !== undefined) {
+    const advice = request.asleep ? ' The instances are asleep, so restart one to start it.' : '';
+    parts.push(line(`${authorText(request.by)} has asked for a run, which has not started yet.${advice}`));
+  }
   if (extraRun !== undefined)
     parts.push(line(who(extraRun.owner), ` is running the tick ${tickText(extraRun.tickMs)} again.`));
-  if (failedExtraRun !== undefined)
-    parts.push(line(`An extra run of the tick ${tickText(failedExtraRun.tickMs)} has not succeeded.`));
+  if (lastExtraRun !== undefined) {
+    const ending = lastExtraRun.outcome === 'succeeded' ? 'has succeeded' : 'has not succeeded';
+    parts.push(line(`An extra run of the tick ${tickText(lastExtraRun.tickMs)} ${ending}.`));
+  }
   if (words.schedule !== '') parts.push(line(`Schedule: ${printable(words.schedule)}.`));
   const next = nextTickPart(job);
   if (next !== undefined) parts.push(line(words.owed === '' ? 'Next tick: ' : 'Backlog: ', next, '.'));
 
-  const buttons = [job.status === 'paused' ? button('resume', 'Resume …') : button('pause', 'Pause …')];
-  if (schedule !== undefined && job.status !== 'paused' && history.length + Number(words.owed !== '') > 0)
-    buttons.push(button('run', 'Run again …'));
+  const buttons = mayBreak ? buttonsFor(job, history) : [];
   return [
     element(
       'section',
@@ -52,7 +54,7 @@ export function jobParts(job, history, mayBreak) {
         { class: 'bar' },
         element('h2', {}, 'Job'),
         statusPart(job),
-        ...(mayBreak ? [element('div', { class: 'job-actions' }, ...buttons)] : []),
+        ...(buttons.length > 0 ? [element('div', { class: 'job-actions' }, ...buttons)] : []),
       ),
       ...parts,
     ),
@@ -67,7 +69,23 @@ export function jobParts(job, history, mayBreak) {
 }
 
 /**
- * @param {'pause' | 'resume' | 'run'} action
+ * Only offers what the job would accept.
+ *
+ * @param {Job} job
+ * @param {readonly PastTick[]} history
+ */
+function buttonsFor({ status, schedule, pause, words }, history) {
+  if (status === 'unknown' || pause?.renamedTo !== undefined) return [];
+  const buttons = [status === 'paused' ? button('resume', 'Resume …') : button('pause', 'Pause …')];
+  if (schedule === undefined) return buttons;
+  const owes = words.owed !== '';
+  if (status !== 'paused' && status !== 'stopped' && (owes || history.length > 0))
+    buttons.push(button('run', 'Run again …'));
+  return owes ? [...buttons, button('skip', 'Skip what it owes …')] : buttons;
+}
+
+/**
+ * @param {'pause' | 'resume' | 'run' | 'skip'} action
  * @param {string} label
  */
 function button(action, label) {

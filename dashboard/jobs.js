@@ -31,7 +31,7 @@ export const OUTCOMES = {
   dropped: 'dropped as too late',
   missed: 'missed',
   paused: 'skipped by a pause',
-  reset: 'skipped by a reset',
+  skipped: 'skipped by an operator',
 };
 /** @type {Readonly<Record<string, string>>} */
 const HEADLINES = {
@@ -99,7 +99,10 @@ export function statusPart({ status, needsAttention, words }) {
  */
 export function explainJob(job, maxErrorLength = MAX_ERROR_LENGTH) {
   const { status, lastRun, running, overdue, lastSuccessMs, words } = job;
-  const parts = [danger(HEADLINES[status] ?? 'The last run of this job failed.')];
+  const failure = hasFailed(job)
+    ? 'The last run of this job failed.'
+    : 'The last tick of this job was dropped as too late.';
+  const parts = [danger(HEADLINES[status] ?? failure)];
   if (status === 'paused') parts.push(pausePart(job));
   else if (lastRun !== null && hasFailed(job)) {
     const { outcome, owner, startMs, error } = lastRun;
@@ -168,7 +171,9 @@ export function nextTickPart(job) {
 
 /** @param {Job} job */
 function rowOf(job) {
-  const { name, status, running, lastRun, lastSuccessMs, needsAttention, words } = job;
+  const { name, status, running, lastRun, lastExtraRun, lastSuccessMs, needsAttention, words } = job;
+  // A run by hand only takes the place of the last one if it hides no failure.
+  const endedRun = lastExtraRun?.outcome === 'succeeded' && status !== 'failed' ? lastExtraRun : lastRun;
   const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
   if (words.schedule !== '') title.append(element('p', { class: 'kind' }, printable(words.schedule)));
   if (lastRun?.error !== undefined && hasFailed(job)) title.append(errorPart(lastRun.error));
@@ -181,8 +186,12 @@ function rowOf(job) {
     { 'data-key': name, class: needsAttention ? '' : 'calm' },
     title,
     cell('state', 'Status', state),
-    cellOr('holder', 'Latest run', runPart(running, lastRun)),
-    cell('number', 'Last success', lastSuccessMs === null ? 'never' : ago(lastSuccessMs)),
+    cellOr('holder', 'Latest run', runPart(running ?? job.extraRun ?? null, endedRun)),
+    cell(
+      'number',
+      'Last success',
+      lastSuccessMs === null ? (status === 'unknown' ? '' : 'never') : ago(lastSuccessMs),
+    ),
     cellOr('number', 'Next tick', nextTickPart(job)),
   );
 }

@@ -117,8 +117,8 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
       return { oldFile, newFile: bench.path('new/locks.db') };
     }
 
-    async function resetJob(file: string, tick: string, asUser = '') {
-      const command = `${asUser} $PAWL reset-job report --db ${file} --done-tick ${tick}`;
+    async function skipJob(file: string, tick: string, asUser = '') {
+      const command = `${asUser} $PAWL skip-job report --db ${file} --create --through ${tick}`;
       expect(await bench.shell(command).ended).toMatchObject({ code: 0 });
     }
 
@@ -126,7 +126,7 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
       'J1: skip the last tick and run the next one once, if the old container was %s',
       async (how) => {
         const { newFile } = await runOldContainer(how, job(LAST_NIGHT));
-        await resetJob(newFile, LAST_NIGHT);
+        await skipJob(newFile, LAST_NIGHT);
         const pair = [startContainer('directory', newFile), startContainer('directory', newFile)];
         const runs = async (tick) => (await Promise.all(pair.map(({ ask }) => ask(job(tick))))).sort();
         expect(await runs(LAST_NIGHT)).toEqual([false, false]);
@@ -143,12 +143,12 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
     it('J1: skip the last tick of a job with everyMs', async () => {
       const [daily, ranAt] = ['job({ everyMs: 86_400_000 })', new Date().toISOString()];
       const { newFile } = await runOldContainer('killed', daily);
-      await resetJob(newFile, ranAt);
+      await skipJob(newFile, ranAt);
       expect(await startContainer('directory', newFile).ask(daily)).toBe(false);
     });
 
     it.each([
-      ['start a new file without pawl reset-job', 'newFile'],
+      ['start a new file without pawl skip-job', 'newFile'],
       ["keep the outdated file, and mount that file's directory", 'oldFile'],
     ])('repeat the last tick if they %s', async (_, file) => {
       const files = await runOldContainer('killed', job(LAST_NIGHT));
@@ -165,18 +165,18 @@ describe.skipIf(!haveMountNamespaces())('containers with their locks in SQLite',
     });
 
     it.skipIf(!canChangeUser)(
-      "can only open the new file if pawl reset-job ran as the containers' user",
+      "can only open the new file if pawl skip-job ran as the containers' user",
       async () => {
         chownSync(bench.folder, 65534, 65534);
-        async function restartAfterReset(name: string, asUser: string) {
+        async function restartAfterSkip(name: string, asUser: string) {
           const file = bench.path(`${name}/locks.db`);
           mkdirSync(dirname(file));
           chownSync(dirname(file), 65534, 65534);
-          await resetJob(file, LAST_NIGHT, asUser);
+          await skipJob(file, LAST_NIGHT, asUser);
           return startContainer('directory', file, { asUser: AS_NOBODY }).ask(job(LAST_NIGHT));
         }
-        expect(await restartAfterReset('right', AS_NOBODY)).toBe(false);
-        await expect(restartAfterReset('wrong', '')).rejects.toThrow('may not read and write the file');
+        expect(await restartAfterSkip('right', AS_NOBODY)).toBe(false);
+        await expect(restartAfterSkip('wrong', '')).rejects.toThrow('may not read and write the file');
       },
     );
   });

@@ -75,7 +75,7 @@ describe.skipIf(!havePostgres())('with a fence in Postgres', () => {
 
     const store = ['--db', url, '--schema', 'shop_locks'];
     await succeeds(bench, 'token-floor', ...store, '--from', url);
-    await succeeds(bench, 'reset-job', 'report', ...store, '--done-tick', TODAY);
+    await succeeds(bench, 'skip-job', 'report', ...store, '--create', '--through', `${TODAY}T00:00Z`);
     await using after = await connect(url, { schema: 'shop_locks' });
     expect(await runsJob(after)).toBe(false);
     await write(after);

@@ -18,26 +18,65 @@ async function instance(callback, settings = {}, days = 1) {
   await registerEarlier(bench.db, days * DAY, ['report', DAY, options]);
   const pawl = await connect(bench.db, QUIET);
   pawl.every('report', DAY, callback, options);
-  await expect.poll(async () => (await pawl.inspect('report')).job.lastRun).not.toBeNull();
+  await expect
+    .poll(async () => (await pawl.inspect('report')).job)
+    .toMatchObject({ running: null, cursor: { tickMs: Date.parse(daysAgo(0)) } });
   return pawl;
 }
 
-it("reset-job doesn't promise that a stopped job runs if it skips only a part of the backlog", async () => {
+it("skip-job doesn't promise that a stopped job runs if it skips only a part of the backlog", async () => {
   const options = { onCrash: 'repeat', catchUpMs: DAY };
   await registerEarlier(bench.db, 9 * DAY, ['behind', DAY, options]);
   await using pawl = await connect(bench.db, QUIET);
   pawl.every('behind', DAY, () => {}, options);
   await expect.poll(async () => (await pawl.inspect('behind')).job.status).toBe('stopped');
-  expect(await output('reset-job', 'behind', '--done-tick', daysAgo(6))).toMatch(/stops again|stays stopped/);
+  expect(await output('skip-job', 'behind', '--through', daysAgo(6))).toMatch(/stays stopped/);
 });
 
-it('reset-job says when a sleeping job will run the ticks that it has reopened', async () => {
-  await registerEarlier(bench.db, 5 * DAY, ['asleep', DAY, BILLING]);
-  await output('reset-job', 'asleep', '--done-tick', daysAgo(0));
-  expect(await output('reset-job', 'asleep', '--done-tick', daysAgo(2))).toContain('at its next tick');
+it('skip-job says whether it has given up a tick, and refuses what would repeat or lose one', async () => {
+  await registerEarlier(bench.db, 5 * DAY, ['bill', DAY, BILLING]);
+  expect(await output('skip-job', 'bill', '--through', daysAgo(1))).toContain(
+    `up to ${daysAgo(1)} are given up`,
+  );
+  expect(await output('skip-job', 'bill', '--through', daysAgo(1))).toContain('nothing has changed');
+  for (const [name, through, code, cause] of [
+    ['bill', daysAgo(2), 1, 'never goes back'],
+    ['bill', daysAgo(-1), 1, 'has not reached'],
+    ['bill', daysAgo(0).slice(0, 10), 64, 'has no time'],
+    ['bil', daysAgo(0), 1, 'is unknown'],
+  ])
+    expect(await bench.run('skip-job', name, '--through', through)).toMatchObject({
+      code,
+      stderr: expect.stringContaining(cause),
+    });
 });
 
-it('J9: jobs, reset-job and resume-job say how many ticks a paused job owes, and those run', async () => {
+it('J10: run-job runs a range on an instance that restarts during --wait, and jobs shows the last run', async () => {
+  const ticks = [];
+  const record = (_lease, tick) => void ticks.push(tick.toISOString());
+  const settings = { ...BILLING, pollMs: undefined };
+  await (await instance(record, settings, 3)).close();
+  await using pawl = await connect(bench.db);
+  await pawl.skipJob('report');
+  ticks.length = 0;
+  const range = ['run-job', 'report', '--tick', daysAgo(2), '--through', daysAgo(1)];
+  expect(await bench.run(...range)).toMatchObject({ code: 1, stderr: expect.stringContaining('--wait 15m') });
+  const command = bench.start([...range, '--wait', '15m']);
+  await expect
+    .poll(async () => (await pawl.inspect('report')).job.request, { timeout: 60_000 })
+    .toBeDefined();
+  pawl.every('report', DAY, record, { ...settings, pollMs: 1000 });
+  expect(await command.ended).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/restart one instance(.*taken.*succeeded){2}/s),
+  });
+  expect(ticks).toEqual([2, 1].map(daysAgo));
+  expect(await output('jobs')).toMatch(
+    new RegExp(`^report: an extra run of ${daysAgo(1)}, .*, succeeded$`, 'm'),
+  );
+});
+
+it('J9: jobs, skip-job and resume-job say how many ticks a paused job owes, and those run', async () => {
   await registerEarlier(bench.db, 5 * DAY, ['bill', DAY, BILLING]);
   expect(await output('pause-job', 'bill', '--reason', 'legal hold')).toContain('will run after it');
   const listing = await output('jobs');
@@ -47,7 +86,7 @@ it('J9: jobs, reset-job and resume-job say how many ticks a paused job owes, and
     code: 1,
     stderr: expect.stringContaining("(legal hold). A second pause can't shorten that"),
   });
-  expect(await output('reset-job', 'bill', '--done-tick', daysAgo(3))).toContain(
+  expect(await output('skip-job', 'bill', '--through', daysAgo(3))).toContain(
     'After its pause, the job runs the 3 ticks that it owes.',
   );
   expect(await output('resume-job', 'bill')).toContain('The job now runs the 3 ticks that it owes.');
@@ -57,7 +96,7 @@ it('J9: jobs, reset-job and resume-job say how many ticks a paused job owes, and
   pawl.every('bill', DAY, (_lease, tick) => void ticks.push(tick.toISOString()), BILLING);
   await expect.poll(() => ticks).toEqual([2, 1, 0].map(daysAgo));
   expect(await output('job-history', 'bill')).toMatch(
-    new RegExp(`^${daysAgo(4)} +reset +and all ticks up to ${daysAgo(3)}$`, 'm'),
+    new RegExp(`^${daysAgo(4)} +skipped +and all ticks up to ${daysAgo(3)}: `, 'm'),
   );
   expect(await output('resume-job', 'bill')).toContain('was not paused. The job waits for its next tick.');
 });
@@ -66,7 +105,7 @@ it("doesn't promise that a job will wait if its schedule is a function whose bac
   const daily = (after) => new Date((Math.floor(after / DAY) + 1) * DAY);
   await registerEarlier(bench.db, 5 * DAY, ['bill', daily, BILLING]);
   await bench.run('pause-job', 'bill');
-  await bench.run('reset-job', 'bill', '--done-tick', daysAgo(3));
+  await bench.run('skip-job', 'bill', '--through', daysAgo(3));
   expect(await output('jobs')).toMatch(/^bill +paused +a function +\?$/m);
   expect(await output('resume-job', 'bill')).toContain('runs every due tick after its last completed one');
 });
@@ -83,7 +122,7 @@ it('J10: run-job says how late the tick is, and exits with 1 for a failed run, w
   );
   expect(await output('jobs')).toMatch(/^report: an extra run of .*, failed: .*mail server is down$/m);
   expect(await output('job-history', 'report')).toMatch(
-    /extra run for .*\n.* dropped .*\n.* missed +and all ticks/,
+    /extra run for .*\n.* dropped\n.* missed +and all ticks/,
   );
 });
 
@@ -132,21 +171,18 @@ it('reset-job removes a retired job, but not while it is paused (docs/tasks/oper
 
 it('J7: reset-job says which ticks a removed job still owed, and how to keep them', async () => {
   await registerEarlier(bench.db, 2 * DAY, ['bill', DAY, BILLING]);
-  const [, tick] = /still owed 2 ticks.*--done-tick (\S+)/.exec(await output('reset-job', 'bill'));
-  await bench.run('reset-job', 'bill', '--done-tick', tick);
+  const [, tick] = /still owed 2 ticks.*--create --through (\S+)/.exec(await output('reset-job', 'bill'));
+  await bench.run('skip-job', 'bill', '--create', '--through', tick);
   await using pawl = await connect(bench.db);
   const ticks = [];
   pawl.every('bill', DAY, (_lease, tick) => void ticks.push(tick.toISOString()), BILLING);
   await expect.poll(() => ticks).toEqual([1, 0].map(daysAgo));
-  expect(await output('reset-job', 'bill', '--done-tick', daysAgo(-1))).toContain(
-    'skips every tick of the next',
-  );
 });
 
 it('reset-job works with a token that only has the break permission', async () => {
   const auth = [{ name: 'ops', sha256: hashToken('t'), permissions: [{ prefix: '', rights: ['break'] }] }];
   const { url } = (await running({ auth })).server;
-  const args = ['reset-job', 'report', '--done-tick', daysAgo(1), '--server', url];
+  const args = ['reset-job', 'report', '--server', url];
   expect(await bench.runWith({ PAWL_SERVER_TOKEN: 't', PAWL_DB: undefined }, ...args)).toMatchObject({
     code: 0,
   });

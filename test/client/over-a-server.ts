@@ -18,6 +18,7 @@ const LONG = [
   'job-pauses',
   'job-requests',
   'job-status',
+  'job-verbs',
   'jobs',
   'late-ticks',
   'lead',

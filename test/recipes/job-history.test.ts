@@ -110,16 +110,16 @@ describe.each([
     expect(await lines()).toEqual(['8 succeeded', '6-7 missed', '4-5 paused', '2-3 missed', '1 succeeded']);
   });
 
-  it('has one line for the ticks that resets have skipped, as far as the last reset goes', async () => {
-    const { start, pause, resume, reset, lines, until } = await operated();
+  it('has one line for the ticks that several skips have given up', async () => {
+    const { start, pause, resume, skip, lines, until } = await operated();
     await start('repeat', { when, catchUpMs: DAY });
     await until(1.5);
     await pause();
     await until(6.5);
-    for (const hour of [3, 6, 4.5]) await reset(hour);
+    for (const hour of [3, 4.5]) await skip(hour);
     await resume();
     await until(6.6);
-    expect(await lines()).toEqual(['6 succeeded', '5 succeeded', '2-4 reset', '1 succeeded']);
+    expect(await lines()).toEqual(['6 succeeded', '5 succeeded', '2-4 skipped', '1 succeeded']);
   });
 
   it('has the ticks that were still due when the schedule changed', async () => {
@@ -141,7 +141,7 @@ describe.each([
 });
 
 describe("the gaps in a job's history", () => {
-  it('end at a time before the following tick if the schedule is a function', async () => {
+  it('end at a tick even if the schedule is a function', async () => {
     const { start, runUntil, pause, resume, lines, until } = await operated();
     await runUntil(1.5, 'skip', { when: hourly });
     await until(4.5);
@@ -150,7 +150,7 @@ describe("the gaps in a job's history", () => {
     await until(6.5);
     await resume();
     await until(7.5);
-    expect(await lines()).toEqual(['7 succeeded', '5-6 paused', '4 succeeded', '2-4 missed', '1 succeeded']);
+    expect(await lines()).toEqual(['7 succeeded', '5-6 paused', '4 succeeded', '2-3 missed', '1 succeeded']);
   });
 
   it('have the ticks of oncePer that a pause has refused, except one that ran afterwards', async () => {

@@ -237,13 +237,21 @@ describe('a pause', () => {
     expect([last.sinceMs, last.untilMs, last.reason]).toEqual([sinceMs, undefined, 'lawsuit']);
   });
 
-  it("is refused for an unknown job, and for a schedule that the record doesn't describe", async () => {
-    const { world, operator, pause, resume, at } = await operated();
+  it('is refused for an unknown job', async () => {
+    const { pause, resume } = await operated();
     await expect(pause()).rejects.toMatchObject(refusal(/is unknown/));
     await expect(resume()).rejects.toMatchObject(refusal(/is unknown/));
-    const owner = { 'pawl.nextTickMs': String(at(1)) };
-    await world.settle(operator.pawl.oncePer('job', at(0), () => {}, { owner }));
-    await expect(pause()).rejects.toMatchObject(refusal(/0\.11\.0/));
+  });
+
+  it('J9: keeps skipping the ticks of an earlier pause that no instance has seen', async () => {
+    const { runs, start, runUntil, pause, lines, until } = await operated();
+    await runUntil(1.5, 'skip');
+    await pause({ forMs: HOUR / 2 + MINUTE });
+    await until(2.2);
+    await pause({ forMs: MINUTE });
+    await until(2.5);
+    await start('skip');
+    expect([runs, await lines()]).toEqual([[1], ['2 paused', '1 succeeded']]);
   });
 
   it.each([3000, { forMs: 0 }, { forMs: '6h' }, { reason: '' }])(
@@ -255,13 +263,13 @@ describe('a pause', () => {
     },
   );
 
-  it('keeps its job from being forgotten, but lets a reset skip its backlog (docs/tasks/operate-jobs.md)', async () => {
-    const { runs, start, pause, resume, reset, until } = await operated();
+  it('keeps its job from being forgotten, but lets an operator skip its backlog (docs/tasks/operate-jobs.md)', async () => {
+    const { runs, start, pause, resume, reset, skip, until } = await operated();
     await start('repeat', { catchUpMs: DAY });
     await pause();
     await until(4.5);
     await expect(reset()).rejects.toThrow(/is paused/);
-    await reset(3);
+    await skip(3);
     await resume();
     await until(4.6);
     expect(runs).toEqual([4]);

@@ -57,6 +57,26 @@ describe("a job's status", () => {
     expect(await status()).toBe('late');
   });
 
+  it('is late after overdueAfterMs if the only instance of a retrying job is gone', async () => {
+    const { runUntil, status, until } = await operated();
+    await runUntil(0.1, 'repeat', { when: 10_000, work: fail, overdueAfterMs: 20_000 });
+    await until(0.12);
+    expect(await status()).toBe('late');
+  });
+
+  it('stays failed during each run of a job that always fails, unless the run hangs', async () => {
+    const { world, start, status, until } = await operated();
+    let work = (lease, clock) => lasting(12_000)(lease, clock).then(fail);
+    await start('skip', { when: 20_000, work: (lease, clock) => work(lease, clock) });
+    await until(0.1);
+    const seen = new Set();
+    for (let i = 0; i < 10; i += 1) seen.add(await world.advance(3000).then(status));
+    expect([...seen]).toEqual(['failed']);
+    work = hang;
+    await until(0.2);
+    expect(await status()).toBe('late');
+  });
+
   it('is late if a run hangs for two periods', async () => {
     const all = await operated();
     await all.start('skip', { work: () => all.runs.length > 1 && hang() });
@@ -162,14 +182,14 @@ describe('the ticks that a job owes', () => {
       undefined,
       undefined,
     ],
-  ])('are counted during a pause and after a reset, for %s', async (_, when, before, after) => {
-    const { start, pause, resume, reset, job, until } = await operated();
+  ])('are counted during a pause and after a skip, for %s', async (_, when, before, after) => {
+    const { start, pause, resume, skip, job, until } = await operated();
     await start('repeat', { when, catchUpMs: DAY });
     await until(1.5);
     await pause();
     await until(6.5);
     expect((await job()).owedTicks).toBe(before);
-    await reset(3);
+    await skip(3);
     expect((await resume()).owedTicks).toBe(after);
   });
 

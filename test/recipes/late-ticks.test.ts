@@ -38,7 +38,7 @@ describe('maxLateMs', () => {
     const error = expect.stringContaining('provider is down');
     expect([runs.length, await history()]).toMatchObject([
       attempts,
-      [{ outcome: 'dropped', attempts, error }],
+      [{ outcome: 'dropped' }, { outcome: 'failed', attempts, error }],
     ]);
   });
 

@@ -48,14 +48,6 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
       [3, 28],
     ],
     [
-      'lets the old schedule run its last tick during a deployment',
-      [
-        [four, 1, 28.1],
-        [three, 27.9, 52],
-      ],
-      [4, 28, 51],
-    ],
-    [
       'keeps running next to a canary with a rare schedule',
       [
         [three, 1, 30],
@@ -128,6 +120,30 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
     );
   });
 
+  it('J4: lets the old schedule run its last tick during a deployment, and logs the new tick that is left out', async () => {
+    const { runs, logged } = await play([
+      [four, 1, 28.1],
+      [three, 27.9, 52],
+    ]);
+    expect([runs, logged('jobFailed')]).toEqual([[4, 28, 51], '']);
+    expect(logged('jobMissed')).toMatch(/from \S+02T03:00.*schedule has changed/);
+  });
+
+  it("J8: doesn't run a tick that it has logged as skipped, even if the other schedule then misses its own", async () => {
+    const { runs, start, logged, until } = await scene(new World());
+    const other = await start(onCrash, { when: '0 5,10,15,20 * * *' });
+    const own = await start(onCrash, { when: 4 * HOUR, pollMs: 5 * MINUTE });
+    // An outage of this instance lets the other schedule take the job over.
+    own.faults.unreachable = true;
+    await until(10.5);
+    own.faults.unreachable = false;
+    await until(12.5);
+    expect(logged('jobFailed')).toMatch(/skips a tick here.* will again at \S+T15:00/);
+    await other.close();
+    await until(16.5);
+    expect(runs).toEqual([5, 10, 16]);
+  });
+
   it('J8: runs once on the day of a deployment across the old tick, and logs why', async () => {
     const { runs, logged } = await play([
       [three, 1, 27.1],
@@ -139,7 +155,7 @@ describe.each(['repeat', 'skip'])('the schedules of every with onCrash: %s', (on
 
   it('J8: runs a daily job once a day on instances in three time zones, after one extra run', async () => {
     const { runs, logged } = await play([3, 11, 19].map((hour, i) => [dailyAt(hour), 1 + i / 10, 70 + i]));
-    expect(runs).toEqual([3, 19, 43, 67]);
+    expect(runs).toEqual([3, 19, 35, 59]);
     expect(logged('jobFailed')).toContain('the same times and time zone');
   });
 

@@ -39,7 +39,7 @@ describe.each([
   describe.each([
     ['through its server', () => serverOf(other)],
     ['in the same store', async () => newPath()],
-  ])('%s', (_, place) => {
+  ])('%s', (way, place) => {
     async function clients() {
       const where = await place();
       return [await clientOf(own, where), await clientOf(other, where)];
@@ -75,10 +75,13 @@ describe.each([
       expect(await waiting).toBe('ran');
     });
 
-    it('U3, J1: shares an interval job and the record of its failed run', async () => {
+    it('U3, J1: shares an interval job and its failed run, unless the old release would have to read the new record', async () => {
       const [pawl, rival] = await clients();
       await expect(pawl.oncePer('job', HOURLY, () => Promise.reject('no disk'))).rejects.toBe('no disk');
-      expect(await rival.oncePer('job', HOURLY, () => {})).toMatchObject({ ran: false, because: 'done' });
+      const again = rival.oncePer('job', HOURLY, expect.unreachable);
+      if (other === PREVIOUS && way === 'in the same store')
+        return expect(again).rejects.toMatchObject({ code: 'PAWL_STORE_VERSION' });
+      expect(await again).toMatchObject({ ran: false, because: 'done' });
       expect(await Array.fromAsync(rival.jobs())).toMatchObject([
         { lastRun: { outcome: 'failed', error: 'no disk' } },
       ]);

@@ -12,6 +12,11 @@ let opened;
 let own;
 let ownSinceMs;
 
+/** The previous release fails loudly on a job that this one has written. */
+function allowTakeOver(error): void {
+  if (release === TODAY.name || error.code !== 'PAWL_STORE_VERSION') throw error;
+}
+
 const steps = {
   /** Uses every part once, so that each has prepared what it stores. */
   async start() {
@@ -42,7 +47,9 @@ const steps = {
       });
       await pawl.semaphore('pool', 1).withPermit(settings, hold(done.permits));
       // Without a wait, a tick would be skipped whenever the other replica is slow to finish the previous one.
-      await pawl.oncePer('report', FIRST_TICK_MS + round * 1000, () => done.ticks.push(round), settings);
+      await pawl
+        .oncePer('report', FIRST_TICK_MS + round * 1000, () => done.ticks.push(round), settings)
+        .catch(allowTakeOver);
     }
     return done;
   },

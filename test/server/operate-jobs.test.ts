@@ -1,8 +1,10 @@
 /** Operating a job through a lock server, over HTTP and from a client. */
 
 import { describe, expect, it } from 'vitest';
+import { MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { hashToken } from '../../src/server/index.ts';
 import { registerEarlier } from '../support/earlier-schedule.ts';
+import { storeLaterJob } from '../support/stored-jobs.ts';
 import { ask, client, running } from './setup.ts';
 
 const HOUR_MS = 3_600_000;
@@ -57,7 +59,29 @@ describe('over HTTP', () => {
     expect(logged()[0]).toMatchObject({ event: 'jobRunRequested', by: 'ops', request });
   });
 
-  it.each(['pause-job', 'resume-job', 'run-job'])(
+  it('J1: skip-job gives a job its start, and reset-job refuses doneTickMs instead of deleting the job', async () => {
+    const { post, logged } = await withJob();
+    expect((await post('skip-job', { throughMs: 5, create: true })).body.job.cursor).toEqual({
+      doneMs: 5,
+      tickMs: 5,
+    });
+    expect(await post('reset-job', { doneTickMs: 7 })).toMatchObject({
+      status: 400,
+      body: { detail: expect.stringContaining('skip-job') },
+    });
+    expect((await post('acquire', { ttlMs: 60_000, tick: { atMs: 5 } })).body.code).toBe('PAWL_TICK_DONE');
+    expect(logged()).toMatchObject([{ event: 'jobSkipped', lock: 'bill', by: 'ops', doneMs: 5 }]);
+  });
+
+  it('J10: run-job refuses a job that sleeps, unless it has waitMs', async () => {
+    const { url, post } = await withJob();
+    await registerEarlier(url, MONTH_MS, ['bill', MONTH_MS, { onCrash: 'skip' }], { token: 'ops' });
+    await post('skip-job');
+    expect((await post('run-job')).body.detail).toContain('waitMs');
+    expect((await post('run-job', { waitMs: 60_000 })).body.job.request).toMatchObject({ asleep: true });
+  });
+
+  it.each(['pause-job', 'resume-job', 'run-job', 'skip-job'])(
     '%s refuses an unknown job, and logs nothing',
     async (action) => {
       const { post, logged } = await withJob();
@@ -89,4 +113,54 @@ it("logs a client's pause under the name of its access token, whatever it calls 
   await pawl.oncePer('bill', { exactly: 1 }, () => {});
   await pawl.pauseJob('bill', { by: 'root' });
   expect(logged()).toMatchObject([{ event: 'jobPaused', by: 'ops (says: "root")' }]);
+});
+
+it('U3: lists a job of a later release as unknown, goes on with the others, and neither runs nor changes it', async () => {
+  const store = new MemoryStore();
+  await storeLaterJob(store, 'later');
+  const { url } = (await running({ engine: memoryEngine({ store }) })).server;
+  const logged = [];
+  const pawl = await client(url, { log: ({ message }) => logged.push(message) });
+  await pawl.oncePer('plain', { exactly: 1 }, () => {});
+  const jobs = [{ name: 'later', status: 'unknown' }, { status: 'waiting' }];
+  expect(await Array.fromAsync(pawl.jobs())).toMatchObject(jobs);
+  expect(await Array.fromAsync(pawl.list())).toMatchObject(jobs.map((job) => ({ job })));
+  for (const path of ['/v1/overview', '/v1/overview/jobs', '/v1/timeline?lock=later'])
+    expect((await ask(url, 'GET', path)).status, path).toBe(200);
+  await expect
+    .poll(async () => (await ask(url, 'GET', '/metrics')).body.text)
+    .toMatch(/_by_status\{state="unknown"\} 1/);
+
+  for (const call of [
+    () => pawl.oncePer('later', { exactly: 1 }, expect.unreachable),
+    () => pawl.resetJob('later'),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: 'PAWL_STORE_VERSION' });
+  pawl.every('later', 1000, expect.unreachable, { onCrash: 'skip' });
+  await expect.poll(() => logged.join()).toContain('Upgrade Pawl');
+});
+
+it('lets an instance rename a job with acquire and read for both names, and skip none of its ticks', async () => {
+  const permissions = [
+    { prefix: 'shop/', rights: ['acquire', 'read'] },
+    { prefix: 'bank/', rights: ['read'] },
+  ];
+  const { url } = (await running({ auth: [...auth, { name: 'app', sha256: hashToken('app'), permissions }] }))
+    .server;
+  const operator = await client(url, { token: 'ops' });
+  for (const name of ['shop/old', 'bank/old'])
+    await operator.skipJob(name, { through: Date.now(), create: true });
+  const errors = [];
+  const pawl = await client(url, { token: 'app', log: ({ code }) => errors.push(code) });
+  for (const [name, renamedFrom] of [
+    ['shop/new', 'shop/old'],
+    ['shop/stolen', 'bank/old'],
+    ['bank/new', 'shop/old'],
+  ])
+    pawl.every(name, MONTH_MS, () => {}, { onCrash: 'skip', renamedFrom });
+  await expect.poll(() => errors).toContain('PAWL_FORBIDDEN');
+  const renames = () =>
+    Array.fromAsync(operator.jobs(), ({ name, pause }) => `${name} ${pause?.renamedTo ?? 'stays'}`);
+  await expect.poll(renames).toEqual(['bank/old stays', 'shop/new stays', 'shop/old shop/new']);
+  await expect(pawl.skipJob('shop/new')).rejects.toMatchObject({ code: 'PAWL_FORBIDDEN' });
 });

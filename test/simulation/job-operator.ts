@@ -2,7 +2,7 @@ import { sleep } from '../../src/runtime/clock.ts';
 import { watchJobCommits } from './job-commits.ts';
 import { SimulatedProcess } from './process.ts';
 import type { Stage } from './recipes/stage.ts';
-import type { WatchedJob } from './watched-job.ts';
+import { PERIOD_MS, type WatchedJob } from './watched-job.ts';
 
 /** Sends random commands for the jobs, from their instances and from processes of its own, as the `pawl` command does. */
 export class JobOperator {
@@ -19,7 +19,7 @@ export class JobOperator {
     watchJobCommits(
       stage.store,
       (violation) => stage.fail(violation),
-      (commit) => jobs.find(({ name }) => name === commit.name).operated.onCommit(commit),
+      (commit) => jobs.find((job) => job.hasName(commit.name)).operated.onCommit(commit),
     );
   }
 
@@ -29,7 +29,7 @@ export class JobOperator {
     const clock = stage.time.clock();
     while (!stage.isCalm) {
       void this.#act(stage.chance.pick(this.#jobs));
-      await sleep(clock, stage.chance.from(0, 2000));
+      await sleep(clock, stage.chance.from(0, 1200));
     }
     // A pause that is still on its way must not come after the last resume.
     await sleep(clock, 20_000);
@@ -41,27 +41,39 @@ export class JobOperator {
     for (const process of this.#commands) process.crash();
   }
 
-  async #act({ operated, ticks }: WatchedJob): Promise<void> {
+  async #act({ operated, ticks, mayBeReset }: WatchedJob): Promise<void> {
     const stage = this.#stage;
     const { chance } = stage;
     const isCommand = this.#instances.length === 0 || chance.happens(0.4);
     const process = isCommand ? this.#newCommand() : chance.pick(this.#instances);
     // A command that is killed can't withdraw its request, which then has to expire.
     if (isCommand && chance.happens(0.3)) process.clock.setTimer(chance.from(0, 300), () => process.crash());
+    const pastMs = ticks.length > 0 ? chance.pick(ticks) : undefined;
     const actions = {
       pause: () => operated.pause(process, undefined),
       pauseForAWhile: () => operated.pause(process, chance.from(1000, 30_000)),
       resume: () => operated.resume(process),
       request: () => operated.request(process, undefined),
-      requestPastTick: () => operated.request(process, ticks.length > 0 ? chance.pick(ticks) : undefined),
+      requestPastTick: () => operated.request(process, pastMs),
+      requestAndWait: () => operated.request(process, pastMs, { waitMs: chance.from(1000, 60_000) }),
+      requestRange: () => operated.request(process, pastMs, { through: pastMs && pastMs + 2 * PERIOD_MS }),
+      skip: () => operated.skip(process, undefined),
+      skipAnyTime: () =>
+        operated.skip(process, Math.floor(process.clock.wallMs()) + chance.from(-20_000, 10_000)),
+      reset: () => operated.reset(process),
     };
     await actions[
       stage.weigh({
-        pause: 1,
-        pauseForAWhile: 1,
-        resume: 4,
-        request: 4,
-        requestPastTick: 2,
+        pause: 2,
+        pauseForAWhile: 2,
+        resume: 8,
+        request: 6,
+        requestPastTick: 3,
+        requestAndWait: 2,
+        requestRange: 1,
+        skip: 1,
+        skipAnyTime: 2,
+        reset: mayBeReset ? 6 : 0,
       })
     ]();
     if (isCommand) process.crash();

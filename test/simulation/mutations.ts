@@ -231,15 +231,33 @@ const OF_THE_SCHEDULES: readonly Mutation[] = [
   },
   {
     defect: 'catchUpMs skips to the latest tick',
-    file: 'recipes/jobs/every/owed-tick.ts',
-    from: 'timetable.latestFrom(owedMs, nowMs) : owedMs',
-    to: 'timetable.latestFrom(owedMs, nowMs) : timetable.latestFrom(owedMs, nowMs)',
+    file: 'core/jobs/owed.ts',
+    from: 'catchUpMs === undefined ? latestTick(',
+    to: 'true ? latestTick(',
   },
   {
     defect: 'a changed schedule owes the ticks from before its deployment',
-    file: 'recipes/jobs/every/agreement.ts',
-    from: 'return isOwn ? -NEVER : undefined;',
-    to: 'return -NEVER;',
+    file: 'core/jobs/owed.ts',
+    from: 'if (tickMs > startMs) return { own: cursor, gaps: [] };',
+    to: 'return { own: cursor, gaps: [] };',
+  },
+  {
+    defect: "a lost run with 'skip' leaves its tick open",
+    file: 'core/jobs/transition.ts',
+    from: 'let cursor = cursorOf(job);',
+    to: 'let cursor = job.cursor;',
+  },
+  {
+    defect: "a failed run with 'repeat' settles its tick",
+    file: 'core/jobs/transition.ts',
+    from: "doneMs !== undefined || outcome === 'succeeded'",
+    to: 'true',
+  },
+  {
+    defect: 'a move is accepted although a tick has settled since its read',
+    file: 'core/jobs/transition.ts',
+    from: 'function isCurrent(',
+    to: 'function isCurrent() { return true; }\nfunction unused(',
   },
 ];
 

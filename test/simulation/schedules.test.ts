@@ -34,6 +34,8 @@ it(
         'pause failed',
         'extra run',
         'request refused',
+        'skip done',
+        'reset done',
         'lost',
         'downtime',
       ]),

@@ -91,6 +91,17 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(2, self.client.reset_job(self.lock))
         self.client.acquire(self.lock, tick=0).release()
 
+    def test_j1_a_skip_only_moves_forwards_and_replaces_done_tick(self) -> None:
+        with self.assertRaisesRegex(pawl.PawlError, "is unknown"):
+            self.client.skip_job(self.lock, 5)
+        self.assertEqual(5, self.client.skip_job(self.lock, 5, create=True))
+        with self.assertRaisesRegex(pawl.PawlError, "never goes back"):
+            self.client.skip_job(self.lock, 4)
+        with self.assertRaisesRegex(pawl.InvalidArgumentError, "skip_job"):
+            self.client.reset_job(self.lock, done_tick=4)  # type: ignore[arg-type]
+        with self.assertRaises(pawl.TickDoneError):
+            self.client.acquire(self.lock, tick=5)
+
     def test_s4_a_forked_child_does_not_release_the_lock(self) -> None:
         program = """
 import os, pawl, sys

@@ -1,4 +1,5 @@
 /** Two instances share a schedule of `every`. They stop once a tick has run that began after all faults. */
+import { watchJobCommits } from '../../simulation/job-commits.ts';
 import { TTL_MS } from '../checks.ts';
 import { EVERYWHERE, type SetupName } from '../setups.ts';
 import type { User } from '../user.ts';
@@ -24,6 +25,8 @@ interface Story {
   /** How much later B's ticks are than A's. */
   readonly shiftMs?: number;
   readonly pollMs?: number;
+  /** Whether B has the job as y, renamed from x. */
+  readonly isRenamed?: boolean;
   /** What an operator does to the job meanwhile. */
   readonly commands?: readonly Command[];
   /** Faults in the later ticks would only repeat those of the earlier ones. */
@@ -56,7 +59,12 @@ function schedule(story: Story): Scenario['create'] {
       const ownFirstMs = tickAfter(clock.wallMs());
       // An instance that leaves only passes its ticks on if it has reached the store.
       if (!isLeaving) firstMs ??= ownFirstMs;
-      else if (shiftMs === 0) user.pawl.on('acquired', () => (firstMs ??= ownFirstMs));
+      else if (shiftMs === 0)
+        watchJobCommits(
+          checks.store,
+          (violation) => checks.fail(violation),
+          () => (firstMs ??= ownFirstMs),
+        );
       const job = async (lease, tick: Date) => {
         if (operated?.checkStart(lease)) return user.work(lease, 500);
         if (catchUpMs === undefined && operated?.wasSurelyPausedAt(tick.getTime()))
@@ -67,7 +75,11 @@ function schedule(story: Story): Scenario['create'] {
           startMs: clock.wallMs(),
           hasReturned: false,
         };
-        if (onCrash === 'skip' && runs.some(({ tickMs }) => tickMs === run.tickMs))
+        if (
+          onCrash === 'skip' &&
+          runs.some(({ tickMs }) => tickMs === run.tickMs) &&
+          !operated?.wasRemoved(run.tickMs)
+        )
           checks.fail(`J3: ${user.name} runs a tick again`);
         if (catchUpMs === undefined && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
           checks.fail(`J4: ${user.name} starts a run for an outdated tick`);
@@ -84,7 +96,9 @@ function schedule(story: Story): Scenario['create'] {
       await user.call(
         async (owner) => {
           const when = (after: Date) => new Date(tickAfter(after.getTime()));
-          user.pawl.every('x', when, job, {
+          const isRenamed = story.isRenamed && user.name === 'B';
+          user.pawl.every(isRenamed ? 'y' : 'x', when, job, {
+            ...(isRenamed && { renamedFrom: 'x' }),
             onCrash,
             owner,
             ...(catchUpMs && { catchUpMs }),
@@ -103,7 +117,7 @@ function schedule(story: Story): Scenario['create'] {
       world.user('C', { startMs: PERIOD_MS - 200, isReliable: true }, (user) =>
         user.withLock('x', { workMs: 300 }),
       );
-    if (story.commands !== undefined) operated = addOperator(world, story.commands);
+    if (story.commands !== undefined) operated = addOperator(world, story.commands, PERIOD_MS);
     world.actor('Supervisor', {}, async (supervisor) => {
       const hasRecovered = () =>
         runs.some(
@@ -131,8 +145,10 @@ function schedule(story: Story): Scenario['create'] {
         const oldTickMs = tickMs - shiftMs;
         const isBetweenOldRuns = done.includes(oldTickMs) && done.includes(oldTickMs + PERIOD_MS);
         if (done.includes(tickMs) || isBetweenOldRuns) continue;
+        const nextStartMs = runs.find((run) => run.tickMs > tickMs).startMs;
+        if (operated?.wasSkipped(tickMs) || operated?.wasRemoved(tickMs, nextStartMs)) continue;
         if (catchUpMs !== undefined) checks.fail('J7: a tick is lost');
-        if (operated?.mayHaveBeenPaused(tickMs, runs.find((run) => run.tickMs > tickMs).startMs)) continue;
+        if (operated?.mayHaveBeenPaused(tickMs, nextStartMs)) continue;
         if (!isReported) checks.fail('J5: a tick is lost without a log entry');
       }
     });
@@ -151,11 +167,8 @@ const scenario = (story: Story, setups = EVERYWHERE): Scenario => ({
 const operation = (reaches: string, story: Story): Scenario => ({ ...scenario(story, FEW), reaches });
 
 export const SCHEDULES: Scenarios = {
-  'schedule that skips': scenario({ onCrash: 'skip' }, [...EVERYWHERE, 'an old client and no server']),
-  'schedule that repeats': scenario({ onCrash: 'repeat', failsAfterMs: 500 }, [
-    ...EVERYWHERE,
-    'an old and a new server',
-  ]),
+  'schedule that skips': scenario({ onCrash: 'skip' }),
+  'schedule that repeats': scenario({ onCrash: 'repeat', failsAfterMs: 500 }),
   'schedule on a busy lock': scenario({ onCrash: 'repeat', isBusy: true }, FEW),
   'schedule with a slow run': scenario(
     { onCrash: 'repeat', failsAfterMs: 2.2 * PERIOD_MS, faultsUntilMs: 3.5 * PERIOD_MS },
@@ -209,4 +222,28 @@ export const SCHEDULES: Scenarios = {
     failsAfterMs: 500,
     commands: [[PERIOD_MS + 600, 'request']],
   }),
+  'request for a range': operation('request done', {
+    onCrash: 'skip',
+    pollMs: 1000,
+    commands: [[2 * PERIOD_MS + 600, 'range']],
+    faultsUntilMs: 2.8 * PERIOD_MS,
+  }),
+  /** The skip comes between two attempts, so it overtakes an acquire that is late. */
+  'skip of a failed tick': operation('skip done', {
+    onCrash: 'repeat',
+    catchUpMs: 600_000,
+    failsAfterMs: 500,
+    commands: [[PERIOD_MS + 550, 'skip']],
+  }),
+  'reset after a tick': operation('reset done', { onCrash: 'skip', commands: [[PERIOD_MS + 700, 'reset']] }),
+  /** B arrives during A's first run, and A stays for another tick. */
+  'schedule that is renamed': scenario(
+    {
+      onCrash: 'skip',
+      isRenamed: true,
+      handOverMs: [2.2 * PERIOD_MS, PERIOD_MS + 200],
+      faultsUntilMs: 2.3 * PERIOD_MS,
+    },
+    FEW,
+  ),
 };

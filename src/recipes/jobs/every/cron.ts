@@ -1,6 +1,6 @@
 /** Checks the cron expression and the time zone of `every`. */
 
-import { cronTicks, knownTicks } from '../../../core/jobs/known-ticks.ts';
+import { cronTicks, knownTicks, NEVER } from '../../../core/jobs/known-ticks.ts';
 import { describeArgument } from '../../../errors/describe.ts';
 import { invalidArgument } from '../../../errors/invalid-argument.ts';
 import { messageOf } from '../../../errors/message-of.ts';
@@ -36,7 +36,7 @@ export function cronFunction(expression: string, timezone: string): (after: Date
     const ticks = knownTicks({ cron: expression, timezone }) ?? cronTicks(expression, timezone);
     return (after) => {
       const nextMs = ticks.next(after.getTime());
-      return nextMs === undefined ? null : new Date(nextMs);
+      return nextMs === NEVER ? null : new Date(nextMs);
     };
   } catch (error) {
     throw invalidArgument(

@@ -1,19 +1,21 @@
 /** Reads from a job's record which of its ticks were never completed (J5). */
 
+import type { Gap, Move } from '../../../core/jobs/job.ts';
+import { NEVER } from '../../../core/jobs/known-ticks.ts';
+import type { JobState } from '../../../core/jobs/state.ts';
 import { tickText } from '../../../core/jobs/ticks.ts';
 import type { LockState } from '../../../protocol/service.ts';
-import { NEVER } from './timetable.ts';
 
 /**
  * Describes the earlier ticks that a run for `tickMs` leaves behind.
  *
  * @param state the job before that run
- * @param fromMs the first of those ticks that isn't done
+ * @param gaps the ticks that the run gives up
  */
 export function describeMissedTicks(
   { name, job }: LockState,
   tickMs: number,
-  fromMs: number | undefined,
+  gaps: readonly Gap[] = [],
 ): string | undefined {
   const sentences: string[] = [];
   const { lastRun, lastSuccessMs = null } = job ?? {};
@@ -29,11 +31,31 @@ export function describeMissedTicks(
           : `The last successful run ended at ${tickText(lastSuccessMs)}.`,
       );
   }
-  if (fromMs !== undefined) sentences.push(`${missedTicksText(name, fromMs, tickMs)}.`);
+  const fromMs = job?.missedFromMs ?? gaps.find(({ outcome }) => outcome === 'missed')?.tickMs;
+  if (fromMs !== undefined) sentences.push(`The job "${name}" ${missedText(fromMs, tickMs)}.`);
   return sentences.length === 0 ? undefined : sentences.join(' ');
 }
 
-export function missedTicksText(name: string, fromMs: number, nextMs: number): string {
-  const rest = nextMs === NEVER ? '' : `, and continues with ${tickText(nextMs)}`;
-  return `The job "${name}" has missed its ticks from ${tickText(fromMs)} on${rest}`;
+/** Says why a move without a run gives up the job's latest tick. It completes "The job … ". */
+export function describeLastGap(
+  { gaps, cursor, firstTickMs }: Move,
+  job: JobState | undefined,
+): string | undefined {
+  const { outcome, tickMs = 0, untilMs = 0 } = gaps.at(-1) ?? {};
+  const { nextMs = NEVER } = cursor;
+  const { pause, lastRun } = job ?? {};
+  if (outcome === 'paused')
+    return `has skipped a tick, because ${pause?.by} has paused it${pause?.reason ? ` (${pause.reason})` : ''}.`;
+  const before =
+    lastRun?.tickMs === tickMs && lastRun.error ? ` Its last attempt failed: ${lastRun.error}` : '';
+  if (outcome === 'dropped')
+    return `drops its tick ${tickText(tickMs)}, which would have started later than maxLateMs allows.${before}`;
+  if (outcome === undefined) return undefined;
+  return firstTickMs === undefined
+    ? `skips its tick ${tickText(untilMs)}, because the store has come back from a snapshot since, and may have forgotten that it ran.`
+    : `${missedText(tickMs, nextMs)}, because its schedule has changed.`;
+}
+
+function missedText(fromMs: number, nextMs: number): string {
+  return `has missed its ticks from ${tickText(fromMs)} on${nextMs === NEVER ? '' : `, and continues with ${tickText(nextMs)}`}`;
 }

@@ -1,17 +1,10 @@
 import type { ScheduleFacts } from '../../../core/jobs/job.ts';
-import {
-  AFTER_LABEL,
-  DROPPED_LABEL,
-  FOLLOWS_LABEL,
-  NEXT_LABEL,
-  SCHEDULE_LABEL,
-} from '../../../core/jobs/labels.ts';
 import { checkOptionsArgument } from '../../../errors/call-arguments.ts';
 import { invalidArgument } from '../../../errors/invalid-argument.ts';
 import { checkOptions } from '../../../errors/unknown-option.ts';
 import type { Lease } from '../../../leases/lease.ts';
 import type { Locks } from '../../../leases/locks.ts';
-import { checkDuration, checkOwner, MAX_INTERVAL_MS } from '../../../protocol/arguments.ts';
+import { checkDuration, checkName, MAX_INTERVAL_MS } from '../../../protocol/arguments.ts';
 import { checkInterval } from '../once-per/given-tick.ts';
 import {
   checkJobSettings,
@@ -38,6 +31,8 @@ export interface ScheduleSettings extends Omit<JobSettings, 'takeOver' | 'waitMs
   readonly catchUpMs?: number | undefined;
   /** Drops and logs a tick that would start or be repeated more than this long after its time, in ms. It excludes `catchUpMs`. */
   readonly maxLateMs?: number | undefined;
+  /** The job's previous name. The first instance takes over that job's record, and the old name never runs again. */
+  readonly renamedFrom?: string | undefined;
   /** The time zone of a cron expression, such as `'Europe/Berlin'`. Default: UTC. */
   readonly timezone?: string | undefined;
   /**
@@ -54,8 +49,7 @@ export interface ScheduleSettings extends Omit<JobSettings, 'takeOver' | 'waitMs
 
 interface CheckedSchedule {
   readonly repeats: boolean;
-  readonly catchUpMs: number | undefined;
-  readonly maxLateMs: number | undefined;
+  readonly renamedFrom: string | undefined;
   /** What the job's record says about this schedule. */
   readonly facts: ScheduleFacts;
   /** Includes the client's default. */
@@ -68,7 +62,6 @@ interface CheckedSchedule {
 export interface Plan extends CheckedSchedule {
   readonly name: string;
   readonly timetable: Timetable;
-  readonly startMs: number;
   readonly callback: (lease: Lease, tick: Date) => unknown;
   readonly oncePer: (job: Job<unknown>) => Promise<TickResult<unknown>>;
   readonly stopped: AbortSignal;
@@ -79,14 +72,6 @@ const MIN_OPTION_MS = 1000;
 /** The caller of `runJob` waits for three times `pollMs`. */
 const MAX_POLL_MS = 300_000;
 
-/** The most that a schedule adds to the user's labels, apart from its description. */
-const LONGEST_LABELS = {
-  [AFTER_LABEL]: '9'.repeat(15),
-  [NEXT_LABEL]: '9'.repeat(15),
-  [DROPPED_LABEL]: '1',
-  [FOLLOWS_LABEL]: '9'.repeat(15),
-};
-
 /** Checks the options when the schedule starts, because its first tick may be days away. @throws the errors of a wrong option */
 export function checkScheduleSettings(
   locks: Locks,
@@ -96,14 +81,23 @@ export function checkScheduleSettings(
   if (settings !== undefined) {
     const { takeOver: _takeOver, waitMs: _waitMs, ...types } = JOB_OPTIONS;
     checkOptionsArgument('every', settings);
-    checkOptions(settings, { onCrash: 1, catchUpMs: 1, maxLateMs: 1, timezone: 1, pollMs: 1, ...types });
+    checkOptions(settings, {
+      onCrash: 1,
+      catchUpMs: 1,
+      maxLateMs: 1,
+      timezone: 1,
+      pollMs: 1,
+      renamedFrom: 1,
+      ...types,
+    });
   }
   if (settings?.onCrash !== 'repeat' && settings?.onCrash !== 'skip')
     throw invalidArgument(
       'onCrash',
       "every needs an onCrash option. Pass { onCrash: 'repeat' } if a run that was cut off or has failed is safe to run again, or { onCrash: 'skip' } if it isn't.",
     );
-  const { onCrash, catchUpMs, maxLateMs, timezone, pollMs, ...jobSettings } = settings;
+  const { onCrash, catchUpMs, maxLateMs, timezone, pollMs, renamedFrom, ...jobSettings } = settings;
+  if (renamedFrom !== undefined) checkName(renamedFrom, 'renamedFrom');
   if (catchUpMs !== undefined) checkInterval('catchUpMs', catchUpMs);
   if (maxLateMs !== undefined) checkDuration('maxLateMs', maxLateMs, MIN_OPTION_MS, MAX_INTERVAL_MS);
   if (pollMs !== undefined) checkDuration('pollMs', pollMs, MIN_OPTION_MS, MAX_POLL_MS);
@@ -117,20 +111,17 @@ export function checkScheduleSettings(
       'timezone',
       "timezone only applies to a cron expression, such as '0 3 * * *'. A period counts from 1970 in UTC.",
     );
-  const { owner, maxHoldMs } = checkJobSettings(locks, jobSettings).checked;
+  const { maxHoldMs } = checkJobSettings(locks, jobSettings).checked;
   const facts: ScheduleFacts = {
     ...(typeof when === 'string' && { cron: when, timezone: timezone ?? 'UTC' }),
     ...(typeof when === 'number' && { periodMs: when }),
     ...{ catchUpMs, maxLateMs, pollMs, overdueAfterMs: settings.overdueAfterMs },
   };
-  const described = { [SCHEDULE_LABEL]: JSON.stringify(facts) };
-  checkOwner({ ...owner, ...described, ...LONGEST_LABELS });
   return {
     repeats: onCrash === 'repeat',
-    catchUpMs,
-    maxLateMs,
+    renamedFrom,
     facts,
     maxHoldMs,
-    settings: { ...jobSettings, owner: { ...jobSettings.owner, ...described }, signal: undefined },
+    settings: { ...jobSettings, signal: undefined },
   };
 }

@@ -1,14 +1,12 @@
 /** How long a schedule waits between two steps. */
 
 import { randomInt } from 'node:crypto';
+import { NEVER } from '../../../core/jobs/known-ticks.ts';
+import { RETRY_MS, retryDelayMs } from '../../../core/jobs/ticks.ts';
 import { type Clock, pause } from '../../../runtime/clock.ts';
-import { NEVER } from './timetable.ts';
 
 /** Timers stop while a machine sleeps, and ignore changes of the clock. So a schedule reads the clock this often, in ms. */
 const MAX_SLEEP_MS = 60_000;
-/** The delay before another attempt, in ms. It doubles with each failure, up to the maximum. */
-const RETRY_MS = 1000;
-export const MAX_RETRY_MS = 600_000;
 /** With its jitter, this keeps two reads of another instance's run within 5 seconds. */
 const MAX_POLL_MS = 4000;
 /** The delay between those reads doubles whenever the run has lasted this much longer, in ms. */
@@ -21,16 +19,14 @@ export const OWED_POLL_MS = 10_000;
 export interface Wait {
   readonly untilMs?: number;
   readonly delayMs?: number;
-  /** If set, the wait also ends once the job's last done tick differs from this one. */
-  readonly watched?: { readonly doneTickMs?: number | undefined };
 }
 
 export function nowOf(clock: Clock): number {
   return Math.floor(clock.wallMs());
 }
 
-export function backOff(failures: number, maxMs = MAX_RETRY_MS): number {
-  const ms = Math.min(RETRY_MS * 2 ** failures, maxMs);
+export function backOff(failures: number, maxMs?: number): number {
+  const ms = retryDelayMs(failures, maxMs);
   return randomInt(ms, 1.25 * ms);
 }
 

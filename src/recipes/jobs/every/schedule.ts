@@ -1,28 +1,18 @@
-import { SKIPPED_LABEL, STOPPED_LABEL } from '../../../core/jobs/labels.ts';
+import type { JobAction, Move } from '../../../core/jobs/job.ts';
+import { NEVER } from '../../../core/jobs/known-ticks.ts';
+import { isFreeFor } from '../../../core/jobs/owed.ts';
+import { LISTEN_AFTER_EXTRA_RUN_MS, listensUntilMs } from '../../../core/jobs/requests.ts';
+import { MAX_RETRY_MS, MAX_SKEW_MS } from '../../../core/jobs/ticks.ts';
 import { AcquireTimeoutError } from '../../../errors/index.ts';
 import type { Locks } from '../../../leases/locks.ts';
 import { isOutage } from '../../../leases/retries.ts';
 import type { Inspection } from '../../../protocol/service.ts';
 import { linkedTo } from '../once-per/ask-for-tick.ts';
-import { DISAGREEMENT, type Registration } from './agreement.ts';
-import { missedTicksText } from './missed-ticks.ts';
-import { nextStep } from './next-step.ts';
-import { RequestedRuns } from './requested-runs.ts';
-import { note, register, tickLabel } from './schedule-lock.ts';
+import { describeLastGap } from './missed-ticks.ts';
+import { nextStep, type Seen, type Step } from './next-step.ts';
 import type { Plan } from './schedule-settings.ts';
-import {
-  backOff,
-  delayWithin,
-  MAX_RETRY_MS,
-  nowOf,
-  OWED_POLL_MS,
-  pollDelay,
-  sleep,
-  type Wait,
-} from './schedule-waits.ts';
-import type { Memory } from './steps.ts';
+import { backOff, delayWithin, nowOf, OWED_POLL_MS, pollDelay, sleep, type Wait } from './schedule-waits.ts';
 import { TickRunner } from './tick-runner.ts';
-import { NEVER } from './timetable.ts';
 
 /** The longest delay after a step has failed, in ms. */
 const MAX_STEP_RETRY_MS = 60_000;
@@ -31,20 +21,21 @@ const MAX_STEP_RETRY_MS = 60_000;
 export class Schedule {
   readonly #locks: Locks;
   readonly #plan: Plan;
-  readonly #requests: RequestedRuns;
   readonly #runner: TickRunner;
-  #memory: Memory;
-  #hasReportedChange = false;
+  #sinceMs: number;
+  #seen: Seen | undefined;
+  /** Changed options are only stored once, so that two instances don't keep overwriting each other's. */
   #isDescribed = false;
+  /** Until when an operator is likely to ask for a run. */
+  #looksUntilMs = 0;
   /** Ends the current sleep, or the next one if the schedule is busy. */
   #alarm = new AbortController();
 
   constructor(locks: Locks, plan: Plan) {
     this.#locks = locks;
     this.#plan = plan;
-    this.#requests = new RequestedRuns(locks, plan);
-    this.#runner = new TickRunner(locks, plan, this.#requests);
-    this.#memory = { startMs: plan.startMs };
+    this.#runner = new TickRunner(locks, plan);
+    this.#sinceMs = nowOf(locks.clock);
   }
 
   /** Resolves when the schedule is stopped or has no further tick. It never rejects. */
@@ -55,9 +46,10 @@ export class Schedule {
       const sinceMs = nowOf(clock);
       let wait: Wait = { delayMs: backOff(0) };
       try {
-        const state = await this.#locks.inspect(name);
+        const state = await this.#read(name);
         if (stopped.aborted) return;
-        wait = await this.#step(state);
+        this.#expectRequests(state);
+        wait = (await this.#rename(state)) ?? (await this.#step(state));
         failures = 0;
       } catch (error) {
         // The log already reports an outage, which is no reason to wait longer once the store is back.
@@ -77,24 +69,23 @@ export class Schedule {
     this.#alarm.abort();
   }
 
-  /** Waits, and looks for a request every `pollMs` or when woken. That is no step, because a step could end the skip of J8. */
-  async #wait({ untilMs = NEVER, delayMs = NEVER, watched }: Wait, sinceMs: number): Promise<void> {
+  /** Waits, and looks for a request every `pollMs` or when woken. That is no step, because a step would repeat its log entries. */
+  async #wait({ untilMs = NEVER, delayMs = NEVER }: Wait, sinceMs: number): Promise<void> {
     const { clock } = this.#locks;
     const { name, timetable, facts, stopped } = this.#plan;
-    const pollMs = Math.min(facts.pollMs ?? NEVER, watched ? OWED_POLL_MS : NEVER);
     let endMs = clock.monotonicMs() + delayMs;
+    // A function that now gives another tick is a changed schedule.
     const hasChanged = () => {
       const startMs = timetable.changedAfter(nowOf(clock));
-      if (startMs === undefined) return false;
-      // A function that now gives another tick is a changed schedule. With `catchUpMs`, that takes over the old one's tick anyway.
-      this.#memory = { startMs: facts.catchUpMs === undefined ? startMs : nowOf(clock) };
-      endMs = -NEVER;
-      return true;
+      // With `catchUpMs`, it takes over the old one's tick anyway.
+      if (startMs !== undefined) [this.#sinceMs, endMs] = [facts.catchUpMs ? nowOf(clock) : startMs, -NEVER];
+      return endMs === -NEVER;
     };
     for (;;) {
       const { controller: alarm, unlink } = linkedTo(stopped);
       if (this.#alarm.signal.aborted) alarm.abort();
       this.#alarm = alarm;
+      const { pollMs = nowOf(clock) < this.#looksUntilMs ? OWED_POLL_MS : NEVER } = facts;
       const leftMs = Math.min(endMs - clock.monotonicMs(), pollMs);
       await sleep(clock, { untilMs, delayMs: leftMs }, alarm.signal, sinceMs, hasChanged);
       unlink();
@@ -103,93 +94,117 @@ export class Schedule {
       if (stopped.aborted || nowMs >= untilMs || nowMs < sinceMs || clock.monotonicMs() >= endMs) return;
       const state = await this.#locks.inspect(name).catch(() => undefined);
       if (state === undefined) continue;
-      if (this.#requests.pendingIn(state) !== undefined) return;
-      if (watched !== undefined && watched.doneTickMs !== state.doneTickMs) return;
+      this.#expectRequests(state);
+      if (this.#runner.pendingIn(state) !== undefined) return;
     }
+  }
+
+  /** @throws if the job exists, but its state has no cursor. Otherwise it would pass for a new job. */
+  async #read(name: string): Promise<Inspection> {
+    const state = await this.#locks.inspect(name);
+    if (state.job === undefined || state.job.cursor !== undefined) return state;
+    if (state.job.status === 'unknown') throw new Error('A later release has stored this job. Upgrade Pawl.');
+    throw new Error('Its lock server is too old. Upgrade that first.');
+  }
+
+  #expectRequests({ job, doneTickMs = 0 }: Inspection): void {
+    const untilMs = listensUntilMs(
+      job?.status === 'failed' ? doneTickMs : undefined,
+      job?.lastRun,
+      job?.lastExtraRun,
+    );
+    // The job's state forgets an extra run when a tick starts, which can happen in the middle of a range.
+    this.#looksUntilMs = Math.max(untilMs, this.#runner.servedMs + LISTEN_AFTER_EXTRA_RUN_MS);
+  }
+
+  /** Takes over the record of the job's old name, unless this name has its own. @returns `undefined` if there is nothing to take */
+  async #rename({ job }: Inspection): Promise<Wait | undefined> {
+    const { name, renamedFrom } = this.#plan;
+    if (renamedFrom === undefined || !isFreeFor(renamedFrom, job?.cursor && { ...job, cursor: job.cursor }))
+      return undefined;
+    const old = (await this.#read(renamedFrom)).job;
+    // Another instance may just have renamed it, so only a second read shows that this name has no record.
+    if (old?.pause?.renamedTo === name && job === undefined && (await this.#locks.inspect(name)).job)
+      return { delayMs: 0 };
+    if (old !== undefined && old.pause?.renamedTo === undefined)
+      return { delayMs: (await this.#send({ kind: 'rename', to: name }, renamedFrom)) ? 0 : backOff(0) };
+    if (job === undefined)
+      this.#report(
+        'jobMissed',
+        `starts as a new job, because the store has no job "${renamedFrom}" to rename.`,
+      );
+    return undefined;
   }
 
   async #step(state: Inspection): Promise<Wait> {
+    const { job } = state;
+    const { catchUpMs = NEVER } = this.#plan.facts;
     const nowMs = nowOf(this.#locks.clock);
-    const { step, memory, reports } = nextStep(state, this.#plan, this.#memory, nowMs);
-    this.#memory = memory;
-    for (const { event, what } of reports) this.#report(event, what);
-    switch (step.kind) {
-      case 'sleep':
-      case 'awaitReset':
-        await this.#describe(state);
-        return (
-          (await this.#requests.runExtra(state, step.untilMs)) ?? {
-            untilMs: step.untilMs,
-            ...(step.kind === 'awaitReset' && { watched: state }),
-          }
-        );
-      case 'skip':
-        return this.#skip(state, step.nextMs);
-      case 'paused':
-        await this.#describe(state);
-        // The time until this instance notices the end of the pause counts towards `catchUpMs`.
-        return { delayMs: delayWithin(this.#plan.catchUpMs ?? NEVER, OWED_POLL_MS) };
-      case 'poll':
-        return {
-          delayMs: pollDelay(nowMs - ((state.job?.running ?? state.job?.extraRun)?.startMs ?? nowMs)),
-        };
-      case 'register':
-        return this.#register(step);
-      case 'stop':
-        await note(this.#locks, this.#plan, { [STOPPED_LABEL]: String(step.owedMs) });
-        return { delayMs: delayWithin(step.slackMs, MAX_RETRY_MS) };
-      case 'drop':
-        return this.#runner.drop(step, state);
+    // A clock that is set back must not leave anything that we remember in the future.
+    this.#sinceMs = Math.min(this.#sinceMs, nowMs);
+    const step = nextStep(state, this.#plan, this.#seen, this.#sinceMs, nowMs);
+    const { kind, tickMs, nextMs = NEVER, move, reports } = step;
+    for (const [event, what] of reports) this.#report(event, what);
+    if (move !== undefined && kind !== 'run' && !(await this.#move(move, state, kind)))
+      return { delayMs: backOff(0) };
+    this.#remember(state, nowMs, kind === 'run' ? undefined : move);
+    switch (kind) {
       case 'run':
-        return this.#runner.run(
-          step,
-          state,
-          () => {
-            if (!this.#plan.repeats) this.#memory = { ...memory, usedMs: step.tickMs };
-          },
-          // The record may be removed before this instance reads it again.
-          () => (this.#memory = { ...memory, doneMs: step.tickMs }),
-        );
+        return this.#runner.run(step, state, (isOwn) => {
+          if (this.#plan.repeats) return;
+          const own = { schedule: move?.schedule, cursor: { doneMs: tickMs, tickMs, nextMs } };
+          this.#seen = isOwn ? own : this.#seen && { ...this.#seen, takenMs: tickMs };
+        });
+      case 'restore':
+        return { delayMs: 0 };
+      case 'sleep':
+        return (move && (await this.#runner.runExtra(state, tickMs))) ?? { untilMs: tickMs };
+      case 'paused':
+        // The time until this instance notices the end of the pause counts towards `catchUpMs`.
+        return { delayMs: delayWithin(catchUpMs, OWED_POLL_MS) };
+      case 'poll':
+        return { delayMs: pollDelay(nowMs - ((job?.running ?? job?.extraRun)?.startMs ?? nowMs)) };
+      case 'stop':
+        // After a skip to the present, the job has this long until it is too far behind again.
+        return { delayMs: delayWithin(nextMs - tickMs + catchUpMs, MAX_RETRY_MS) };
     }
   }
 
-  /** Stores changed options once after the start, because a pause or a request needs them before the next run does. */
-  async #describe({ job }: Inspection): Promise<void> {
-    if (this.#isDescribed || job === undefined) return;
-    if (JSON.stringify(job.schedule) !== JSON.stringify(this.#plan.facts))
-      await note(this.#locks, this.#plan);
-    this.#isDescribed = true;
-  }
-
-  async #skip({ job }: Inspection, nextMs: number): Promise<Wait> {
-    await note(this.#locks, this.#plan, { [SKIPPED_LABEL]: tickLabel(nextMs) });
-    this.#memory = { ...this.#memory, afterPauseMs: nextMs };
-    const { by, reason } = job?.pause ?? {};
-    this.#report(
-      'jobMissed',
-      `has skipped a tick, because ${by} has paused it${reason ? ` (${reason})` : ''}.`,
-    );
-    return { delayMs: 0 };
-  }
-
-  async #register(registration: Registration): Promise<Wait> {
-    const { afterMs, nextMs, missedFromMs, replacesOther } = registration;
-    const { name } = this.#plan;
-    // Report first. If the response to the write gets lost, the next step finds no trace of the previous schedule.
-    if (!this.#hasReportedChange) {
-      // Instances that disagree, and restart between their ticks, would otherwise pass for a series of changes.
-      if (replacesOther)
-        this.#report('jobFailed', `replaces another schedule that has not run yet. ${DISAGREEMENT}`);
-      if (missedFromMs !== undefined)
-        this.#locks.log.ticksMissed(
-          name,
-          `${missedTicksText(name, missedFromMs, nextMs)}, because its schedule has changed.`,
-        );
-      this.#hasReportedChange = replacesOther || missedFromMs !== undefined;
+  #remember({ job, doneTickMs = -1 }: Inspection, nowMs: number, move?: Move): void {
+    const { cursor, schedule } = move ?? job ?? {};
+    if (cursor === undefined) return;
+    // After a wrong clock, an operator removes the job, and it continues from here.
+    if (Math.max(cursor.doneMs, doneTickMs) > nowMs + MAX_SKEW_MS)
+      this.#seen = { schedule, cursor: { doneMs: nowMs } };
+    else {
+      const takenMs = doneTickMs > cursor.doneMs ? doneTickMs : undefined;
+      this.#seen = { schedule, cursor, lastRun: job?.lastRun, isRunning: Boolean(job?.running), takenMs };
     }
-    if (nextMs !== NEVER) await register(this.#locks, this.#plan, registration);
-    this.#memory = { ...this.#memory, floorMs: afterMs };
-    return { untilMs: nextMs };
+  }
+
+  /** Stores a move unless the record already agrees with it. @returns false if the record has changed since it was read */
+  async #move(move: Move, { job }: Inspection, kind: Step['kind']): Promise<boolean> {
+    const { cursor, schedule } = move;
+    const isSame = job
+      ? cursor.doneMs === job.cursor?.doneMs && cursor.nextMs === job.cursor.nextMs
+      : cursor.nextMs === NEVER;
+    const isDescribed =
+      this.#isDescribed || !job || JSON.stringify(job.schedule) === JSON.stringify(schedule);
+    const report = kind === 'sleep' ? describeLastGap(move, job) : undefined;
+    let isRefused = false;
+    try {
+      isRefused = !(isSame && isDescribed) && !(await this.#send({ kind: 'move', move }));
+    } finally {
+      // If the response gets lost, nobody else would log these ticks.
+      if (!isRefused && report !== undefined)
+        this.#locks.log.ticksMissed(this.#plan.name, `The job "${this.#plan.name}" ${report}`);
+    }
+    this.#isDescribed ||= !isRefused;
+    return !isRefused;
+  }
+
+  async #send(action: JobAction, name = this.#plan.name): Promise<boolean> {
+    return (await this.#locks.operateJob(name, action)).kind === 'done';
   }
 
   #report(event: 'jobFailed' | 'jobMissed', what: string, failure?: { readonly error: unknown }): void {

@@ -1,6 +1,7 @@
-import { DROPPED_LABEL, FOLLOWS_LABEL, MISSED_LABEL, NEXT_LABEL } from '../../../core/jobs/labels.ts';
-import { pausedMs } from '../../../core/jobs/pauses.ts';
-import { tickText } from '../../../core/jobs/ticks.ts';
+import type { RunRequest } from '../../../core/jobs/job.ts';
+import { closestTo, NEVER } from '../../../core/jobs/known-ticks.ts';
+import { pausedMs } from '../../../core/jobs/owed.ts';
+import { MAX_RETRY_MS, tickText } from '../../../core/jobs/ticks.ts';
 import type { Lease } from '../../../leases/lease.ts';
 import type { Locks } from '../../../leases/locks.ts';
 import type { LockState } from '../../../protocol/service.ts';
@@ -8,12 +9,11 @@ import { isError } from '../../../runtime/builtins.ts';
 import type { Timer } from '../../../runtime/clock.ts';
 import type { JobSettings } from '../once-per/once-per.ts';
 import { callJob } from './call-job.ts';
-import type { RequestedRuns } from './requested-runs.ts';
-import { holdDuring, tickLabel } from './schedule-lock.ts';
+import { holdDuring } from './hold-during.ts';
+import { describeMissedTicks } from './missed-ticks.ts';
+import type { Step } from './next-step.ts';
 import type { Plan } from './schedule-settings.ts';
-import { backOff, delayWithin, MAX_RETRY_MS, nowOf, OWED_POLL_MS, type Wait } from './schedule-waits.ts';
-import type { Run } from './steps.ts';
-import { NEVER } from './timetable.ts';
+import { backOff, delayWithin, nowOf, OWED_POLL_MS, type Wait } from './schedule-waits.ts';
 
 /** A call that takes less than this may start its tick even if the next one is due, so that a slow store can't stop a job, in ms. */
 const GRACE_MS = 5000;
@@ -22,30 +22,46 @@ const GRACE_MS = 5000;
 export class TickRunner {
   readonly #locks: Locks;
   readonly #plan: Plan;
-  readonly #requests: RequestedRuns;
+  /** The latest request of `runJob` that this instance has served. A restore of the store can bring it back. */
+  #servedId: string | undefined;
   /** The tick that this instance has last started, how often, and when it may do so again, on the monotonic clock. */
   #tried: { readonly tickMs: number; readonly runs: number; readonly againMs: number } | undefined;
 
-  constructor(locks: Locks, plan: Plan, requests: RequestedRuns) {
+  /** When this instance has last ended an extra run. */
+  servedMs = 0;
+
+  constructor(locks: Locks, plan: Plan) {
     this.#locks = locks;
     this.#plan = plan;
-    this.#requests = requests;
+  }
+
+  /** The job's request, unless this instance has already served it. */
+  pendingIn({ job }: LockState): RunRequest | undefined {
+    return job?.request?.id === this.#servedId ? undefined : job?.request;
   }
 
   /**
    * @param state the record from which the run was decided
-   * @param onStart is called if this instance gets the tick
-   * @param onDone is called if the store says that the tick is done
+   * @param onTaken is called if this instance gets the tick, or the store says that another has
    * @throws the errors of `oncePer` that keep the run from starting
    */
-  async run(run: Run, state: LockState, onStart: () => void, onDone: () => void): Promise<Wait> {
+  async run(
+    { tickMs, nextMs = NEVER, move }: Step,
+    state: LockState,
+    onTaken: (isOwn: boolean) => void,
+  ): Promise<Wait> {
     const { clock, log } = this.#locks;
-    const { name, oncePer, repeats, catchUpMs, maxLateMs = NEVER, stopped } = this.#plan;
-    const { tickMs, nextMs, missed } = run;
+    const { name, oncePer, timetable, repeats, facts, stopped } = this.#plan;
+    const {
+      catchUpMs,
+      maxLateMs = NEVER,
+      overdueAfterMs = timetable.overdueAfterMs(tickMs, state.doneTickMs),
+    } = facts;
+    const missed = describeMissedTicks(state, tickMs, move?.gaps);
     const askedMs = nowOf(clock);
     const outdatedAtMs = catchUpMs === undefined ? Math.min(nextMs, tickMs + maxLateMs + 1) : NEVER;
     const { runs = 0, againMs = -NEVER } = this.#tried?.tickMs === tickMs ? this.#tried : {};
-    const request = this.#requests.pendingFor(tickMs, state);
+    const request = [this.pendingIn(state)].find((each) => (each?.tickMs ?? tickMs) === tickMs);
     if (againMs > clock.monotonicMs() && request === undefined)
       return { untilMs: outdatedAtMs, delayMs: Math.min(againMs - clock.monotonicMs(), OWED_POLL_MS) };
 
@@ -53,8 +69,8 @@ export class TickRunner {
     let isOver = false;
     let overrun: Timer | undefined;
     const start = async (lease: Lease) => {
-      onStart();
-      if (request !== undefined) this.#requests.noteServed(request);
+      onTaken(true);
+      this.#servedId = request?.id ?? this.#servedId;
       if (runs === 0 && missed !== undefined) log.ticksMissed(name, missed);
       try {
         // The grant can come late, after an outage or a pause of the process.
@@ -68,19 +84,23 @@ export class TickRunner {
         isOver = true;
       }
     };
+    // With `'skip'`, the call doesn't queue, because a grant to an instance that has crashed in the queue would lose the tick. For
+    // the same reason, stopping the schedule doesn't abort it.
     const settings = {
-      ...this.#settingsFor(run, state),
+      ...this.#plan.settings,
+      overdueAfterMs,
       ...this.#repeatSettings(state, outdatedAtMs - askedMs),
     };
     try {
-      const job = {
+      const callback = (lease: Lease) => (running = start(lease));
+      const result = await oncePer({
         name,
         tick: { exactly: tickMs },
         settings,
-        callback: (lease: Lease) => (running = start(lease)),
-      };
-      const result = await oncePer(job);
-      if (!result.ran && result.because === 'done') onDone();
+        callback,
+        ofEvery: { nextMs, move },
+      });
+      if (!result.ran && result.because === 'done') onTaken(false);
       if (!result.ran) return { untilMs: outdatedAtMs, delayMs: backOff(0) };
     } catch (error) {
       if (running === undefined) throw error;
@@ -102,49 +122,48 @@ export class TickRunner {
   }
 
   /**
-   * Uses up a tick without calling the job, so that only one instance logs it, and none runs it later.
+   * Runs a settled tick again for `runJob`, if this instance is the one that gets the request.
    *
-   * @throws the errors of `oncePer`
+   * @param comingMs the tick that the schedule runs next
+   * @returns `undefined` if there is no such request
+   * @throws the errors of `oncePer` that keep the run from starting
    */
-  async drop(run: Run, state: LockState): Promise<Wait> {
-    const { name, oncePer } = this.#plan;
-    const { tickMs, missed } = run;
-    const { lastRun } = state.job ?? {};
-    const before =
-      lastRun?.tickMs === tickMs && lastRun.error ? ` Its last attempt failed: ${lastRun.error}` : '';
-    const why = `would have started later than maxLateMs allows.${before}`;
-    const dropped = new Error(`It ${why}`);
-    const callback = () => {
-      const what = `The job "${name}" drops its tick ${tickText(tickMs)}, which ${why}`;
-      this.#locks.log.ticksMissed(name, missed === undefined ? what : `${missed} ${what}`);
-      throw dropped;
+  async runExtra(state: LockState, comingMs: number): Promise<Wait | undefined> {
+    const { id: request, hasRun, tickMs } = this.pendingIn(state) ?? {};
+    if (tickMs === undefined) return undefined;
+    const { name, timetable, settings, oncePer, repeats, facts } = this.#plan;
+    let running: Promise<unknown> | undefined;
+    const callback = async (lease: Lease) => {
+      this.#servedId = request;
+      // The store can't check the ticks of a function.
+      if (!hasRun && !timetable.has(tickMs))
+        throw new Error(
+          `It has not started, because that is not one of its ticks. The closest is ${tickText(closestTo(timetable, tickMs))}.`,
+        );
+      running = callJob(this.#plan, lease, tickMs);
+      return running.finally(() => (running = undefined));
     };
-    const settings = this.#settingsFor(run, state, { [DROPPED_LABEL]: '1' });
-    await oncePer({ name, tick: { exactly: tickMs }, settings, callback }).catch((error: unknown) => {
-      if (error !== dropped) throw error;
-    });
-    return { delayMs: backOff(0) };
+    try {
+      await oncePer({
+        name,
+        tick: { exactly: tickMs },
+        settings,
+        callback,
+        ofEvery: { nextMs: timetable.next(tickMs), request },
+      });
+    } catch (error) {
+      if (this.#servedId !== request) throw error;
+      const what = `The requested run of the job "${name}" for ${tickText(tickMs)} failed, and won't be repeated.`;
+      this.#locks.log.job('jobFailed', name, what, { error });
+      if (repeats && running !== undefined)
+        await holdDuring(this.#locks, this.#plan, running, facts.catchUpMs === undefined ? comingMs : NEVER);
+    }
+    if (this.#servedId !== request) return { delayMs: backOff(0) };
+    this.servedMs = nowOf(this.#locks.clock);
+    return { delayMs: 0 };
   }
 
-  /**
-   * The settings of a run whose grant uses up its tick. Such a call doesn't queue, because a grant to an instance that has crashed
-   * in the queue would lose the tick. For the same reason, stopping the schedule doesn't abort it.
-   */
-  #settingsFor({ tickMs, nextMs, missedFromMs }: Run, state: LockState, labels = {}): JobSettings {
-    const { timetable, settings, catchUpMs } = this.#plan;
-    const latest = state.job?.running ?? state.job?.lastRun;
-    const owner = {
-      ...settings.owner,
-      [NEXT_LABEL]: tickLabel(nextMs),
-      ...(missedFromMs !== undefined && { [MISSED_LABEL]: String(missedFromMs) }),
-      ...(catchUpMs !== undefined && { [FOLLOWS_LABEL]: String(latest?.tickMs ?? 0) }),
-      ...labels,
-    };
-    const { overdueAfterMs = timetable.overdueAfterMs(tickMs, state.doneTickMs) } = settings;
-    return { ...settings, owner, overdueAfterMs };
-  }
-
-  /** What `'repeat'` adds to those settings. @param leftMs the time until the tick is outdated */
+  /** What `'repeat'` adds to the settings. @param leftMs the time until the tick is outdated */
   #repeatSettings(state: LockState, leftMs: number): JobSettings {
     const { repeats, maxHoldMs = NEVER, stopped } = this.#plan;
     if (!repeats) return {};

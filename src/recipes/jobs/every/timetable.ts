@@ -1,4 +1,11 @@
 import { remember } from '../../../collections/caches.ts';
+import {
+  justBefore,
+  MAX_FOLLOWED_TICKS,
+  MAX_SHIFT_MS,
+  NEVER,
+  type Ticks,
+} from '../../../core/jobs/known-ticks.ts';
 import { describeArgument } from '../../../errors/describe.ts';
 import { invalidArgument } from '../../../errors/invalid-argument.ts';
 import { epochMsOf, type Instant } from '../../../objects/instant.ts';
@@ -9,12 +16,7 @@ import { cronFunction } from './cron.ts';
 const MIN_PERIOD_MS = 1000;
 /** How far back to look for a function's latest tick, in ms. It is a little over eight years, for a job on 29 February. */
 const MAX_LOOK_BACK_MS = 2 ** 38;
-const DAY_MS = 86_400_000;
 const HALF_HOUR_MS = 1_800_000;
-/** The most that daylight saving time moves a clock, in ms. */
-const MAX_SHIFT_MS = 7_200_000;
-/** How many missed ticks to follow one by one, before searching for the latest. */
-const MAX_FOLLOWED_TICKS = 8;
 const MAX_CACHED_TICKS = 2 * MAX_FOLLOWED_TICKS;
 /** How often to ask a schedule's function whether the coming tick has changed, in ms. It is also asked at that tick. */
 const RECHECK_MS = 3_600_000;
@@ -22,14 +24,11 @@ const RECHECK_MS = 3_600_000;
 /** Added to the time after which a job is overdue, so that a restart doesn't raise an alert for a frequent job, in ms. */
 const OVERDUE_GRACE_MS = 60_000;
 
-/** The next tick of a schedule that has ended. */
-export const NEVER = Number.POSITIVE_INFINITY;
-
 /** The second argument of `every`. */
 export type When = number | string | NextTick;
 type NextTick = (after: Date) => Instant | null;
 
-/** The tick that is being waited for, the time for which the function gave it, when it last did, and when to ask again. */
+/** The tick that is being waited for, the time for which the function gave it, and when to ask again. */
 interface Coming {
   readonly atMs: number;
   readonly afterMs: number;
@@ -38,7 +37,7 @@ interface Coming {
 }
 
 /** The ticks of a schedule, in ms since 1970. They only depend on the schedule, so every instance gets the same ones. */
-export class Timetable {
+export class Timetable implements Ticks {
   readonly #when: number | NextTick;
   /** Only the application's own function can change its answers. */
   readonly #mayChange: boolean;
@@ -79,6 +78,7 @@ export class Timetable {
   /** The first tick after this time, or {@link NEVER}. @throws InvalidArgumentError, and the function's errors */
   next(afterMs: number): number {
     const when = this.#when;
+    if (afterMs >= NEVER) return NEVER;
     if (typeof when === 'number') return (Math.floor(afterMs / when) + 1) * when;
     const nextMs = this.#cache.get(String(afterMs)) ?? this.#ask(when, afterMs);
     remember(this.#cache, String(afterMs), nextMs, MAX_CACHED_TICKS);
@@ -125,23 +125,8 @@ export class Timetable {
     }
   }
 
-  /**
-   * A time whose next tick is this one, if it is a tick. When spring moves a tick from 02:30 to 03:30, croner 10 and cron-parser only
-   * find it from before the change.
-   */
-  justBefore(atMs: number): number | undefined {
-    return [atMs - 1, atMs - MAX_SHIFT_MS].find((beforeMs) => this.next(beforeMs) === atMs);
-  }
-
   has(atMs: number): boolean {
-    return this.justBefore(atMs) !== undefined;
-  }
-
-  /** The tick that is closest to this time. A tie goes to the same day in UTC, so that a move and its reverse cancel out. */
-  closestTo(atMs: number): number {
-    const [beforeMs = -NEVER, afterMs] = [this.latest(atMs), this.next(atMs)];
-    if (atMs - beforeMs !== afterMs - atMs) return atMs - beforeMs < afterMs - atMs ? beforeMs : afterMs;
-    return beforeMs >= atMs - (atMs % DAY_MS) ? beforeMs : afterMs;
+    return justBefore(this, atMs) !== undefined;
   }
 
   /**
@@ -155,17 +140,6 @@ export class Timetable {
     const afterNextMs = this.next(nextMs) === NEVER ? nextMs : this.next(nextMs);
     const limitMs = Math.max(nextMs - previousMs, afterNextMs - tickMs) + OVERDUE_GRACE_MS;
     return limitMs > MAX_INTERVAL_MS ? undefined : limitMs;
-  }
-
-  /** The latest tick that is due, given one that is. In autumn's repeated hour, a search can find one that following never does. */
-  latestFrom(dueMs: number, nowMs: number): number {
-    let tickMs = dueMs;
-    for (let left = MAX_FOLLOWED_TICKS; left > 0; left -= 1) {
-      const nextMs = this.next(tickMs);
-      if (nextMs > nowMs) return tickMs;
-      tickMs = nextMs;
-    }
-    return Math.max(tickMs, this.latest(nowMs) ?? tickMs);
   }
 
   /** The latest tick that is due. It searches backwards in growing steps, so its cost doesn't depend on how many were missed. */

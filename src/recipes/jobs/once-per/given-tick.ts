@@ -1,6 +1,6 @@
+import type { Tick } from '../../../core/jobs/job.ts';
 import type { JobState } from '../../../core/jobs/state.ts';
 import { tickText, unitOf } from '../../../core/jobs/ticks.ts';
-import type { Tick } from '../../../core/records.ts';
 import { invalidArgument } from '../../../errors/invalid-argument.ts';
 import { checkOptions } from '../../../errors/unknown-option.ts';
 import type { ClientLog } from '../../../leases/log.ts';

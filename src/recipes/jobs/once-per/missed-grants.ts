@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AskedLock } from '../../../core/commands.ts';
 import type { StartedRun } from '../../../core/jobs/job.ts';
-import { tickRejection } from '../../../core/jobs/ticks.ts';
+import { tickRefusal } from '../../../core/jobs/ticks.ts';
 import type { Owner } from '../../../core/records.ts';
 import {
   ClosedError,
@@ -99,7 +99,7 @@ export class MissedGrants {
       const { job, doneTickMs } = await this.#locks.inspect(name);
       const { running = null, lastRun = null } = job ?? {};
       if (lastRun?.outcome === 'lost' && this.#mayBeOwn(lastRun)) return 'lost';
-      const rejection = tickRejection({ name, doneTickMs, job: undefined }, tick);
+      const rejection = tick && tickRefusal({ tickMs: doneTickMs }, tick);
       if (rejection === undefined) return 'open';
       // Another call can have the same labels, for example in this process. Only its run survives the cancel of our requests.
       if (running === null || !this.#mayBeOwn(running) || running.startMs === survivorStartMs) {

@@ -1,7 +1,8 @@
 import type { Resolved } from '../../../callbacks/resolved.ts';
 import type { ReturnedFailure } from '../../../callbacks/returned-failure.ts';
 import type { RunReport } from '../../../core/commands.ts';
-import { MAX_ERROR_LENGTH } from '../../../core/jobs/runs.ts';
+import type { Tick } from '../../../core/jobs/job.ts';
+import { MAX_ERROR_LENGTH } from '../../../core/jobs/lock.ts';
 import { checkOptionsArgument, missingCallback } from '../../../errors/call-arguments.ts';
 import { AcquireTimeoutError, HeldError, TickDoneError } from '../../../errors/index.ts';
 import { thrownText } from '../../../errors/thrown-text.ts';
@@ -78,8 +79,7 @@ export interface Job<T> {
   readonly tick: GivenTick;
   readonly settings: JobSettings;
   readonly callback: (lease: Lease) => T;
-  /** True for an extra run of `runJob`, which takes the lock without using up a tick. */
-  readonly isExtra?: boolean;
+  readonly ofEvery?: Pick<Tick, 'nextMs' | 'move' | 'request'>;
 }
 
 /** Checks the values of a job's options, and fills in the defaults. @throws InvalidArgumentError, TtlTooShortError, ClosedError */
@@ -118,7 +118,7 @@ export async function oncePer<T>(
   try {
     held = await askForTick(
       locks,
-      askedLock(name, null, checked, job.isExtra ? undefined : { atMs, everyMs, takeOver, overdueAfterMs }),
+      askedLock(name, null, checked, { atMs, everyMs, takeOver, overdueAfterMs, ...job.ofEvery }),
       checked,
       settings.waitMs !== 0,
     );

@@ -1,25 +1,24 @@
 /** What the commands and the dashboard say about a job, so that they agree. */
 
-import { printable } from '../../runtime/printable.ts';
-import { MAX_OWED_TICKS } from './owed.ts';
-import type { JobState } from './state.ts';
+import type { EndedRun } from '../core/jobs/job.ts';
+import { AHEAD_ADVICE, BEHIND_ADVICE, endOf } from '../core/jobs/requests.ts';
+import type { JobState } from '../core/jobs/state.ts';
+import { MAX_OWED_TICKS } from '../core/jobs/tick-count.ts';
+import { retryDelayMs, tickText } from '../core/jobs/ticks.ts';
+import { printable } from '../runtime/printable.ts';
 
 export function statusText({ status }: JobState): string {
   return status === 'catchingUp' ? 'catching up' : printable(status);
 }
 
 /** Says what an operator should do about a job. `undefined` if there is nothing to do. */
-export function adviceFor({
-  status,
-  overdue,
-  schedule,
-  running,
-  lastRun,
-  nextTickMs,
-}: JobState): string | undefined {
+export function adviceFor(job: JobState): string | undefined {
+  const { status, overdue, schedule, running, lastRun, nextTickMs, owedTicks, pause } = job;
   switch (status) {
     case 'retrying':
-      return 'Its tick will be retried. Fix the cause, and then run it now or wait for the next attempt.';
+      return `Its tick will be retried. Fix the cause, and then run it now or wait for the next attempt${attemptText(job)}.`;
+    case 'unknown':
+      return "A later release of Pawl has stored it, so this one can't read or run it. Upgrade Pawl.";
     case 'failed':
       return schedule === undefined
         ? "Pawl won't retry it. Fix the cause, and then call the job again, or wait for its scheduler to."
@@ -31,17 +30,33 @@ export function adviceFor({
         ? 'Check that an instance has this job, and that its runs are shorter than its period. If you have removed the job, forget it with "pawl reset-job".'
         : 'Its current run hangs, or its runs are too slow to keep up. Check the instance that runs it.';
     case 'stopped':
-      return 'It is further behind than its catchUpMs allows. Raise catchUpMs to run the missed ticks, or skip them with "pawl reset-job --done-tick".';
+      return owedTicks === 0
+        ? `Its last tick lies in the future. ${AHEAD_ADVICE}`
+        : `It is further behind than its catchUpMs allows. ${BEHIND_ADVICE}`;
     case 'paused':
+      if (pause?.renamedTo !== undefined)
+        return 'It has been renamed. Once no instance has this name, remove it with "pawl reset-job".';
       return overdue
         ? 'Its pause may have been forgotten. Ask whoever paused it, because a resume starts the ticks that it owes.'
         : undefined;
     default:
-      // After a reset, only an instance can tell the next tick of a schedule that is a function.
+      // After a skip, only an instance can tell the next tick of a schedule that is a function.
       return status === 'waiting' && schedule !== undefined && lastRun !== null && nextTickMs === undefined
         ? 'Its next tick is unknown. Unless its schedule has ended, check that an instance has this job.'
         : undefined;
   }
+}
+
+/** Each instance counts its own attempts, so the record only gives the latest time. */
+function attemptText({ running, lastRun, schedule }: JobState): string {
+  if (running !== null || schedule === undefined || lastRun?.outcome !== 'failed') return '';
+  const latestMs = endOf(lastRun) + 1.25 * retryDelayMs((lastRun.attempt ?? 1) - 1);
+  return `, which is due by ${tickText(1000 * Math.ceil(latestMs / 1000))}`;
+}
+
+/** The run that a list of jobs shows as the last. An extra run only takes that place if it hides no failure. */
+export function latestEndedRun({ lastRun, lastExtraRun, status }: JobState): EndedRun | null {
+  return lastExtraRun?.outcome === 'succeeded' && status !== 'failed' ? lastExtraRun : lastRun;
 }
 
 /** The number of ticks that a job owes. It is empty if there are none, and `?` if the record can't count them. */
@@ -50,11 +65,11 @@ export function owedText(job: JobState): string {
   if (owedTicks === undefined) return mayOweUncounted(job) ? '?' : '';
   return owedTicks === 0 ? '' : `${owedTicks}${owedTicks < MAX_OWED_TICKS ? '' : '+'}`;
 }
-/** Says what a job will do, after an operator has resumed or reset it. */
+
+/** Says what a job will do, after an operator has resumed it or skipped ticks. */
 export function outlook(job: JobState): string {
   const { status, schedule, owedTicks = 0 } = job;
-  if (status === 'stopped')
-    return 'The job stays stopped, because it is further behind than its catchUpMs allows.';
+  if (status === 'stopped') return `The job stays stopped. ${adviceFor(job)}`;
   const when = status === 'paused' ? 'After its pause, the job' : 'The job now';
   if (owedTicks > 0)
     return `${when} runs the ${owedTicks === 1 ? 'tick' : `${owedText(job)} ticks`} that it owes.`;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { scheduleInWords } from '../../src/core/jobs/schedule-words.ts';
+import { scheduleInWords } from '../../src/node/schedule-words.ts';
 
 it.each([
   [{ periodMs: 3_600_000 }, 'every hour'],

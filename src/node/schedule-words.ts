@@ -1,4 +1,4 @@
-import type { JobState } from './state.ts';
+import type { JobState } from '../core/jobs/state.ts';
 
 const UNITS = [
   ['day', 86_400_000],
