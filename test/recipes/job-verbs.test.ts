@@ -172,6 +172,17 @@ describe('renamedFrom (docs/tasks/operate-jobs.md)', () => {
     expect(runs).toEqual([1, 1, 2, 3]);
   });
 
+  it("J10: doesn't take over a request, whose caller is refused", async () => {
+    const { world, runs, operator, runUntil, startNew, until } = await renaming();
+    await runUntil(1.5, 'repeat', BILLING);
+    const asked = operator.pawl.runJob('job').catch((error) => error);
+    await world.advance(1000);
+    await startNew(HOUR, BILLING);
+    expect(await world.settle(asked)).toMatchObject(refusal(/renamed/));
+    await until(1.9);
+    expect(runs).toEqual([1]);
+  });
+
   it('logs a wrong name, which can be corrected before the first tick', async () => {
     const { runs, runUntil, startNew, logged, until } = await renaming();
     await runUntil(1.5, 'repeat', BILLING);

@@ -71,8 +71,14 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
   {
     defect: 'a renamed job starts without its cursor',
     file: 'core/jobs/transition.ts',
-    from: '? event.job :',
-    to: '? { ...event.job, cursor: { doneMs: 0 }, lastRun: undefined } :',
+    from: '{ ...event.job, request: undefined }',
+    to: '{ ...event.job, request: undefined, cursor: { doneMs: 0 }, lastRun: undefined }',
+  },
+  {
+    defect: 'a request moves with a renamed job, although its caller is refused',
+    file: 'core/jobs/transition.ts',
+    from: '{ ...event.job, request: undefined }',
+    to: 'event.job',
   },
   {
     defect: 'a half-done tick is repeated under the time of the new schedule',
