@@ -237,6 +237,20 @@ describe('a pause', () => {
     expect([last.sinceMs, last.untilMs, last.reason]).toEqual([sinceMs, undefined, 'lawsuit']);
   });
 
+  it('J9: keeps skipping its tick if a run that has outlasted the pause is then lost', async () => {
+    const { runs, start, pause, resume, until } = await operated();
+    const instance = await start('skip', { work: hang });
+    await until(1.5);
+    await pause();
+    await until(2.2);
+    await resume();
+    instance.faults.unreachable = true;
+    await until(2.5);
+    await start('skip');
+    await until(3.5);
+    expect(runs).toEqual([1, 3]);
+  });
+
   it('is refused for an unknown job', async () => {
     const { pause, resume } = await operated();
     await expect(pause()).rejects.toMatchObject(refusal(/is unknown/));

@@ -51,6 +51,12 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
     to: '!isSkipped',
   },
   {
+    defect: 'a lost run deletes a pause that has ended',
+    file: 'core/jobs/transition.ts',
+    from: "outcome !== 'lost' && (run.nextMs",
+    to: '(run.nextMs',
+  },
+  {
     defect: 'a skip passes the present',
     file: 'core/jobs/transition.ts',
     from: 'if (throughMs > nowMs) return',
