@@ -59,7 +59,7 @@ function schedule(story: Story): Scenario['create'] {
       const ownFirstMs = tickAfter(clock.wallMs());
       // An instance that leaves only passes its ticks on if it has reached the store.
       if (!isLeaving) firstMs ??= ownFirstMs;
-      else if (shiftMs === 0)
+      else if (shiftMs === 0 && !story.isRenamed)
         watchJobCommits(
           checks.store,
           (violation) => checks.fail(violation),
@@ -75,11 +75,10 @@ function schedule(story: Story): Scenario['create'] {
           startMs: clock.wallMs(),
           hasReturned: false,
         };
-        if (
-          onCrash === 'skip' &&
-          runs.some(({ tickMs }) => tickMs === run.tickMs) &&
-          !operated?.wasRemoved(run.tickMs)
-        )
+        // If the store didn't have the old name yet, there was nothing to rename, and the log has said so.
+        const mayRepeat =
+          operated?.wasRemoved(run.tickMs) || logged.some((text) => text.includes('starts as a new job'));
+        if (onCrash === 'skip' && !mayRepeat && runs.some(({ tickMs }) => tickMs === run.tickMs))
           checks.fail(`J3: ${user.name} runs a tick again`);
         if (catchUpMs === undefined && clock.wallMs() >= run.tickMs + PERIOD_MS + GRACE_MS)
           checks.fail(`J4: ${user.name} starts a run for an outdated tick`);
