@@ -238,8 +238,8 @@ const OF_THE_SCHEDULES: readonly Mutation[] = [
   {
     defect: 'a changed schedule owes the ticks from before its deployment',
     file: 'core/jobs/owed.ts',
-    from: 'if (tickMs > startMs) return { own: cursor, gaps: [] };',
-    to: 'return { own: cursor, gaps: [] };',
+    from: '(plainMs === nextMs ||',
+    to: '(true ||',
   },
   {
     defect: "a lost run with 'skip' leaves its tick open",

@@ -72,7 +72,7 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
     defect: 'a renamed job keeps running under its old name',
     file: 'core/jobs/transition.ts',
     from: '{ ...job, pause: forGood, request: undefined }',
-    to: '{ ...job, pause: { ...forGood, untilMs: nowMs } }',
+    to: 'job',
   },
   {
     defect: 'a renamed job starts without its cursor',
