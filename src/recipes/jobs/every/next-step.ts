@@ -100,6 +100,7 @@ export function nextStep(
   const move = {
     from: stored?.cursor,
     lastMs: job?.lastRun?.tickMs,
+    pauseEndMs: job?.pause?.untilMs,
     schedule: facts,
     cursor,
     gaps,
