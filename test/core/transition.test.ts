@@ -46,7 +46,10 @@ describe('an instance that has read an hourly job after its tick at 01:00', () =
     [
       "J5: can't give up a tick for a pause that has ended since",
       { ...job, pause: { ...pause, untilMs: at(1.9) } },
-      { kind: 'move', move: { ...move, cursor: cursorAt(2), gaps: [{ outcome: 'paused', tickMs: at(2), untilMs: at(2) }] } },
+      {
+        kind: 'move',
+        move: { ...move, cursor: cursorAt(2), gaps: [{ outcome: 'paused', tickMs: at(2), untilMs: at(2) }] },
+      },
       false,
     ],
   ])('%s', (_, stored, event, isAccepted) => {
