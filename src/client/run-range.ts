@@ -2,7 +2,9 @@
 
 import type { PastTick } from '../core/jobs/history.ts';
 import { RUNNING } from '../core/jobs/requests.ts';
+import { tickText } from '../core/jobs/ticks.ts';
 import { JobRefusedError } from '../errors/index.ts';
+import { invalidArgument } from '../errors/invalid-argument.ts';
 import { type Clock, pause } from '../runtime/clock.ts';
 
 /** How often to look whether a run has ended, in ms. */
@@ -20,6 +22,12 @@ interface Range {
 /** Yields each run when it has started, and again when it has ended. It stops at a run that doesn't succeed, or when `signal` aborts. */
 export async function* runRange(clock: Clock, range: Range): AsyncGenerator<PastTick, void, void> {
   const { throughMs, signal } = range;
+  // With a wrong year, the range would run every tick up to the present before one is refused.
+  if (throughMs !== undefined && throughMs > clock.wallMs())
+    throw invalidArgument(
+      'through',
+      `The range ends at ${tickText(throughMs)}, which lies in the future, so none of it has run. Name a past tick as its end.`,
+    );
   for (let run = await range.start(range.tickMs); ; run = await startNext(clock, range, run)) {
     const id = run.request?.id;
     yield run;

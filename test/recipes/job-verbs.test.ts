@@ -9,6 +9,39 @@ const DAILY = [
 ] as const;
 
 describe('skipJob', () => {
+  it('J7: restarts a stopped job within 10 seconds', async () => {
+    const { world, runs, start, runUntil, skip, status, until } = await operated();
+    await runUntil(1.5, 'repeat', { catchUpMs: 2 * HOUR });
+    await until(9.5);
+    await start('repeat', { catchUpMs: 2 * HOUR });
+    expect(await status()).toBe('stopped');
+    await skip(8);
+    await world.advance(11_000);
+    expect(runs).toEqual([1, 9]);
+  });
+
+  it('J10: leaves skipped ticks to be run by hand, after a change of the schedule has been taken back', async () => {
+    const { runs, start, runUntil, skip, run, at, until } = await operated();
+    await runUntil(1.5, 'repeat', BILLING);
+    await until(5.5);
+    await skip();
+    await runUntil(6.9, 'repeat', { ...BILLING, when: '20 * * * *' });
+    await start('repeat', BILLING);
+    await until(8.1);
+    await run({ tick: at(3) });
+    await until(8.3);
+    expect(runs.at(-1)).toBe(3);
+    await expect(run({ tick: at(3.5) })).rejects.toMatchObject(refusal(/has no record of a tick/));
+  });
+
+  it('says how to correct a start that was too late, and what a new job needs', async () => {
+    const { skip, until } = await operated();
+    await until(5.5);
+    await expect(skip(undefined, { create: true })).rejects.toMatchObject(refusal(/is new.*--through/));
+    await skip(5, { create: true });
+    await expect(skip(2, { create: true })).rejects.toMatchObject(refusal(/earlier start.*reset-job/));
+  });
+
   it.each([undefined, DAY])('J1: never goes back, with catchUpMs %s', async (catchUpMs) => {
     const { runs, runUntil, skip } = await operated();
     await runUntil(2.5, 'repeat', { catchUpMs });
@@ -34,7 +67,7 @@ describe('skipJob', () => {
   it("J1: doesn't make a job that has not run yet owe ticks from before it was scheduled", async () => {
     const { runs, start, skip, until } = await operated();
     await start('repeat', { when: '0 9 * * *', ...BILLING });
-    await expect(skip(-5 * 24, { create: true })).rejects.toMatchObject(refusal(/was only scheduled at/));
+    await expect(skip(-5 * 24, { create: true })).rejects.toMatchObject(refusal(/already exists.*reset-job/));
     await until(10);
     expect(runs).toEqual([9]);
   });
@@ -191,6 +224,20 @@ describe('renamedFrom (docs/tasks/operate-jobs.md)', () => {
     expect(logged('jobMissed')).toContain('starts as a new job');
     await startNew(HOUR, BILLING);
     expect(runs).toEqual([1, 2]);
+  });
+
+  it('logs an error if the option comes after the first tick of the new name, and none after a rename', async () => {
+    const { runUntil, startNew, logged, reset, until } = await renaming();
+    await runUntil(1.5, 'repeat', BILLING);
+    const close = await startNew(HOUR, { ...BILLING, renamedFrom: undefined });
+    await until(2.5);
+    await close();
+    await (await startNew(HOUR, BILLING))();
+    const errors = logged('jobFailed');
+    expect(errors).toMatch(/^[^\n]*can't take over "job"[^\n]*$/);
+    await reset();
+    await startNew(HOUR, BILLING);
+    expect(logged('jobFailed')).toBe(errors);
   });
 
   it("rejects the job's own name", async () => {

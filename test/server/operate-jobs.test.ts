@@ -56,6 +56,11 @@ describe('over HTTP', () => {
     await expect.poll(history).toMatchObject([{ outcome: 'succeeded', request: { id: request } }, {}]);
     expect((await post('run-job', { request })).body.job.request).toBeUndefined();
     expect(ticks).toEqual([ticks[0], ticks[0]]);
+    // The job's own record has forgotten the request once another one has run.
+    await post('run-job');
+    await expect.poll(history).toMatchObject([{ outcome: 'succeeded' }, { request: { id: request } }, {}]);
+    expect((await post('run-job', { request })).body.job.request).toBeUndefined();
+    expect(ticks).toHaveLength(3);
     expect(logged()[0]).toMatchObject({ event: 'jobRunRequested', by: 'ops', request });
   });
 

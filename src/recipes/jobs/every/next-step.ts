@@ -50,7 +50,7 @@ export function nextStep(
     const to = job.pause.renamedTo;
     reports.push([
       'jobFailed',
-      `doesn't run here, because it has been renamed to "${to}". If you have rolled that back, pass { renamedFrom: '${to}' } to every, or the job runs nowhere.`,
+      `doesn't run here, because it has been renamed to "${to}". If you have rolled that back, pass { renamedFrom: '${to}' } to every, or the job runs nowhere. If "${to}" has been removed, remove this name too with "pawl reset-job", and restart.`,
     ]);
     return sleepUntil(NEVER);
   }

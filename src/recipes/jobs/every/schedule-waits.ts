@@ -7,8 +7,9 @@ import { type Clock, pause } from '../../../runtime/clock.ts';
 
 /** Timers stop while a machine sleeps, and ignore changes of the clock. So a schedule reads the clock this often, in ms. */
 const MAX_SLEEP_MS = 60_000;
-/** With its jitter, this keeps two reads of another instance's run within 5 seconds. */
-const MAX_POLL_MS = 4000;
+/** The time between two reads of another instance's run, in ms. Its maximum stays below the 5 seconds of J4. */
+const POLL_MS = 1125;
+const MAX_POLL_MS = 4 * POLL_MS;
 /** The delay between those reads doubles whenever the run has lasted this much longer, in ms. */
 const SLOWER_POLL_AFTER_MS = 120_000;
 
@@ -19,6 +20,8 @@ export const OWED_POLL_MS = 10_000;
 export interface Wait {
   readonly untilMs?: number;
   readonly delayMs?: number;
+  /** Set if the job has stopped with its cursor here. The wait also ends once an operator has moved that. */
+  readonly stoppedAtMs?: number | undefined;
 }
 
 export function nowOf(clock: Clock): number {
@@ -35,8 +38,14 @@ export function delayWithin(leftMs: number, delayMs: number): number {
   return Math.min(delayMs, Math.max(RETRY_MS, Math.floor(leftMs / 2)));
 }
 
-export function pollDelay(runningForMs: number): number {
-  return backOff(Math.floor(Math.max(0, runningForMs) / SLOWER_POLL_AFTER_MS), MAX_POLL_MS);
+/**
+ * All schedules of a process poll at the same moments, so that they share their reads. Other processes poll at other moments,
+ * because each has a monotonic clock of its own.
+ */
+export function pollDelay(clock: Clock, runningForMs: number): number {
+  const doublings = Math.floor(Math.max(0, runningForMs) / SLOWER_POLL_AFTER_MS);
+  const periodMs = Math.min(POLL_MS * 2 ** doublings, MAX_POLL_MS);
+  return periodMs - (Math.floor(clock.monotonicMs()) % periodMs);
 }
 
 /** Also ends if `signal` aborts, the clock is set back before `sinceMs`, or `isOutdated` returns true. */

@@ -70,7 +70,7 @@ export class Schedule {
   }
 
   /** Waits, and looks for a request every `pollMs` or when woken. That is no step, because a step would repeat its log entries. */
-  async #wait({ untilMs = NEVER, delayMs = NEVER }: Wait, sinceMs: number): Promise<void> {
+  async #wait({ untilMs = NEVER, delayMs = NEVER, stoppedAtMs }: Wait, sinceMs: number): Promise<void> {
     const { clock } = this.#locks;
     const { name, timetable, facts, stopped } = this.#plan;
     let endMs = clock.monotonicMs() + delayMs;
@@ -86,7 +86,7 @@ export class Schedule {
       if (this.#alarm.signal.aborted) alarm.abort();
       this.#alarm = alarm;
       const { pollMs = nowOf(clock) < this.#looksUntilMs ? OWED_POLL_MS : NEVER } = facts;
-      const leftMs = Math.min(endMs - clock.monotonicMs(), pollMs);
+      const leftMs = Math.min(endMs - clock.monotonicMs(), pollMs, stoppedAtMs ? OWED_POLL_MS : NEVER);
       await sleep(clock, { untilMs, delayMs: leftMs }, alarm.signal, sinceMs, hasChanged);
       unlink();
       this.#alarm = new AbortController();
@@ -96,6 +96,7 @@ export class Schedule {
       if (state === undefined) continue;
       this.#expectRequests(state);
       if (this.#runner.pendingIn(state) !== undefined) return;
+      if (stoppedAtMs && state.job?.cursor?.doneMs !== stoppedAtMs) return;
     }
   }
 
@@ -120,8 +121,11 @@ export class Schedule {
   /** Takes over the record of the job's old name, unless this name has its own. @returns `undefined` if there is nothing to take */
   async #rename({ job }: Inspection): Promise<Wait | undefined> {
     const { name, renamedFrom } = this.#plan;
-    if (renamedFrom === undefined || !isFreeFor(renamedFrom, job?.cursor && { ...job, cursor: job.cursor }))
+    if (renamedFrom === undefined) return undefined;
+    if (!isFreeFor(renamedFrom, job?.cursor && { ...job, cursor: job.cursor })) {
+      if (this.#seen === undefined) await this.#reportLateRename(renamedFrom);
       return undefined;
+    }
     const old = (await this.#read(renamedFrom)).job;
     // Another instance may just have renamed it, so only a second read shows that this name has no record.
     if (old?.pause?.renamedTo === name && job === undefined && (await this.#locks.inspect(name)).job)
@@ -134,6 +138,16 @@ export class Schedule {
         `starts as a new job, because the store has no job "${renamedFrom}" to rename.`,
       );
     return undefined;
+  }
+
+  /** If the option was added after this name's first tick, both names go on as jobs of their own. */
+  async #reportLateRename(renamedFrom: string): Promise<void> {
+    const { job } = await this.#locks.inspect(renamedFrom);
+    if (job !== undefined && job.pause?.renamedTo === undefined)
+      this.#report(
+        'jobFailed',
+        `can't take over "${renamedFrom}", because it already has ticks or a pause of its own. Check with "pawl jobs" what the old name still owes. Then remove that with "pawl reset-job", and delete renamedFrom.`,
+      );
   }
 
   async #step(state: Inspection): Promise<Wait> {
@@ -162,11 +176,17 @@ export class Schedule {
       case 'paused':
         // The time until this instance notices the end of the pause counts towards `catchUpMs`.
         return { delayMs: delayWithin(catchUpMs, OWED_POLL_MS) };
-      case 'poll':
-        return { delayMs: pollDelay(nowMs - ((job?.running ?? job?.extraRun)?.startMs ?? nowMs)) };
+      case 'poll': {
+        const run = job?.running ?? job?.extraRun;
+        // After a lost run, its instance gets a whole second to take the lock back.
+        return { delayMs: run ? pollDelay(this.#locks.clock, nowMs - run.startMs) : backOff(0) };
+      }
       case 'stop':
         // After a skip to the present, the job has this long until it is too far behind again.
-        return { delayMs: delayWithin(nextMs - tickMs + catchUpMs, MAX_RETRY_MS) };
+        return {
+          delayMs: delayWithin(nextMs - tickMs + catchUpMs, MAX_RETRY_MS),
+          stoppedAtMs: move?.cursor.doneMs,
+        };
     }
   }
 
