@@ -133,8 +133,8 @@ const OF_THE_LOCKS: readonly Mutation[] = [
   {
     defect: 'a release does not let the next in, and nobody looks',
     file: 'core/leave.ts',
-    from: 'wallMs);\n    replaceHolder(lock, command);',
-    to: 'wallMs);',
+    from: 'command);\n    replaceHolder(lock, command);',
+    to: 'command);',
   },
   {
     defect: 'a request to finish is lost with its message',
