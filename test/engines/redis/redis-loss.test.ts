@@ -158,7 +158,7 @@ describe.skipIf(!haveRedis())('after Redis has lost data', () => {
       if (isSaved) await redis.admin.save();
       await old.acquire('invoice', LONG);
       await redis.restart();
-      await expect(old.withLock('other', LONG, () => {})).rejects.toThrow('Try again in');
+      await expect(old.tryAcquire('other', LONG)).rejects.toMatchObject({ suspendedMs: expect.any(Number) });
       await expect(rival.acquire('invoice', { ttlMs: 20_000 })).rejects.toThrow(
         /expired, in (2[1-9]|[34]\d) s/,
       );
