@@ -11,7 +11,8 @@ const MAX_ENTRIES = 1000;
  * tables and their entries stay in memory too. Only a full garbage collection frees them. On a busy server, this is nearly all
  * memory that the server allocates.
  *
- * This class replaces the whole `Map` instead, so no old table refers to a new one.
+ * This class replaces the whole `Map` instead, so no old table refers to a new one. If `test/collections/transient-map.test.ts`
+ * ever passes with a plain `Map`, remove it.
  *
  * If the map changes during a loop over it, the loop may miss new entries, and may still see deleted ones.
  */

@@ -74,7 +74,7 @@ export function checkRenewable(store: OnceStore, key: string, { onCrash, runMs }
   throw new FenceUsageError(
     key,
     "With onCrash: 'repeat', once needs a runMs on this store. It can't renew a run on a single connection, a pool of one or a wrapper such as { query }, so a slow operation would count as crashed and run twice. " +
-      'Nothing has run. Pass a runMs that is well above the longest time that the operation can take, or move to onceStore(url) as docs/upgrading.md#move-once-to-a-separate-pool explains.',
+      'Nothing has run. Pass a runMs that is well above the longest time that the operation can take, or move to onceStore(url) as docs/reference/once.md#move-once-to-a-separate-pool explains.',
   );
 }
 

@@ -217,7 +217,7 @@ describe.skipIf(!havePostgres())(
 
 describe.skipIf(!havePostgres())('a message that recommends another pool or table', () => {
   it.each([
-    ['PAWL_FENCE_USAGE', 'BEGIN; CREATE TABLE unrelated ()', 'docs/upgrading.md'],
+    ['PAWL_FENCE_USAGE', 'BEGIN; CREATE TABLE unrelated ()', 'docs/reference/once.md'],
     ['PAWL_ONCE_RECORDS_GONE', 'SET search_path = other', 'docs/reference/once.md'],
   ])('O3: %s, after "%s", leads to the existing records (%s)', async (code, mistake, page) => {
     resetWarnings();
@@ -226,7 +226,7 @@ describe.skipIf(!havePostgres())('a message that recommends another pool or tabl
     await old.query('CREATE SCHEMA shop; CREATE SCHEMA other; SET search_path = shop');
     const store = postgresOnceStore(old);
     await once(store, 'charge-1', () => 'first', REFUSE);
-    const { rows } = await old.query(quote('upgrading', /^(SELECT relnamespace.+)/m));
+    const { rows } = await old.query(quote('reference/once', /^(SELECT relnamespace.+)/m));
     await old.query(mistake);
     await once(store, 'charge-2', () => {}, REFUSE).catch(({ message }) => warnings.push(message));
     await old.query('COMMIT');

@@ -52,7 +52,7 @@ describe.skipIf(!server.have)('once on Postgres', { timeout: 180_000 }, () => {
       (tenant) => `SET search_path = ${tenant}`,
     ));
 
-  it('O1: a slow start only lets a second delivery in if runMs leaves no room for it (docs/internals/rare-cases.md)', async () => {
+  it('O1: a slow start only lets a second delivery in if runMs leaves no room for it (docs/internals/promises.md)', async () => {
     const pool = server.pool();
     const store = postgresOnceStore(pool, { table: 'slow' });
     await store.unfinished();

@@ -1,7 +1,8 @@
 import { memoryOnceStore, once } from 'pawl/fences/once';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/runtime/clock.ts';
 import { World } from '../client/world.ts';
+import { loadSample } from './guide-sample.ts';
 
 it.each([
   ['inside withPermit can be retried', (permit, send) => permit(() => send(() => 'sent')), 'sent'],
@@ -39,4 +40,67 @@ it.each([
   );
   await world.settle(Promise.all(calls));
   expect(total).toBe(expected);
+});
+
+describe("the sample for a provider's rate limit (docs/tasks/semaphore.md)", () => {
+  const LOCK = { signal: new AbortController().signal };
+
+  /** Three instances in simulated time. `starts` has the time of each request to the provider. */
+  async function fleet(replace = {}) {
+    const world = new World();
+    const starts = [];
+    const sample = {
+      page: 'docs/tasks/semaphore.md',
+      declares: 'function ask',
+      replace: { 'sleep(2000)': 'wait(2000)', ...replace },
+    };
+    const instances = [];
+    for (let i = 0; i < 3; i += 1) {
+      const process = world.process({ log() {} });
+      const wait = (ms) => sleep(process.clock, ms);
+      const callModel = async () => process.faults.unreachable || starts.push(world.time.nowMs);
+      const ask = await loadSample(sample, { pawl: process.pawl, callModel, wait });
+      instances.push({ ...process, ask: (lock = LOCK) => ask(lock, '').catch(({ code }) => code) });
+    }
+    return { world, starts, instances };
+  }
+
+  it('S12: starts 20 calls in 2 seconds across all instances', async () => {
+    const { world, starts, instances } = await fleet();
+    await world.settle(Promise.all(Array.from({ length: 90 }, (_, i) => instances[i % 3].ask())));
+    expect(starts).toHaveLength(90);
+    expect(new Set(starts.slice(20).map((ms, i) => ms - starts[i]))).toEqual(new Set([2000]));
+  });
+
+  it.each([
+    ['sends no request', {}, 20],
+    ["does without the lock's signal", { ', signal: lock.signal }': ' }' }, 21],
+  ])('a waiter that has lost its lock %s', async (_, replace, count) => {
+    const { world, starts, instances } = await fleet(replace);
+    const lost = new AbortController();
+    const calls = [...Array.from({ length: 20 }, () => instances[0].ask()), instances[0].ask(lost)];
+    await world.advance(1000);
+    lost.abort();
+    await world.settle(Promise.all(calls));
+    expect(starts).toHaveLength(count);
+  });
+
+  it.each([
+    [5000, true],
+    [60_000, false],
+  ])(
+    "L1: with a TTL of %i, a dead instance's waiters are gone within 6 seconds: %s",
+    async (ttlMs, isSoon) => {
+      const { world, starts, instances } = await fleet({ 'ttlMs: 5000': `ttlMs: ${ttlMs}` });
+      for (const { ask } of instances.slice(0, 2)) {
+        for (let i = 0; i < 20; i += 1) void ask();
+        await world.advance(100);
+      }
+      instances[1].faults.unreachable = true;
+      void instances[2].ask();
+      const sinceMs = world.time.nowMs;
+      await world.advance(6000);
+      expect(starts.some((ms) => ms > sinceMs)).toBe(isSoon);
+    },
+  );
 });

@@ -140,7 +140,7 @@ describe.skipIf(!havePostgres())('Postgres', () => {
   });
 
   it.skipIf(!havePgBouncer())(
-    "PgBouncer's open connection keeps a role's old statement_timeout for a new client (docs/internals/rare-cases.md)",
+    "PgBouncer's open connection keeps a role's old statement_timeout for a new client (docs/reference/postgres.md)",
     async () => {
       const server = await started(new PostgresServer());
       const [direct, pooled] = [postgresUrl(server), postgresUrl(await started(new PgBouncer(server)))];

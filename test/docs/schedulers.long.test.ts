@@ -71,7 +71,7 @@ const runMain = (cwd: string) =>
 /** The example for this package, or for `every` itself, with a schedule of two seconds. */
 function example(name: string): string {
   const program =
-    ['reference/schedulers', 'deploy/nest', 'tasks/jobs']
+    ['reference/schedulers', 'tasks/jobs']
       .flatMap(documentedPrograms)
       .find((text) => text.includes(name === 'every' ? "pawl.every('report'" : `from '${name}'`)) ?? '';
   expect(program).toContain('0 3 * * *');

@@ -99,7 +99,7 @@ describe('an acquire whose outcome is unknown', () => {
     return world.failure(pawl.acquire('x', { ttlMs: 5000, requestId: 'job-7' }));
   };
 
-  it('C5, S6: gets a lasting lease when it is retried with the same request ID after the outage (docs/internals/rare-cases.md)', async () => {
+  it('C5, S6: gets a lasting lease when it is retried with the same request ID after the outage (docs/reference/locks.md)', async () => {
     for (const awayMs of [0, 10, 500, 2000]) {
       const world = new World();
       const one = world.process();

@@ -29,7 +29,7 @@ function advised(...fitting: string[]): string {
 }
 
 const FOR_A_RECORD = 'Happens once for a record';
-const FOR_EACH_PARENT = 'Is new in every run of a job that adds it';
+const FOR_EACH_PARENT = 'Is repeated for many records';
 const FOR_EACH_RUN = 'Is new in every run of a job scheduler';
 
 /**

@@ -20,7 +20,7 @@ import { shortenMysqlTimeout } from './short-mysql-timeout.ts';
 
 const REFUSE = { onCrash: 'refuse' } as const;
 const POOL_SIZE = 10;
-const UPGRADE_STEP = CHECKOUT.read('docs/upgrading.md').split('## Move `once` to a separate pool')[1];
+const UPGRADE_STEP = CHECKOUT.read('docs/reference/once.md').split('## Move `once` to a separate pool')[1];
 
 function ownStore(url: string, options = {}) {
   const store = onceStore(url, options);
@@ -104,7 +104,7 @@ describe.skipIf(!havePostgres())('onceStore on Postgres', () => {
   };
 
   it.each(Object.entries(OLD_CLIENTS))(
-    'O3: finds the records of a client with %s after the upgrade step (docs/upgrading.md)',
+    'O3: finds the records of a client with %s after the upgrade step (docs/reference/once.md)',
     async (_, { open, rows, isHidden = false }) => {
       const [url, name] = [await newDatabase(), newName()];
       const admin = await pgPool({ url });
@@ -123,7 +123,7 @@ describe.skipIf(!havePostgres())('onceStore on Postgres', () => {
   );
 
   it.each(['"Billing"', '"my-shop"'])(
-    'O3: finds the records in the schema %s after the upgrade step (docs/upgrading.md)',
+    'O3: finds the records in the schema %s after the upgrade step (docs/reference/once.md)',
     async (schema) => {
       const url = await newDatabase();
       const old = await pgPool({ url: withOption(url, `search_path=${schema},public`) });
@@ -175,7 +175,7 @@ describe.skipIf(!haveMysql())('onceStore on MySQL', () => {
     await expectOneChargeEach(app, ownStore(server.address));
   });
 
-  it('O3: finds the records of a client that has switched its database after the upgrade step (docs/upgrading.md)', async () => {
+  it('O3: finds the records of a client that has switched its database after the upgrade step (docs/reference/once.md)', async () => {
     const [old, name] = [await createConnection(server.address), newName()];
     onTestFinished(() => old.end());
     await old.query(`CREATE DATABASE ${name}`);
@@ -187,7 +187,7 @@ describe.skipIf(!haveMysql())('onceStore on MySQL', () => {
     expect(await payThrough(moved, 'second')).toBe('first');
   });
 
-  it('O3: finds the records in a database whose name needs quotes after the upgrade step (docs/upgrading.md)', async () => {
+  it('O3: finds the records in a database whose name needs quotes after the upgrade step (docs/reference/once.md)', async () => {
     const old = await createConnection(server.address);
     onTestFinished(() => old.end());
     await old.query('CREATE DATABASE `my-shop`');

@@ -56,7 +56,7 @@ describe.skipIf(!postgres.have())('if Postgres ends a connection just as the poo
     ['sqlRow on TypeORM', typeorm, read],
     ["a transaction of Prisma on the application's pool", prismaOnPool, transaction],
     ["a transaction on Knex's connectionPool", knexOnPool, transaction],
-    ['sqlRow on that pool with a listener (docs/internals/rare-cases.md)', listeningKnex, read],
+    ['sqlRow on that pool with a listener (docs/internals/promises.md)', listeningKnex, read],
   ])('%s fails without crashing the process, and the next call works', async (_, open, call) => {
     const { db, relay, crashes } = await start(open);
     await call(db);

@@ -87,7 +87,7 @@ const MYSQL_TASKS = [
   { name: 'a dump that locks the tables', run: dump, have: haveDump },
 ];
 
-/** The routine maintenance of each store. `docs/internals/rare-cases.md` lists it. `run` gets the store's address. */
+/** The routine maintenance of each store. `run` gets the store's address. */
 export const TASKS = {
   postgres: [
     { name: 'VACUUM FULL', run: onPostgresTables('VACUUM FULL') },

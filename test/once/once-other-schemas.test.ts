@@ -29,7 +29,7 @@ async function twoServices() {
 }
 
 describe.skipIf(!havePostgres())('onceStore next to a table of the same name in another schema', () => {
-  it('O10: refuses the keys that have a record there, until it is told its table (docs/upgrading.md)', async () => {
+  it('O10: refuses the keys that have a record there, until it is told its table (docs/reference/once.md)', async () => {
     const { old, open } = await twoServices();
     const moved = open();
     await expect(once(moved, 'charge-1', () => 'again', REFUSE)).rejects.toThrow(

@@ -249,7 +249,7 @@ describe.skipIf(!havePostgres())('once in Postgres', () => {
     await restore('moved-once', '0.2.0', { kind: 'postgres', address });
     const running = open();
     expect([await pay(running, 3), await kindOf(pool)]).toEqual([1, 'v']);
-    const page = readFileSync(new URL('../../docs/internals/rare-cases.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/internals/formats.md', import.meta.url), 'utf8');
     await pool.query(/`(BEGIN; DROP VIEW[^`]+)`/.exec(page)[1]);
     expect([await pay(running, 3), await pay(open(), 3), await kindOf(pool)]).toEqual([1, 1, 'r']);
   });

@@ -8,7 +8,7 @@ import { haveStore, startStore } from './test-stores.ts';
 
 /**
  * What the first use may change in the database of a release. Dumps, replicas and grants refer to these objects, so read U4 in
- * ARCHITECTURE.md before you add a line. `of` limits a line to some layouts.
+ * the promises before you add a line. `of` limits a line to some layouts.
  */
 const REVIEWED = [
   // Pawl's own functions.

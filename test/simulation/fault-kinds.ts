@@ -1,4 +1,4 @@
-/** All kinds of faults. If a promise of ARCHITECTURE.md is broken, leave out one kind after another to find the cause. */
+/** All kinds of faults. If a promise of docs/internals/promises.md is broken, leave out one kind after another to find the cause. */
 export const FAULT_KINDS = [
   'delays',
   'lostReplies',

@@ -1,4 +1,7 @@
-/** Draws charts as SVG, with colours for light and dark backgrounds. This module also runs in a browser. */
+/**
+ * Draws charts as SVG, with colours for light and dark backgrounds. This module also runs in a browser. A library such as uPlot
+ * draws on a canvas, so the SVG files would still need this code.
+ */
 
 export interface Curve {
   readonly label: string;

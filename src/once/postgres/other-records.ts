@@ -80,7 +80,7 @@ export function refusingMovedKeys(store: DatabaseOnceStore, { send }: PostgresSe
       throw new FenceUsageError(
         key,
         `This call has not run "${key}", because that key is new in public.${DEFAULT_TABLE}, but has a record in ${other}. onceStore can't tell which of those tables is yours, and with the wrong one, old operations would run again. ` +
-          `Name yours with its schema, in the table option. To find it, see docs/upgrading.md#move-once-to-a-separate-pool.`,
+          `Name yours with its schema, in the table option. To find it, see docs/reference/once.md#move-once-to-a-separate-pool.`,
       );
     },
   };

@@ -74,6 +74,6 @@ function unclearTable(why: string): FenceUsageError {
   return new FenceUsageError(
     DEFAULT_TABLE,
     `onceStore can't tell which table has your records, because ${why}. With the wrong one, old operations would run again. ` +
-      "Name it with its schema, as in { table: 'shop.pawl_once' }. To find it, see docs/upgrading.md#move-once-to-a-separate-pool.",
+      "Name it with its schema, as in { table: 'shop.pawl_once' }. To find it, see docs/reference/once.md#move-once-to-a-separate-pool.",
   );
 }

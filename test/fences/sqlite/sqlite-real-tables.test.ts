@@ -26,7 +26,7 @@ describe('guards on real tables in SQLite', () => {
     await expect(sql("INSERT INTO tag VALUES ('a', 'B')")).rejects.toThrow(REFUSED);
   });
 
-  it('S7: only sees a REPLACE through a partial index with recursive_triggers (docs/internals/rare-cases.md)', async () => {
+  it('S7: only sees a REPLACE through a partial index with recursive_triggers (docs/internals/promises.md)', async () => {
     const { guard, sql, totals } = await withInvoices(emptySqlite);
     await sql(
       'UPDATE invoice SET total = id',

@@ -1,6 +1,6 @@
 /*
  * The rows that may fail, because the library fails in the same way without Pawl, which the test confirms. `quote` is the text in
- * `docs/internals/rare-cases.md` that says so.
+ * `docs/internals/promises.md` that says so.
  */
 
 const AT_CHECKOUT = /^ended at login: crash/;

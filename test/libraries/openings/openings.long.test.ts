@@ -56,7 +56,7 @@ for (const [kind, ofServer] of Map.groupBy(subjects, ({ server }) => server)) {
         expect(failures.filter((failure) => !known?.failure.test(failure))).toEqual([]);
         if (failures.length === 0) return;
         knownCount += failures.length;
-        expect(CHECKOUT.read('docs/internals/rare-cases.md')).toContain(known.quote);
+        expect(CHECKOUT.read('docs/internals/promises.md')).toContain(known.quote);
         const alone = await outcomesOf(subject, server, true);
         expect(alone.map(withoutStep)).toEqual(expect.arrayContaining(failures.map(withoutStep)));
       });

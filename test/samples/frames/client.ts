@@ -1,6 +1,6 @@
 import { Pool, type PoolClient } from 'pg';
 
-// sample: await connect(process.env.DATABASE_URL)
+// sample: createPawl(process.env.DATABASE_URL)
 
 const buildReport = async (month: string, _options: { signal: AbortSignal }) => `the report of ${month}`;
 // sample: buildReport

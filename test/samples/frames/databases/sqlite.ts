@@ -1,2 +1,2 @@
-// sample: connect('locks.db')
+// sample: createPawl('locks.db')
 // prints: I have the lock, with token …

@@ -1,4 +1,4 @@
-// sample: await connect(
+// sample: createPawl(
 
 await pawl.withLock('deploy:web', (lease) => console.log(`token ${lease.token}`));
 await pawl.close();

@@ -1,7 +1,7 @@
 import { eq } from 'drizzle-orm';
 import { drizzle, type NodePgDatabase } from 'drizzle-orm/node-postgres';
 import { integer, pgTable } from 'drizzle-orm/pg-core';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = drizzle(connectionString);

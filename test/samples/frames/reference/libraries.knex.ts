@@ -1,5 +1,5 @@
 import knex, { type Knex } from 'knex';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const db = knex({ client: 'pg', connection: connectionString });

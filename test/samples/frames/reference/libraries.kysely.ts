@@ -1,5 +1,5 @@
 import { Kysely, PostgresDialect, type Transaction } from 'kysely';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import { Pool } from 'pg';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';

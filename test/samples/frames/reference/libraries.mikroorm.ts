@@ -1,5 +1,5 @@
 import { type EntityManager, EntitySchema, MikroORM } from '@mikro-orm/postgresql';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
 const Invoice = new EntitySchema<{ id: number; total: number }>({

@@ -1,5 +1,5 @@
 import mongoose, { type ClientSession } from 'mongoose';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 
 const url = process.env.MONGO_URL ?? 'mongodb://localhost/shop?replicaSet=rs0';
 await mongoose.connect(url);

@@ -1,5 +1,5 @@
 import { PrismaPg } from '@prisma/adapter-pg';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import { type Prisma, PrismaClient } from './generated/client.ts';
 
 const url = process.env.DATABASE_URL ?? 'postgres://localhost/shop';

@@ -1,6 +1,6 @@
 import { defineContract, postgres15, postgresDriver } from '@prisma/orm-postgres/contract-builder';
 import postgres from '@prisma/orm-postgres/runtime';
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 
 const contract = defineContract(
   { requiredCapabilities: [...postgres15, ...postgresDriver] },

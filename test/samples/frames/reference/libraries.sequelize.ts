@@ -1,4 +1,4 @@
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import { DataTypes, Sequelize, type Transaction } from 'sequelize';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';

@@ -1,4 +1,4 @@
-import { connect } from 'pawl';
+import { createPawl } from 'pawl';
 import { DataSource, type EntityManager, EntitySchema } from 'typeorm';
 
 const connectionString = process.env.DATABASE_URL ?? 'postgres://localhost/shop';
