@@ -44,9 +44,12 @@ export async function* runRange(clock: Clock, range: Range): AsyncGenerator<Past
   }
 }
 
-/** Each run names the tick that follows it, so a range also works for a schedule that is a function. */
-export function isLastOf({ nextMs = Infinity }: PastTick, throughMs = -1): boolean {
-  return nextMs > throughMs;
+/**
+ * Each run names the tick that follows it, so a range also works for a schedule that is a function. If the job still owed this
+ * tick, it catches up on the later ones by itself, and asking for those would run them twice.
+ */
+export function isLastOf({ nextMs = Infinity, extra }: PastTick, throughMs = -1): boolean {
+  return nextMs > throughMs || !extra;
 }
 
 /** One of the schedule's own ticks can start between two ticks of the range, which then waits for its end. */

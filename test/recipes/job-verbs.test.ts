@@ -20,18 +20,14 @@ describe('skipJob', () => {
     expect(runs).toEqual([1, 9]);
   });
 
-  it('J10: leaves skipped ticks to be run by hand, after a change of the schedule has been taken back', async () => {
-    const { runs, start, runUntil, skip, run, at, until } = await operated();
-    await runUntil(1.5, 'repeat', BILLING);
-    await until(5.5);
+  it("J10: doesn't take the new schedule's times within a skipped range for ticks", async () => {
+    const { start, runUntil, skip, run, at, until } = await operated();
+    await runUntil(4.5, 'repeat', { ...BILLING, when: 4 * HOUR });
+    await until(16.5);
     await skip();
-    await runUntil(6.9, 'repeat', { ...BILLING, when: '20 * * * *' });
     await start('repeat', BILLING);
-    await until(8.1);
-    await run({ tick: at(3) });
-    await until(8.3);
-    expect(runs.at(-1)).toBe(3);
-    await expect(run({ tick: at(3.5) })).rejects.toMatchObject(refusal(/has no record of a tick/));
+    await until(22.5);
+    await expect(run({ tick: at(9) })).rejects.toMatchObject(refusal(/has no record of a tick/));
   });
 
   it('says how to correct a start that was too late, and what a new job needs', async () => {

@@ -60,6 +60,9 @@ describe('over HTTP', () => {
     await post('run-job');
     await expect.poll(history).toMatchObject([{ outcome: 'succeeded' }, { request: { id: request } }, {}]);
     expect((await post('run-job', { request })).body.job.request).toBeUndefined();
+    expect((await post('run-job', { request, tickMs: ticks[0] - MONTH_MS })).body.detail).toContain(
+      'new UUID',
+    );
     expect(ticks).toHaveLength(3);
     expect(logged()[0]).toMatchObject({ event: 'jobRunRequested', by: 'ops', request });
   });

@@ -146,7 +146,7 @@ export class Schedule {
     if (job !== undefined && job.pause?.renamedTo === undefined)
       this.#report(
         'jobFailed',
-        `can't take over "${renamedFrom}", because it already has ticks or a pause of its own. Check with "pawl jobs" what the old name still owes. Then remove that with "pawl reset-job", and delete renamedFrom.`,
+        `can't take over "${renamedFrom}", because it already has ticks or a pause of its own. Any tick between the last run of "${renamedFrom}" and the first of this name has not run, so compare their histories. Then remove "${renamedFrom}" with "pawl reset-job", and delete renamedFrom.`,
       );
   }
 
