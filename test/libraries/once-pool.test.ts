@@ -114,7 +114,7 @@ describe.skipIf(!havePostgres())('onceStore on Postgres', () => {
       onTestFinished(old.close);
       await payThrough(postgresOnceStore(old.db), 'first');
 
-      const [row] = await rows(old.db, /```sql\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
+      const [row] = await rows(old.db, /```text\n(.*?)```/s.exec(UPGRADE_STEP)[1]);
       const moved = ownStore(url, { table: `${Object.values(row)[0]}.pawl_once` });
       expect(await payThrough(moved, 'second')).toBe('first');
       const withoutStep = once(ownStore(url), 'order', () => 'second', REFUSE).catch(({ code }) => code);
