@@ -37,6 +37,10 @@ export const oncePage = named(
       oneOf('complete', 'partial', 'reading', 'absent', 'unreadable'),
     ),
     problem: described('Why the state is partial, absent or unreadable.', optional(text)),
+    unused: described(
+      'True if the state is absent because the server has no database to look in.',
+      optional(flag),
+    ),
     readAtMs: described('When the server read these runs.', nullable(number)),
     readsAll: described(
       'False if you lack the read or break permission for some keys, so that their runs are left out.',

@@ -17,6 +17,8 @@ export type OnceListing =
 export interface OnceSource extends Pick<SettleableOnceStore, 'settle'> {
   /** Whether the operator has said where the records are. If not, the application may simply not use `once`. */
   readonly isNamed: boolean;
+  /** True if the server has no database that could have the records, so that their absence says nothing. */
+  readonly isUnused?: boolean;
   /** Scans the table for at most `limit` runs without a result. */
   list(limit: number): Promise<OnceListing>;
 }
@@ -25,6 +27,7 @@ export interface OnceSource extends Pick<SettleableOnceStore, 'settle'> {
 export function noRecords(absence: string): OnceSource {
   return {
     isNamed: false,
+    isUnused: true,
     list: async () => ({ absence }),
     settle: (key) => Promise.reject(nothingToSettle(key, absence)),
   };
