@@ -48,10 +48,15 @@
  * @typedef {{ tickMs: number, owner: Owner, startMs: number }} Run
  * @typedef {Run & { outcome: 'succeeded' | 'failed' | 'lost' | 'unknown', durationMs: number | null, error?: string, repaired?: boolean }} EndedRun
  *
+ * @typedef {'pause' | 'resume' | 'run' | 'skip' | 'remove'} Verb
+ * @typedef {{ id: string, by: string, atMs: number, untilMs: number, tickMs?: number, asleep?: boolean }} RunRequest
+ *
  * @typedef {object} Job
  * @property {string} name
  * @property {string} status
  * @property {boolean} needsAttention
+ * @property {boolean} mayBreak
+ * @property {Verb} [advised]
  * @property {{ status: string, schedule: string, owed: string, outlook: string, advice?: string, loss?: string }} words
  * @property {Run | null} running
  * @property {EndedRun | null} lastRun
@@ -61,7 +66,8 @@
  * @property {number} [nextTickMs]
  * @property {{ cron?: string, periodMs?: number, catchUpMs?: number, maxLateMs?: number, pollMs?: number }} [schedule]
  * @property {{ sinceMs: number, untilMs?: number, by: string, reason?: string, renamedTo?: string }} [pause]
- * @property {{ by: string, atMs: number, untilMs: number, asleep?: boolean }} [request]
+ * @property {RunRequest} [request]
+ * @property {{ doneMs: number }} [cursor]
  * @property {boolean} [oldFormat]
  * @property {Run} [extraRun]
  * @property {EndedRun} [lastExtraRun]
@@ -77,6 +83,13 @@
  * @property {{ id: string, by: string }} [request]
  * @property {string} [error]
  * @property {string} [reason]
+ *
+ * @typedef {object} Choices what an operator can do with a job right now
+ * @property {Partial<Record<Verb, string>>} refusals
+ * @property {readonly { tickMs?: number, outcome: PastTick['outcome'] | 'owed' }[]} ticks
+ * @property {boolean} asleep
+ * @property {readonly number[]} pauseLengthsMs
+ * @property {string} pauseId
  *
  * @typedef {{ nowMs: number, readsAll: boolean, found: number, jobs: readonly Job[] }} JobsPage
  *
@@ -95,6 +108,7 @@
  * @property {number} nowMs
  * @property {'complete' | 'partial' | 'reading' | 'absent' | 'unreadable'} state
  * @property {string} [problem]
+ * @property {boolean} [unused] true if the server has no database to look in
  * @property {number | null} readAtMs
  * @property {boolean} readsAll
  * @property {number} unfinished
@@ -152,6 +166,8 @@
  * @property {readonly LockEvent[]} events
  * @property {Job} [job]
  * @property {readonly PastTick[]} [history]
+ * @property {Choices} [choices]
+ * @property {RunRequest} [expiredRequest]
  *
  * @typedef {object} Activity
  * @property {number} everyMs

@@ -1,25 +1,34 @@
 /** The part of a lock's page that is about its job: the status, the buttons and the last ticks. */
 
 import { element } from './dom.js';
-import { explainJob, nextTickPart, OUTCOMES, pausePart, statusPart } from './jobs.js';
+import {
+  BUTTON_LABELS,
+  explainJob,
+  nextTickPart,
+  OUTCOMES,
+  PERMISSION_NOTE,
+  pausePart,
+  statusPart,
+} from './jobs.js';
 import { age } from './running.js';
 import { errorPart, who } from './sentences.js';
 import { authorText, countText, measuredText, printable, sentenceCase, tickText } from './text.js';
 
-/** @import { Job, PastTick } from './api.js' */
+/** @import { Choices, Job, LockPage, PastTick, RunRequest, Verb } from './api.js' */
 
 /** The height of the chart, and the room for each bar, in the units of its SVG. */
 const [HEIGHT, STEP] = [60, 20];
 /** How many ticks the store keeps. */
 const HISTORY_LENGTH = 20;
+const ASLEEP_NOTE =
+  'Without pollMs, its instances sleep until the next tick. To run it before that, ask for the run, and then restart one of them.';
 
 /**
  * @param {Job} job
- * @param {readonly PastTick[]} history
- * @param {boolean} mayBreak
+ * @param {LockPage} page
  * @returns {HTMLElement[]}
  */
-export function jobParts(job, history, mayBreak) {
+export function jobParts(job, { history = [], choices, expiredRequest }) {
   const { words, request, extraRun, lastExtraRun, running, needsAttention } = job;
   /** @param {...(Node | string)} text */
   const line = (...text) => element('p', {}, ...text);
@@ -34,6 +43,8 @@ export function jobParts(job, history, mayBreak) {
     const advice = request.asleep ? ' The instances are asleep, so restart one to start it.' : '';
     parts.push(line(`${authorText(request.by)} has asked for a run, which has not started yet.${advice}`));
   }
+  if (expiredRequest !== undefined)
+    parts.push(line('The last request for a run has expired, because no instance took it in time.'));
   if (extraRun !== undefined)
     parts.push(line(who(extraRun.owner), ` is running the tick ${tickText(extraRun.tickMs)} again.`));
   if (lastExtraRun !== undefined) {
@@ -44,7 +55,10 @@ export function jobParts(job, history, mayBreak) {
   const next = nextTickPart(job);
   if (next !== undefined) parts.push(line(words.owed === '' ? 'Next tick: ' : 'Backlog: ', next, '.'));
 
-  const buttons = mayBreak ? buttonsFor(job, history) : [];
+  const verbs = job.mayBreak && choices !== undefined ? verbsFor(job) : [];
+  const buttons = verbs.map((verb) => button(verb, job, choices?.refusals[verb] === undefined));
+  const notes = choices === undefined ? [] : job.mayBreak ? obstacles(verbs, choices) : [PERMISSION_NOTE];
+  parts.push(...notes.map((note) => element('p', { class: 'quiet advice' }, note)));
   return [
     element(
       'section',
@@ -63,38 +77,66 @@ export function jobParts(job, history, mayBreak) {
       { id: 'ticks', class: 'card', 'data-key': 'ticks' },
       element('h2', {}, history.length === 0 ? 'No tick has run' : 'Last ticks'),
       ...chartOf(history.filter(({ untilMs }) => untilMs === undefined).toReversed()),
-      element('ol', {}, ...history.map(tickPart)),
+      element('ol', {}, ...(expiredRequest ? [expiredPart(expiredRequest)] : []), ...history.map(tickPart)),
     ),
   ];
 }
 
-/**
- * Only offers what the job would accept.
- *
- * @param {Job} job
- * @param {readonly PastTick[]} history
- */
-function buttonsFor({ status, schedule, pause, words }, history) {
-  if (status === 'unknown' || pause?.renamedTo !== undefined) return [];
-  const buttons = [status === 'paused' ? button('resume', 'Resume …') : button('pause', 'Pause …')];
-  if (schedule === undefined) return buttons;
-  const owes = words.owed !== '';
-  if (status !== 'paused' && status !== 'stopped' && (owes || history.length > 0))
-    buttons.push(button('run', 'Run again …'));
-  return owes ? [...buttons, button('skip', 'Skip what it owes …')] : buttons;
+/** What the page shows instead of a job that has gone while the user was looking at it. */
+export function removedJobPart() {
+  return element(
+    'section',
+    { id: 'job', class: 'card', 'data-key': 'job' },
+    element('h2', {}, 'This job has been removed'),
+    element('p', {}, 'Its history is gone too. If an instance still schedules or calls it, it comes back.'),
+  );
 }
 
 /**
- * @param {'pause' | 'resume' | 'run' | 'skip'} action
- * @param {string} label
+ * The actions that would change something. Whether the job accepts them is the server's decision.
+ *
+ * @param {Job} job
+ * @returns {Verb[]}
  */
-function button(action, label) {
-  // The key keeps a "Pause" that the user is aiming at from turning into "Resume".
-  return element(
-    'button',
-    { type: 'button', class: 'operate', 'data-action': action, 'data-key': action },
-    label,
+function verbsFor({ status, pause, words }) {
+  const isPaused = status === 'paused';
+  /** @type {[Verb, boolean][]} */
+  const verbs = [
+    ['resume', isPaused],
+    ['pause', !isPaused || pause?.untilMs !== undefined],
+    ['run', true],
+    ['skip', words.owed !== ''],
+    ['remove', true],
+  ];
+  return verbs.filter(([, isUseful]) => isUseful).map(([verb]) => verb);
+}
+
+/**
+ * Says why some buttons don't work, or what else they need.
+ *
+ * @param {readonly Verb[]} verbs
+ * @param {Choices} choices
+ */
+function obstacles(verbs, { refusals, asleep }) {
+  const list = new Intl.ListFormat('en-GB', { type: 'disjunction' });
+  const notes = [...Map.groupBy(verbs, (verb) => refusals[verb])].flatMap(([refusal, refused]) =>
+    refusal === undefined ? [] : [`You can’t ${list.format(refused)} it. ${printable(refusal)}`],
   );
+  return asleep ? [...notes, ASLEEP_NOTE] : notes;
+}
+
+/**
+ * A button that doesn't work stays in its place, or the others would move under the mouse with each run.
+ *
+ * @param {Verb} verb
+ * @param {Job} job
+ * @param {boolean} isPossible
+ */
+function button(verb, { status }, isPossible) {
+  const label = verb === 'pause' && status === 'paused' ? 'Extend the pause …' : BUTTON_LABELS[verb];
+  // The key keeps a "Pause" that the user is aiming at from turning into another button.
+  const attributes = { 'data-action': verb, 'data-key': label, 'aria-disabled': String(!isPossible) };
+  return element('button', { type: 'button', class: 'operate', ...attributes }, label);
 }
 
 /**
@@ -104,7 +146,8 @@ function button(action, label) {
  * @returns {Element[]}
  */
 function chartOf(runs) {
-  if (runs.length === 0) return [];
+  // A run that was lost or is in progress has no duration.
+  if (runs.every(({ durationMs }) => durationMs === null)) return [];
   const longestMs = Math.max(...runs.map(({ durationMs }) => durationMs ?? 0));
   const bars = runs.map(({ outcome, durationMs, tickMs }, i) => {
     const height = Math.max(4, (HEIGHT * (durationMs ?? 0)) / (longestMs || 1));
@@ -132,6 +175,17 @@ function svg(tag, attributes, ...children) {
   return made;
 }
 
+/** @param {RunRequest} request */
+function expiredPart({ tickMs, by }) {
+  const when = tickMs === undefined ? '' : `${tickText(tickMs)} `;
+  return element(
+    'li',
+    { class: 'tick' },
+    element('p', {}, when, element('span', { class: 'risk' }, 'Request expired')),
+    element('p', { class: 'quiet advice' }, `requested by ${authorText(by)}`),
+  );
+}
+
 /** @param {PastTick} tick */
 function tickPart({ tickMs, untilMs, outcome, attempts, durationMs, owner, request, error, reason }) {
   const isRange = untilMs !== undefined;
@@ -141,7 +195,7 @@ function tickPart({ tickMs, untilMs, outcome, attempts, durationMs, owner, reque
     ...(durationMs === null ? [] : [measuredText(durationMs)]),
     ...(attempts > 1 ? [countText(attempts, 'attempt')] : []),
     ...(request === undefined ? [] : [`requested by ${authorText(request.by)}`]),
-    ...(reason === undefined ? [] : [`“${printable(reason)}”`]),
+    ...(reason === undefined ? [] : [outcome === 'skipped' ? authorText(reason) : `“${printable(reason)}”`]),
   ];
   const isBad = ['failed', 'lost', 'dropped', 'missed'].includes(outcome);
   return element(

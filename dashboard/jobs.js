@@ -16,7 +16,7 @@ import {
   tickText,
 } from './text.js';
 
-/** @import { Job, JobsPage, PastTick } from './api.js' */
+/** @import { Job, JobsPage, PastTick, Verb } from './api.js' */
 
 /** A warning truncates an error after this many characters. The table shows all of it. */
 const MAX_ERROR_LENGTH = 160;
@@ -33,6 +33,16 @@ export const OUTCOMES = {
   paused: 'skipped by a pause',
   skipped: 'skipped by an operator',
 };
+/** @type {Readonly<Record<Verb, string>>} */
+export const BUTTON_LABELS = {
+  pause: 'Pause …',
+  resume: 'Resume …',
+  run: 'Run again …',
+  skip: 'Skip what it owes …',
+  remove: 'Remove …',
+};
+export const PERMISSION_NOTE =
+  'You need the break permission to pause, resume, run, skip or remove this job.';
 /** @type {Readonly<Record<string, string>>} */
 const HEADLINES = {
   stopped: 'This job has stopped.',
@@ -133,6 +143,19 @@ export function explainJob(job, maxErrorLength = MAX_ERROR_LENGTH) {
   return parts;
 }
 
+/**
+ * The button for a job's advice in a list. It leads to the job's page, and opens the dialog there.
+ *
+ * @param {Job} job
+ * @returns {HTMLElement[]}
+ */
+export function advisedButton({ name, advised, mayBreak }) {
+  if (advised === undefined) return [];
+  if (!mayBreak) return [element('p', { class: 'quiet advice' }, PERMISSION_NOTE)];
+  const attributes = { type: 'button', class: 'advised', 'data-job': name, 'data-action': advised };
+  return [element('p', { 'data-key': advised }, element('button', attributes, BUTTON_LABELS[advised]))];
+}
+
 /** @param {Job} job */
 function hasFailed({ lastRun }) {
   return (lastRun?.outcome === 'failed' || lastRun?.outcome === 'lost') && lastRun.repaired !== true;
@@ -181,6 +204,7 @@ function rowOf(job) {
   if (status === 'paused') state.append(pausePart(job));
   for (const text of [hasFailed(job) ? words.loss : undefined, words.advice])
     if (text !== undefined) state.append(element('p', { class: 'advice' }, printable(text)));
+  state.append(...advisedButton(job));
   return element(
     'tr',
     { 'data-key': name, class: needsAttention ? '' : 'calm' },

@@ -3,7 +3,7 @@
 import { linkTo } from './address.js';
 import { kindOf } from './api.js';
 import { element } from './dom.js';
-import { jobParts } from './job-page.js';
+import { jobParts, removedJobPart } from './job-page.js';
 import { isRenewed, leaseOf } from './lock-table.js';
 import { age, left } from './running.js';
 import {
@@ -22,15 +22,16 @@ import { leftText, nameText, ownerText, processText, shortOwnerText, timeText } 
 /**
  * @param {LockPage} page
  * @param {HTMLElement} queue
+ * @param {boolean} wasJob whether the user has seen a job on this page
  * @returns {HTMLElement[]}
  */
-export function lockParts(
-  { lock, holdUp, troubles, knownLosses, mayBreak, you, events, nowMs, job, history = [] },
-  queue,
-) {
+export function lockParts(page, queue, wasJob) {
+  const { lock, holdUp, troubles, knownLosses, mayBreak, you, events, nowMs, job } = page;
   const { holders } = lock;
+  const removed = job === undefined && wasJob ? [removedJobPart()] : [];
+  if (removed.length > 0 && holders.length + lock.waiting + troubles.length === 0) return removed;
   const kind = kindOf(lock, holders.length);
-  const [jobPart, ticksPart] = job === undefined ? [] : jobParts(job, history, mayBreak);
+  const [jobPart, ticksPart] = job === undefined ? removed : jobParts(job, page);
   const warnings = troubles.map((incident) => {
     const { kind, token, refusedAtMs } = incident;
     if (kind === 'lost' && !refusedAtMs && knownLosses.includes(token))

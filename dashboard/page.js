@@ -6,7 +6,7 @@ import { Figures } from './charts.js';
 import { guardButtons, noteUpdate } from './clicks.js';
 import { byId, element, setText, show } from './dom.js';
 import { openFinishDialog } from './finish-dialog.js';
-import { openJobDialog } from './job-dialog.js';
+import { followJob, openJobDialog } from './job-dialog.js';
 import { showJobs } from './jobs.js';
 import { lockParts } from './lock-page.js';
 import { showOnce } from './once.js';
@@ -62,6 +62,8 @@ let overviewAtMs = Number.POSITIVE_INFINITY;
 let shownLock;
 /** @type {import('./queue.js').ReadQueue | undefined} */
 let readQueue;
+/** @type {DOMStringMap | undefined} the job and the action of a button in a list, until that job's page has loaded */
+let advised;
 /** The number of the latest refresh. Responses to earlier ones are ignored. */
 let latestRefresh = 0;
 /** @type {number | undefined} */
@@ -172,8 +174,15 @@ function leaveMissingPage(found) {
 function showLock(page) {
   shownLock = page;
   setClock(page.nowMs);
-  show(byId('lock-parts', HTMLElement), ...lockParts(page, queuePart(page, view, readQueue)));
+  // The store keeps no trace of a removed job, so the history entry remembers it across a reload.
+  if (page.job !== undefined && !history.state?.wasJob)
+    history.replaceState({ ...history.state, wasJob: true }, '');
+  const queue = queuePart(page, view, readQueue);
+  show(byId('lock-parts', HTMLElement), ...lockParts(page, queue, history.state?.wasJob === true));
   showSuccession(page);
+  followJob(page);
+  if (advised?.job === page.lock.name) openJobDialog(server, page, advised.action, reporter());
+  advised = undefined;
 }
 
 /** Shows the page for the current URL, with the data that it had last. The server's next response updates it. */
@@ -335,13 +344,14 @@ function updateViewFromUrl() {
   view = viewAt(location.hash);
   readQueue = undefined;
   if (view.lock === undefined) {
+    advised = undefined;
     overviewLink = linkTo(view);
     const { find } = TABS[view.tab];
     if (document.activeElement !== find) find.value = view.find;
   } else {
     // The history entry remembers where the user came from, which a reload or the back button would otherwise lose.
     overviewLink = history.state?.overviewLink ?? overviewLink;
-    history.replaceState({ overviewLink }, '');
+    history.replaceState({ ...history.state, overviewLink }, '');
   }
   return before;
 }
@@ -409,6 +419,10 @@ document.addEventListener('click', async ({ target }) => {
   noteUpdate();
   if (target.matches('.operate') && shownLock !== undefined)
     openJobDialog(server, shownLock, target.dataset.action, reporter());
+  if (target.matches('.advised')) {
+    advised = { ...target.dataset };
+    location.hash = linkTo({ lock: advised.job });
+  }
   if (target.matches('.settle')) openSettleDialog(server, target, reporter());
   if (target.matches('.break') && view.lock !== undefined)
     openBreakDialog(server, view.lock, target, reporter());

@@ -3,7 +3,7 @@
 import { linkTo } from './address.js';
 import { byId, element, setText, show } from './dom.js';
 import { explainGroup } from './groups.js';
-import { explainJob } from './jobs.js';
+import { advisedButton, explainJob } from './jobs.js';
 import { lockLink } from './lock-table.js';
 import { onceWarnings } from './once.js';
 import {
@@ -81,7 +81,7 @@ function render(overview, once) {
         job.status === 'late' || job.status === 'paused' ? 'queue' : 'failed',
         job.name,
         [],
-        explainJob(job),
+        [...explainJob(job), ...advisedButton(job)],
       ),
     ),
   ];
@@ -94,8 +94,9 @@ function render(overview, once) {
   open.unshift(...onceWarnings(once));
   if (overview.storeProblem !== undefined) open.unshift(storeWarning(overview.storeProblem));
   const count = open.length + overview.moreWarnings;
-  const gap = ONCE_GAPS[once.state];
-  const scope = scopeText(overview) || (gap === undefined ? '' : ' among the locks and jobs');
+  // A table that isn't there may have been renamed, but a server without a database for it misses nothing that it should read.
+  const gap = once.unused ? undefined : ONCE_GAPS[once.state];
+  const scope = scopeText(overview) || (once.state === 'complete' ? '' : ' among the locks and jobs');
   const calm = `${dismissed === 0 ? 'Nothing needs attention' : 'No new warnings'}${scope}`;
   if (isStale) showStaleHeadline();
   else if (count > 0) {

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient } from 'mongodb';
 import { createPool } from 'mysql2/promise';
 import pg from 'pg';
+import type { Pawl } from '../../src/index.ts';
 import { ONCE_DATABASES } from '../once-databases.ts';
 import { TODAY } from '../packages.ts';
 import { connected, resources, suite, temporaryFolder } from '../resources.ts';
@@ -19,6 +20,7 @@ const SIZES = [scaled(1000), scaled(10_000)];
 const FINISHED = scaled(1_000_000);
 const VIEWERS = 20;
 const WATCH_MS = scaled(120_000);
+const HOUR_MS = 3_600_000;
 const BATCH_SIZE = 10_000;
 /** A renewal reads all requests of its session, so frequent ones would disturb the measurement. */
 const QUEUE_TTL_MS = 600_000;
@@ -28,7 +30,9 @@ const VIEWS = {
   'the first page': ['v1/overview?limit=50', 'v1/once?limit=1', 'v1/activity'],
   Jobs: ['v1/overview/jobs?limit=50'],
   'Jobs, with a search': ['v1/overview/jobs?limit=50&search=job-19'],
+  'Jobs, by status': ['v1/overview/jobs?limit=50&search=failed'],
   "a job's page": ['v1/timeline?lock=job-1'],
+  "a job's page, with 1,000 skipped ticks": ['v1/timeline?lock=skipped'],
   'a long queue': ['v1/timeline?lock=busy'],
   'its last page': ['v1/timeline?lock=busy', 'v1/lock/waiters?name=busy&limit=50&from=LAST'],
   'that queue, with a search': [
@@ -94,6 +98,18 @@ async function addFinished(url: string): Promise<void> {
     await insert(Array.from({ length: BATCH_SIZE }, (_, i) => `paid-${from + i}`));
 }
 
+/** Adds a job whose page has to work out which of many ticks in a time zone can run again. */
+async function addSkipped(pawl: Pawl): Promise<void> {
+  await pawl.skipJob('skipped', { through: Date.now() - 1000 * HOUR_MS, create: true });
+  pawl.every('skipped', '0 * * * *', () => {}, {
+    onCrash: 'repeat',
+    catchUpMs: HOUR_MS,
+    timezone: 'Europe/Berlin',
+  });
+  while ((await pawl.inspect('skipped')).job?.status !== 'stopped') await sleep(100);
+  await pawl.skipJob('skipped');
+}
+
 async function measure(kind: string, url: string): Promise<void> {
   const { once, onceStore, sqliteOnceStore } = await TODAY.load('pawl/fences/once');
   const pawl = await connected(TODAY, url);
@@ -103,6 +119,7 @@ async function measure(kind: string, url: string): Promise<void> {
       : resources.use(onceStore(url));
   const fail = () => Promise.reject(new Error('The provider is down.'));
   await pawl.acquire('busy', { ttlMs: QUEUE_TTL_MS });
+  await addSkipped(pawl);
   const queueing = new AbortController();
   const { signal } = queueing;
   setMaxListeners(0, signal);

@@ -6,6 +6,11 @@ const POLL_INTERVAL_MS = 250;
 /** Matches a script that calls the command `pawl`, but not a script where `pawl` is only part of a path. */
 const CALLS_PAWL = /(^|[\s'"&|;])pawl['"]?(\s|$)/;
 
+/** Whether this process comes from `npx pawl …`, or from a script of a package.json. */
+export function isStartedByNpm(): boolean {
+  return CALLS_PAWL.test(process.env.npm_lifecycle_script ?? '');
+}
+
 /**
  * Calls `onGone` if npm has started this process in a shell, and the shell ends before this process.
  *
@@ -18,7 +23,7 @@ const CALLS_PAWL = /(^|[\s'"&|;])pawl['"]?(\s|$)/;
  * @returns a function that stops watching the shell.
  */
 export function watchNpmShell(onGone: () => void): () => void {
-  if (!CALLS_PAWL.test(process.env.npm_lifecycle_script ?? '')) return () => {};
+  if (!isStartedByNpm()) return () => {};
   const shell = process.ppid;
   const timer = repeat(systemClock, POLL_INTERVAL_MS, () => {
     if (process.ppid === shell) return;

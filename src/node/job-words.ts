@@ -1,7 +1,7 @@
 /** What the commands and the dashboard say about a job, so that they agree. */
 
 import type { EndedRun } from '../core/jobs/job.ts';
-import { AHEAD_ADVICE, BEHIND_ADVICE, endOf } from '../core/jobs/requests.ts';
+import { endOf } from '../core/jobs/requests.ts';
 import type { JobState } from '../core/jobs/state.ts';
 import { MAX_OWED_TICKS } from '../core/jobs/tick-count.ts';
 import { retryDelayMs, tickText } from '../core/jobs/ticks.ts';
@@ -11,7 +11,7 @@ export function statusText({ status }: JobState): string {
   return status === 'catchingUp' ? 'catching up' : printable(status);
 }
 
-/** Says what an operator should do about a job. `undefined` if there is nothing to do. */
+/** Says what an operator should do about a job, if anything. The reader adds a button or a command for `advisedStep`. */
 export function adviceFor(job: JobState): string | undefined {
   const { status, overdue, schedule, running, lastRun, nextTickMs, owedTicks, pause } = job;
   switch (status) {
@@ -25,17 +25,17 @@ export function adviceFor(job: JobState): string | undefined {
         : "Its tick won't be retried. Fix the cause, and run that tick again if that is safe.";
     case 'late':
       if (schedule === undefined && running === null)
-        return 'Check that its scheduler still runs. If you have removed the job, forget it with "pawl reset-job".';
+        return 'Check that its scheduler still runs. If you have retired the job, remove it.';
       return running === null
-        ? 'Check that an instance has this job, and that its runs are shorter than its period. If you have removed the job, forget it with "pawl reset-job".'
+        ? 'Check that an instance has this job, and that its runs are shorter than its period. If you have retired the job, remove it.'
         : 'Its current run hangs, or its runs are too slow to keep up. Check the instance that runs it.';
     case 'stopped':
       return owedTicks === 0
-        ? `Its last tick lies in the future. ${AHEAD_ADVICE}`
-        : `It is further behind than its catchUpMs allows. ${BEHIND_ADVICE}`;
+        ? 'Its last tick lies in the future. Correct the clocks, and then wait for that time, or remove the job so that it starts over.'
+        : 'It is further behind than its catchUpMs allows. Raise catchUpMs to run the missed ticks, or skip them.';
     case 'paused':
       if (pause?.renamedTo !== undefined)
-        return 'It has been renamed. Once no instance has this name, remove it with "pawl reset-job".';
+        return 'It has been renamed. Once no instance has this name, remove it.';
       return overdue
         ? 'Its pause may have been forgotten. Ask whoever paused it, because a resume starts the ticks that it owes.'
         : undefined;
@@ -69,7 +69,7 @@ export function owedText(job: JobState): string {
 /** Says what a job will do, after an operator has resumed it or skipped ticks. */
 export function outlook(job: JobState): string {
   const { status, schedule, owedTicks = 0 } = job;
-  if (status === 'stopped') return `The job stays stopped. ${adviceFor(job)}`;
+  if (status === 'stopped') return 'The job stays stopped.';
   const when = status === 'paused' ? 'After its pause, the job' : 'The job now';
   if (owedTicks > 0)
     return `${when} runs the ${owedTicks === 1 ? 'tick' : `${owedText(job)} ticks`} that it owes.`;

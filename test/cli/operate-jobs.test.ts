@@ -171,7 +171,7 @@ it('reset-job removes a retired job, but not while it is paused (docs/tasks/oper
 
 it('J7: reset-job says which ticks a removed job still owed, and how to keep them', async () => {
   await registerEarlier(bench.db, 2 * DAY, ['bill', DAY, BILLING]);
-  const [, tick] = /still owed 2 ticks.*--create --through (\S+)/.exec(await output('reset-job', 'bill'));
+  const [, tick] = /still owed 2 ticks.*--create --through (\S+)/s.exec(await output('reset-job', 'bill'));
   await bench.run('skip-job', 'bill', '--create', '--through', tick);
   await using pawl = await connect(bench.db);
   const ticks = [];

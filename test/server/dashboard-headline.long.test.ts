@@ -60,6 +60,19 @@ describe.skipIf(CHROMIUM === undefined)(
       await takePictures(restarted, 'unsure');
     });
 
+    it.for([
+      ['a store that cannot hold its records', async () => (await running()).server.url],
+      ['--once none', async () => (await bench.serve('--once', 'none')).url],
+    ] as const)('has a green tick for the locks and jobs without once, given %s', async ([, start]) => {
+      const page = await BrowserPage.open(await start());
+      const title = await waitForText(page, '#attention-title', 'Nothing');
+      expect([title, await hasTick(page)]).toEqual([
+        'Nothing needs attention among the locks and jobs',
+        true,
+      ]);
+      expect(await page.text('#once-note')).toContain('The runs of once are not checked');
+    });
+
     it('loses its green tick while the server is frozen, and gets it back afterwards', async () => {
       await bench.run('migrate');
       using db = new DatabaseSync(bench.db, { timeout: 5000 });

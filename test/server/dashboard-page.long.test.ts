@@ -7,8 +7,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { MemoryFaults, MemoryStore, memoryEngine } from '../../src/engines/memory/index.ts';
 import { LockNode } from '../../src/node/lock-node.ts';
 import { hashToken } from '../../src/server/index.ts';
+import { Bench } from '../cli/cli.ts';
 import { BrowserPage, CHROMIUM, waitForText } from './browser.ts';
 import { client, running, until } from './setup.ts';
+
+const bench = new Bench();
 
 const HOSTILE = `<img src=x onerror="document.title='pwned'">`;
 const HOLDER = fileURLToPath(new URL('./holder-child.ts', import.meta.url));
@@ -220,11 +223,13 @@ describe.skipIf(CHROMIUM === undefined)('the dashboard (in Chromium)', () => {
     expect(late).toBe(0);
   }, 60_000);
 
-  it('suggests a pawl run command when no lock is in use', async () => {
+  it('suggests a pawl run command when no lock is in use, which works as printed', async () => {
     const { server } = await running();
     const page = await BrowserPage.open(server.url);
     const command = `pawl run my-first-lock --server ${server.url} -- sleep 30`;
     await waitForText(page, '#empty', 'No lock is in use', command);
+    bench.shell(`pawl() { $PAWL "$@"; }; ${await page.text('#command')}`);
+    await waitForText(page, '#rows', 'my-first-lock');
   }, 60_000);
 
   it('asks for an access token, shows only what it may read, and stops polling while signed out', async () => {
