@@ -11,7 +11,7 @@ it.skipIf(!haveProgram('python3'))(
   async () => {
     const env = { ...process.env, NODE: process.execPath, PYTHONDONTWRITEBYTECODE: '1' };
     const said = await promisify(execFile)('python3', ['-m', 'unittest'], { cwd: folder, env });
-    expect(said.stderr).toMatch(/Ran \d\d tests in/);
+    expect(said.stderr).toMatch(/Ran \d{3} tests in/);
   },
   900_000,
 );

@@ -165,6 +165,8 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
             self.assertEqual(1, len(self.server.holders(self.lock)))
 
     def test_s6_a_refused_acquire_leaves_no_thread_and_no_session(self) -> None:
+        # An earlier test may have left a spare session with its timer.
+        until(lambda: not any(isinstance(each, threading.Timer) for each in threading.enumerate()))
         with self.client.acquire(self.lock, ttl=60):
             threads, sessions = threading.active_count(), self.server.sessions()
             for _ in range(10):
@@ -181,11 +183,10 @@ with pawl.Client(sys.argv[1]).acquire(sys.argv[2], ttl=60):
 
     def test_s5_a_request_whose_answer_was_lost_is_repeated(self) -> None:
         proxy = self.proxy()
-        client = pawl.Client(proxy.url)
         for lost in ("/v1/sessions ", "/acquire", "/keepalive", "/release", "DELETE"):
             with self.subTest(lost):
                 proxy.lose = lost
-                with client.acquire(self.lock, ttl=6, wait=0) as lease:
+                with pawl.Client(proxy.url).acquire(self.lock, ttl=6, wait=0) as lease:
                     until(lambda: proxy.lose != "/keepalive")
                     self.assertEqual([str(lease.token)], [each["token"] for each in self.server.holders(self.lock)])
                 self.assertEqual("", proxy.lose)
