@@ -5,8 +5,8 @@
  *   npm run bench -- [SUITE…] [--previous] [--quick] [--database NAME] [--pass NAME]
  *
  * A suite is a file in `bench/suites`. `--previous` adds the previous release as a contestant. `--quick` only shows that each
- * suite works. `--database` limits the suites `busy`, `dashboard`, `guards`, `mysql`, `listings` and those of `once` to some databases, such as
- * `mariadb` or `postgres,pgbouncer`.
+ * suite works. `--database` limits the suites `busy`, `dashboard`, `guards`, `jobs`, `mysql`, `listings` and those of `once` to some
+ * databases, such as `mariadb` or `postgres,pgbouncer`.
  * The suites for locks, fenced writes and `once` have three passes, and `--pass` chooses one: `warm` on loopback, `distant` with
  * 1 ms added to each round trip, and `cold` for the first calls of a new process.
  * After one run, `node --cpu-prof bench/suites/NAME.ts` profiles a suite with the same build.
@@ -21,7 +21,7 @@ import { flags, hasOnePass, names, PASSES, pass } from './settings.ts';
 import { median } from './statistics.ts';
 
 const SUITES = join(import.meta.dirname, 'suites');
-const WITH_PASSES = ['redis', 'postgres', 'mysql', 'mongodb', 'once'];
+const WITH_PASSES = ['redis', 'postgres', 'mysql', 'mongodb', 'once', 'orms'];
 
 const allSuites = readdirSync(SUITES).map((file) => basename(file, '.ts'));
 const unknown = names.filter((name) => !allSuites.includes(name));

@@ -5,9 +5,9 @@ import { endProcess, freePort } from '../test/support/servers/server-tools.ts';
 import { resources } from './resources.ts';
 
 /** Starts a package's `pawl serve` for the running suite. */
-export async function serve(release: Release, db: string, port?: number) {
+export async function serve(release: Release, db: string, port?: number, flags: readonly string[] = []) {
   port ??= await freePort();
-  const args = [release.bin, 'serve', '--port', `${port}`, '--db', db, '--log', 'error'];
+  const args = [release.bin, 'serve', '--port', `${port}`, '--db', db, '--log', 'error', ...flags];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const kill = () => endProcess(child, 'SIGKILL');
   resources.defer(kill);
