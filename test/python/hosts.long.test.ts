@@ -81,9 +81,9 @@ describe.skipIf(!havePython)('a Python program (clients/python/README.md)', { ti
   it("C10: loses its lease while it can't look up the server", async () => {
     const python = (await setUp()).run(`
       def fail(*_): raise socket.gaierror(socket.EAI_AGAIN, 'Temporary failure in name resolution')
-      with client.acquire('a', ttl=4):
+      with client.acquire('a', ttl=10):
           socket.getaddrinfo = fail
-          time.sleep(4)`);
+          time.sleep(10)`);
     await python.exitCode;
     expect(python.output).toContain('LeaseLostError');
   });
