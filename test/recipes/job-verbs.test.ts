@@ -30,6 +30,17 @@ describe('skipJob', () => {
     await expect(run({ tick: at(9) })).rejects.toMatchObject(refusal(/has no record of a tick/));
   });
 
+  it("J2: doesn't use up the coming call of a job with everyMs", async () => {
+    const { world, operator, skip, until } = await operated();
+    const call = () => world.settle(operator.pawl.oncePer('job', { everyMs: DAY }, () => {}));
+    await until(3);
+    await call();
+    await until(46);
+    await expect(skip(46)).rejects.toMatchObject(refusal(/would also skip those up to/));
+    await until(51);
+    expect(await call()).toMatchObject({ ran: true });
+  });
+
   it('says how to correct a start that was too late, and what a new job needs', async () => {
     const { skip, until } = await operated();
     await until(5.5);
