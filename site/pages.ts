@@ -21,7 +21,9 @@ export interface Site {
 /** A link to a file of the repository. Code comes first, so that a link in it stays text. */
 const LINK = /^```[\s\S]*?^```|`[^`\n]*`|\]\((?![a-z]+:|#)([^)#\s]+)(#[^)]*)?\)/gm;
 /** The indexes of the folders that the npm package leaves out. They name their pages in code, because links would break there. */
-const UNLINKED_INDEXES = ['docs/internals', 'docs/lab', 'docs/reference/api', 'examples'].map((folder) => `${folder}/README.md`);
+const UNLINKED_INDEXES = ['docs/internals', 'docs/lab', 'docs/reference/api', 'examples'].map(
+  (folder) => `${folder}/README.md`,
+);
 const PICTURE = /\.(png|svg)$/;
 
 /** @throws if a link leads to no file */

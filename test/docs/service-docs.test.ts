@@ -69,7 +69,9 @@ describe('docs/service.md', () => {
 
     for (const said of [/^token \d+ sends the report\n$/, /^another machine/])
       expect(await play('python3', ['-c', snippet('python', readme, 2)])).toMatch(said);
-    expect(await play('python3', ['-c', snippet('python', readme, 3)])).toMatch(/^token \d+ runs an export\n$/);
+    expect(await play('python3', ['-c', snippet('python', readme, 3)])).toMatch(
+      /^token \d+ runs an export\n$/,
+    );
   });
 
   it.skipIf(!haveProgram('python3'))(
