@@ -42,7 +42,7 @@ console.log(JSON.stringify(files));`);
   // `onceStore` reads and opens a connection string with the same code as the engines.
   const modules = files
     .flatMap(modulesIn)
-    .filter((module) => !/\/(url|opener|optional-tls|(from-)?address)\.ts$/.test(module));
+    .filter((module) => !/\/(url|opener|optional-tls|quiet-close|(from-)?address)\.ts$/.test(module));
   return {
     files,
     engines: found(modules, /^src\/engines\/(\w+)\//),

@@ -156,11 +156,11 @@ describe.skipIf(CHROMIUM === undefined)('the site in a browser', () => {
       expect(await (await fetch(new URL(hit, url))).text(), hit).toContain('PAWL_LEASE_LOST');
   });
 
-  it('shows a sample and the install command on the first screen of the home page', async () => {
+  it('shows the install command and the start of the program on the first screen of the home page', async () => {
     const page = await open();
     const firstScreen = await inPage(page, () =>
       [...document.querySelectorAll('main pre')]
-        .filter((code) => code.getBoundingClientRect().bottom <= 768)
+        .filter((code) => code.getBoundingClientRect().top <= 700)
         .map((code) => code.textContent)
         .join(),
     );
