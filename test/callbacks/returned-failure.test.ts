@@ -89,6 +89,8 @@ describe('returnedFailure', () => {
     ['a batch in a field', { results: [sent, notSent] }, true],
     ['a failed step next to a batch', { mail: notSent, results: [sent, notSent] }, true],
     ['a result of Promise.allSettled that has only failures', [rejected, settled(401)], true],
+    ['such a result in a field of its own', { results: [rejected] }, true],
+    ['chunks that have all failed', [[rejected], [rejected]], true],
     ['steps of which the first has succeeded', { user: sent, mail: notSent }, false],
     ["a helper's success around a failure", { data: notSent, error: null }, false],
   ])('O2: finds the failure in %s, and knows whether it is part of a batch', (_, value, isInBatch) => {
@@ -99,6 +101,12 @@ describe('returnedFailure', () => {
   circular.self = circular;
   it.each([
     ['a result of Promise.allSettled with one success', [settled(200), settled(503), rejected]],
+    [
+      'such a result with a string as a reason',
+      [settled(200), settled(503), { ...rejected, reason: 'timeout' }],
+    ],
+    ['a summary that lists the rejections', { sent: 2, failed: [rejected] }],
+    ['chunks of which one has only rejections', [[settled(200)], [rejected]]],
     ['an empty batch', []],
     [
       "the user's own rejections",

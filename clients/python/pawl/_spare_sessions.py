@@ -50,6 +50,10 @@ class SpareSessions:
         # This also runs when Python exits, which ends the timers.
         weakref.finalize(self, _close_all, servers, self._spare)
 
+    def __reduce__(self) -> tuple[type[SpareSessions], tuple[Servers]]:
+        """A copy of a client starts without any, because two leases must not share one."""
+        return SpareSessions, (self._servers,)
+
     def take(self, ttl: float) -> Session | None:
         """Returns a session with this TTL, which the caller must close or offer again."""
         for session in self._spare[::-1]:

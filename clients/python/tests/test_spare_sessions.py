@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import os
+import pickle
 import subprocess
 import sys
 import threading
@@ -77,6 +79,12 @@ class SpareSessionsTest(unittest.TestCase):
         for _ in range(5):
             self.lock(max_hold=TTL)
         self.assertEqual(self.requests, ["acquire", "release"] * 5)
+
+    def test_s2_a_copy_of_a_client_has_its_own_sessions_and_connections(self) -> None:
+        session = self.spare()
+        for client in (copy.deepcopy(self.client), pickle.loads(pickle.dumps(self.client))):
+            with client.acquire(self.name, ttl=TTL) as lease:
+                self.assertNotEqual(lease._session, session)
 
     def test_a_single_lock_leaves_no_session(self) -> None:
         self.assertFalse(self.is_open(self.lock()))
