@@ -112,7 +112,7 @@ function outlookFromNow() {
   let hasCaughtUp = false;
   return ({ status, words }) => {
     hasCaughtUp ||= words?.owed === '';
-    if (status === 'stopped') return ' It stays stopped.';
+    if (status === 'stopped') return ' It stays stopped, because it is still too far behind.';
     return words === undefined || hasCaughtUp ? '' : ` ${words.outlook}`;
   };
 }
@@ -192,7 +192,7 @@ function running({ job: { status, schedule, lastRun }, choices, history = [] }, 
       ? ''
       : ` Its maxLateMs of ${ageText(schedule.maxLateMs)} suggests that a late run can do harm.`;
   const restart = choices.asleep
-    ? ' The job has no pollMs and its instances are asleep, so you then have to restart one of them.'
+    ? ' The job has no pollMs, so its instances sleep until the next tick. To start the run sooner, you have to restart one of them.'
     : '';
   const owedEffect =
     status === 'late'
@@ -229,7 +229,7 @@ function running({ job: { status, schedule, lastRun }, choices, history = [] }, 
 /** @param {import('./api.js').RunRequest} request */
 function requestText({ tickMs, asleep, atMs, untilMs }) {
   const which = tickMs === undefined ? '' : ` of the tick ${tickText(tickMs)}`;
-  const restart = asleep ? ' Restart one instance to start it.' : '';
+  const restart = asleep ? ' Restart one instance to start it before the next tick.' : '';
   return `You have asked for a run${which}.${restart} The request expires after ${ageText(untilMs - atMs)}.`;
 }
 

@@ -40,7 +40,9 @@ export function jobParts(job, { history = [], choices, expiredRequest }) {
     if (words.advice !== undefined) parts.push(element('p', { class: 'advice' }, words.advice));
   }
   if (request !== undefined) {
-    const advice = request.asleep ? ' The instances are asleep, so restart one to start it.' : '';
+    const advice = request.asleep
+      ? ' The instances are asleep, so restart one to start it before the next tick.'
+      : '';
     parts.push(line(`${authorText(request.by)} has asked for a run, which has not started yet.${advice}`));
   }
   if (expiredRequest !== undefined)
@@ -48,7 +50,7 @@ export function jobParts(job, { history = [], choices, expiredRequest }) {
   if (extraRun !== undefined)
     parts.push(line(who(extraRun.owner), ` is running the tick ${tickText(extraRun.tickMs)} again.`));
   if (lastExtraRun !== undefined) {
-    const ending = lastExtraRun.outcome === 'succeeded' ? 'has succeeded' : 'has not succeeded';
+    const ending = lastExtraRun.outcome === 'succeeded' ? 'has succeeded' : 'has failed';
     parts.push(line(`An extra run of the tick ${tickText(lastExtraRun.tickMs)} ${ending}.`));
   }
   if (words.schedule !== '') parts.push(line(`Schedule: ${printable(words.schedule)}.`));
@@ -57,7 +59,10 @@ export function jobParts(job, { history = [], choices, expiredRequest }) {
 
   const verbs = job.mayBreak && choices !== undefined ? verbsFor(job) : [];
   const buttons = verbs.map((verb) => button(verb, job, choices?.refusals[verb] === undefined));
-  const notes = choices === undefined ? [] : job.mayBreak ? obstacles(verbs, choices) : [PERMISSION_NOTE];
+  // The line about a pending request already says why there can't be another.
+  const unexplained = verbs.filter((verb) => verb !== 'run' || request === undefined);
+  const notes =
+    choices === undefined ? [] : job.mayBreak ? obstacles(unexplained, choices) : [PERMISSION_NOTE];
   parts.push(...notes.map((note) => element('p', { class: 'quiet advice' }, note)));
   return [
     element(

@@ -196,7 +196,8 @@ export function nextTickPart(job) {
 function rowOf(job) {
   const { name, status, running, lastRun, lastExtraRun, lastSuccessMs, needsAttention, words } = job;
   // A run by hand only takes the place of the last one if it hides no failure.
-  const endedRun = lastExtraRun?.outcome === 'succeeded' && status !== 'failed' ? lastExtraRun : lastRun;
+  const isLatest = lastRun?.repaired || (lastExtraRun?.outcome === 'succeeded' && status !== 'failed');
+  const endedRun = (isLatest && lastExtraRun) || lastRun;
   const title = element('th', { scope: 'row', class: 'name' }, lockLink(name));
   if (words.schedule !== '') title.append(element('p', { class: 'kind' }, printable(words.schedule)));
   if (lastRun?.error !== undefined && hasFailed(job)) title.append(errorPart(lastRun.error));

@@ -56,7 +56,8 @@ function attemptText({ running, lastRun, schedule }: JobState): string {
 
 /** The run that a list of jobs shows as the last. An extra run only takes that place if it hides no failure. */
 export function latestEndedRun({ lastRun, lastExtraRun, status }: JobState): EndedRun | null {
-  return lastExtraRun?.outcome === 'succeeded' && status !== 'failed' ? lastExtraRun : lastRun;
+  const isLatest = lastRun?.repaired || (lastExtraRun?.outcome === 'succeeded' && status !== 'failed');
+  return (isLatest && lastExtraRun) || lastRun;
 }
 
 /** The number of ticks that a job owes. It is empty if there are none, and `?` if the record can't count them. */

@@ -59,7 +59,7 @@ describe.skipIf(CHROMIUM === undefined)("the dashboard's advice about jobs (in C
     await page.enter('#operate-tick', String(daysAgo(30)));
     await confirm(page);
     await waitForText(page, '#outcome', 'Restart one instance');
-    await waitForText(page, '#job', 'already has a request from somebody who gave the name "ada"');
+    await waitForText(page, '#job', '"ada" (not verified) has asked for a run');
     pawl.every('bill', DAY, () => {}, settings);
     await expect.poll(async () => (await job('bill')).lastExtraRun?.tickMs).toBe(daysAgo(30));
   });
