@@ -257,7 +257,7 @@ const OF_THE_SCHEDULES: readonly Mutation[] = [
     defect: 'a move is accepted although a tick has settled since its read',
     file: 'core/jobs/transition.ts',
     from: 'function isCurrent(',
-    to: 'function isCurrent() { return true; }\nfunction unused(',
+    to: 'const isCurrent = () => true;\nfunction unused(',
   },
 ];
 
