@@ -101,7 +101,7 @@ export const OF_THE_OPERATIONS: readonly Mutation[] = [
   {
     defect: "runJob returns another request's run",
     file: 'client/operate-job.ts',
-    from: 'request?.id === id',
-    to: 'request !== undefined',
+    from: '({ request }) => request?.id === id',
+    to: '({ request }) => request !== undefined',
   },
 ];
