@@ -5,7 +5,7 @@ import core from './core.config.js';
 
 export default {
   ...core,
-  mutate: ['src/leases/requests/*.ts', 'src/recipes/{jobs,flights}/*.ts'],
+  mutate: ['src/leases/requests/*.ts', 'src/recipes/{jobs,flights}/**/*.ts'],
   // Nearly all strings in these files are messages, or are compared in a condition, which has mutants of its own.
   mutator: { excludedMutations: ['StringLiteral'] },
   inProcess: {
