@@ -26,7 +26,7 @@ export async function generate(): Promise<{ pages: Map<string, string>; undocume
   const blocks = {
     'reference/compatibility': { node: tables.nodeVersions(), servers: serverVersions() },
     'internals/testing': { libraries: tables.libraryVersions() },
-    'reference/configuration': { keys: tables.configKeys(), variables: tables.flagVariables() },
+    'reference/configuration': { keys: tables.configKeys() },
     'reference/limits': {
       fixed: tables.fixedLimits(),
       capacities: tables.serverLimits('CAPACITIES'),
@@ -36,7 +36,6 @@ export async function generate(): Promise<{ pages: Map<string, string>; undocume
     'internals/protocol': {
       methods: protocol.methods(),
       events: protocol.eventShapes(),
-      types: protocol.namedTypes(),
       codes: protocol.closeCodes(),
     },
   };

@@ -1,7 +1,6 @@
 /** The tables of the WebSocket protocol, from the schemas of the codecs that read and write its messages. */
 
 import { CALLS } from '../../src/protocol/calls.ts';
-import { schemas } from '../../src/protocol/codecs.ts';
 import { hello, sessionEvent } from '../../src/protocol/messages.ts';
 import { CLOSE_CODES } from '../../src/protocol/transport.ts';
 import { code, paragraphs, table } from './markdown.ts';
@@ -24,7 +23,8 @@ function typeOf(schema: Schema): string {
   const { $ref, items, properties, required, type = '' } = schema;
   if ($ref !== undefined) return $ref.replace(/.*\//, '');
   if (items !== undefined) return `${typeOf(items)}[]`;
-  const choices = schema.enum?.map((value) => JSON.stringify(value)) ?? schema.anyOf?.map(typeOf);
+  const choices =
+    schema.enum?.map((value) => JSON.stringify(value)) ?? (schema.anyOf ?? schema.oneOf)?.map(typeOf);
   if (choices !== undefined) return choices.join(' | ');
   if (properties === undefined) return type;
   const fields = Object.entries(properties).map(([name, field]) => {
@@ -56,12 +56,6 @@ export function methods(): string {
 
 export function eventShapes(): string {
   return `${listed('`hello`', hello.schema)}\n${listed('`change` of `session` or `notice`', sessionEvent.schema)}`;
-}
-
-export function namedTypes(): string {
-  const used = new Set(JSON.stringify([CALLS, hello]).match(/(?<=schemas\/)\w+/g));
-  const rows = [...used].sort().map((name) => [code(name), code(typeOf(schemas[name] ?? {}))]);
-  return table(['Type', 'Shape'], rows);
 }
 
 export function closeCodes(): string {

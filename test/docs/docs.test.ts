@@ -158,8 +158,11 @@ describe('the documentation', { timeout: 180_000 }, () => {
     const tables = ['errors', 'configuration'].map((name) =>
       readFileSync(join(root, `docs/reference/${name}.md`), 'utf8'),
     );
+    const ofFlags = readFileSync(join(root, 'docs/reference/cli.md'), 'utf8').match(/(?<=\$)PAWL_\w+/g);
+    const isListed = (name) =>
+      ofFlags.includes(name) || tables.some((page) => page.includes(`\n| \`${name}\` |`));
     expect(names).toContain('PAWL_TICKS_NOT_ALIGNED');
-    expect(names.filter((name) => !tables.some((page) => page.includes(`\n| \`${name}\` |`)))).toEqual([]);
+    expect(names.filter((name) => !isListed(name))).toEqual([]);
   });
 
   it('docs/reference/errors.md says from where each class is imported', async () => {

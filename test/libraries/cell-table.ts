@@ -18,16 +18,17 @@ export function cellTables(): string[] {
   ]);
   const found = CELLS.flatMap((cell) => exceptionsOf(cell).map((text) => ({ ...cell, text })));
   const exceptions = [...Map.groupBy(found, ({ database, text }) => database + text).values()].map(
-    (cells) => [
-      cells[0].database,
-      cells.map(({ library }) => library.replace(/, (.*)/, ' ($1)')).join(', '),
-      cells[0].text,
-    ],
+    (cells) => [cells[0].database, cells.map(({ library }) => nameOf(library)).join(', '), cells[0].text],
   );
   return [
     table(['Database', 'Libraries'], libraries),
     table(['Database', 'Library', 'Exception'], exceptions),
   ];
+}
+
+/** Turns the label of a variant into a name that users know. */
+function nameOf(library: string): string {
+  return library.replace('postgres.js, oldest', 'postgres.js 3').replace(/, (.*)/, ' ($1)');
 }
 
 /** Leaves out what the database itself lacks, and nested transactions, which the library lacks without Pawl too. */

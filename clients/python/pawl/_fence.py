@@ -1,4 +1,4 @@
-"""Checks a token in the application's transaction (S7 in ARCHITECTURE.md).
+"""Checks a token in the application's transaction (S7 in docs/internals/promises.md).
 
 The statements use the same rows and locks as `tokens.ts` in src/fences/postgres and src/fences/mysql, which explain them.
 They have no parameters, because drivers disagree on placeholders. Names are sent in hexadecimal instead, which also means

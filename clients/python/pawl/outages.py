@@ -1,4 +1,4 @@
-"""Keeps a job that may wait from losing its tick in an outage (J2 in ARCHITECTURE.md)."""
+"""Keeps a job that may wait from losing its tick in an outage (J2 in docs/internals/promises.md)."""
 
 from __future__ import annotations
 

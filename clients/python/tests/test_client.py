@@ -1,4 +1,4 @@
-"""The client against a real server. The names say which promise of ARCHITECTURE.md each test holds."""
+"""The client against a real server. The names say which promise of docs/internals/promises.md each test holds."""
 
 import json
 import os

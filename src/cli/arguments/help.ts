@@ -2,7 +2,7 @@ import { COMMANDS, type CommandName, type CommandSpec, isCommandName, type Optio
 import { EXIT, EXIT_MEANINGS, EXITS } from '../output/exit-codes.ts';
 import { paint, wrap } from '../output/terminal.ts';
 import { jobCommandFor } from './job-verbs.ts';
-import { db, json, schema, server } from './option-spec.ts';
+import { db, json, schema, server, upgrade } from './option-spec.ts';
 import { usage, withValue } from './usage.ts';
 import { UsageError } from './usage-error.ts';
 
@@ -14,7 +14,7 @@ const COMMAND_EXITS = 'the exit code of the command, or 128 + n if signal n ende
 const COMMON_EXITS: readonly string[] = ['ok', 'usage', 'internal'];
 
 /** Options that many commands have. The reference page explains them only once, and not for each command. */
-const COMMON: Readonly<Record<string, OptionSpec>> = { db, schema, server, json };
+const COMMON: Readonly<Record<string, OptionSpec>> = { db, schema, server, json, upgrade };
 
 const names = Object.keys(COMMANDS).filter(isCommandName);
 
@@ -123,7 +123,7 @@ function referencePage(): string {
     "- A STORE can be a file name, but pawl won't create a new file whose name looks like a mistake: a host, a connection string, a quoted value, an unexpanded variable, `undefined` or `null`. If you do want such a name, start it with `./`. In a URL, percent-encode the password.",
     '- Files must be UTF-8 text, and may have a BOM or CRLF line endings. In JSON files, an unknown or duplicate field is an error. Certificates and keys must be PEM.',
     '- If the `--sequencer-key` file contains a secret, pawl removes the surrounding whitespace and uses the rest, including any line breaks inside it.',
-    "- Lock names are compared byte for byte. Pawl doesn't trim them, ignore their case or normalize their Unicode, so `café` in NFC and in NFD are two different locks, and so are `deploy` with and without a carriage return.",
+    "- Pawl doesn't trim lock names or normalize their Unicode, so `café` in NFC and in NFD are two different locks.",
     '',
     '## Exit codes',
     '',
@@ -153,9 +153,7 @@ function section(name: CommandName): string[] {
     ...(spec.details === undefined ? [] : [spec.details, '']),
     ...(spec.failsIf === undefined ? [] : [`It exits with 1 if ${spec.failsIf}.`, '']),
     ...(own.length === 0 ? [] : optionTable(own)),
-    ...(common.length === 0
-      ? []
-      : [`This command also accepts [${common.join(', ')}](#common-options).`, '']),
+    ...(common.length === 0 ? [] : [`It also accepts [${common.join(', ')}](#common-options).`, '']),
     ...(spec.examples === undefined ? [] : ['```sh', ...spec.examples, '```', '']),
   ];
 }
