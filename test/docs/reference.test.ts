@@ -90,7 +90,12 @@ describe('the docs name every', () => {
 
   it('environment variable', () => {
     const used = /(?:\benv\.|\benv: '|VARIABLE = '|^ {6}(?=PAWL_\w+: \w))((?:PAWL|XDG)_\w+)/gm;
-    expectIn('docs/reference/configuration.md', inSources(['src/{cli,client}/**/*.ts', 'bin/*.js'], used));
+    const ofFlags = read('docs/reference/cli.md').match(/(?<=default: (\$\w+, else )?\$)PAWL_\w+/g);
+    const names = inSources(['src/{cli,client}/**/*.ts', 'bin/*.js'], used);
+    expectIn(
+      'docs/reference/configuration.md',
+      names.filter((name) => !ofFlags.includes(name)),
+    );
   });
 });
 
