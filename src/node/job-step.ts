@@ -1,6 +1,6 @@
-import { choicesInListing, type Verb } from '../core/jobs/choices.ts';
 import { hasFailed } from '../core/jobs/owed.ts';
 import type { JobState } from '../core/jobs/state.ts';
+import { choicesInListing, type Verb } from './job-choices.ts';
 
 /** The action that `adviceFor` recommends. */
 export interface Step {

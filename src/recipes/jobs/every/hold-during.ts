@@ -1,7 +1,7 @@
 import { MAX_RETRY_MS } from '../../../core/jobs/ticks.ts';
 import type { Locks } from '../../../leases/locks.ts';
 import { askedLock, NO_LIMITS } from '../../../leases/options.ts';
-import { linkedTo } from '../once-per/ask-for-tick.ts';
+import { linkedTo } from '../../../runtime/linked-signal.ts';
 import type { Plan } from './schedule-settings.ts';
 import { backOff, sleep } from './schedule-waits.ts';
 

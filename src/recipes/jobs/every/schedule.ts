@@ -7,7 +7,7 @@ import { AcquireTimeoutError } from '../../../errors/index.ts';
 import type { Locks } from '../../../leases/locks.ts';
 import { isOutage } from '../../../leases/retries.ts';
 import type { Inspection } from '../../../protocol/service.ts';
-import { linkedTo } from '../once-per/ask-for-tick.ts';
+import { linkedTo } from '../../../runtime/linked-signal.ts';
 import { describeLastGap } from './missed-ticks.ts';
 import { nextStep, type Seen, type Step } from './next-step.ts';
 import type { Plan } from './schedule-settings.ts';

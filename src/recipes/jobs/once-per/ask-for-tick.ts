@@ -10,8 +10,10 @@ import { isSuspension } from '../../../errors/suspension.ts';
 import type { HeldLock, Locks } from '../../../leases/locks.ts';
 import type { AbandonedRequest, CheckedSettings } from '../../../leases/options.ts';
 import { isOutage, OVERTIME_MS } from '../../../leases/retries.ts';
-import { type Clock, pause, soon, type Timer } from '../../../runtime/clock.ts';
+import { pause, type Timer } from '../../../runtime/clock.ts';
+import { linkedTo } from '../../../runtime/linked-signal.ts';
 import { printable } from '../../../runtime/printable.ts';
+import { afterRunningFor } from '../../../runtime/running-time.ts';
 import { MissedGrants } from './missed-grants.ts';
 
 /** How often a call starts over, because its tick has opened again, or because it doesn't wait and its session had ended. */
@@ -152,40 +154,6 @@ async function acquireThroughOutage(
     timer?.cancel();
     unlink();
   }
-}
-
-/**
- * Calls `fire` once the process has been running for this many seconds. A pause of the process or a jump of a test's fake timers
- * only counts as one second, because the call had no chance to read the store's response in that time.
- */
-function afterRunningFor(clock: Clock, seconds: number, fire: () => void): Timer {
-  let timer: Timer | undefined;
-  let isCanceled = false;
-  const countDown = (left: number) => {
-    if (isCanceled) return;
-    if (left === 0) return fire();
-    // A jump also fires the timers that are set during it, but runs no microtask until it is over.
-    timer = clock.setTimer(1000, () => soon(() => countDown(left - 1)), { keepProcess: false });
-  };
-  countDown(seconds);
-  return {
-    cancel: () => {
-      isCanceled = true;
-      timer?.cancel();
-    },
-  };
-}
-
-/** A controller that also aborts with the caller's signal, until `unlink` is called. */
-export function linkedTo(signal: AbortSignal | undefined): {
-  controller: AbortController;
-  unlink: () => void;
-} {
-  const controller = new AbortController();
-  const onAbort = () => controller.abort(signal?.reason);
-  if (signal?.aborted) onAbort();
-  signal?.addEventListener('abort', onAbort);
-  return { controller, unlink: () => signal?.removeEventListener('abort', onAbort) };
 }
 
 /** Never returns 0, which an acquire takes to mean one attempt without a time limit. */

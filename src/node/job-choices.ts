@@ -3,13 +3,13 @@
  * throws the result away. So the dashboard and the commands only offer what the store would accept.
  */
 
-import { hasTick, type PastTick } from './history.ts';
-import type { Gap, Job, JobAction, Removal } from './job.ts';
-import { knownTicks, type Ticks } from './known-ticks.ts';
-import { owed } from './owed.ts';
-import { pauseIdOf } from './pause-id.ts';
-import type { JobState } from './state.ts';
-import { type Result, transition } from './transition.ts';
+import { hasTick, type PastTick } from '../core/jobs/history.ts';
+import type { Gap, Job, JobAction, Removal } from '../core/jobs/job.ts';
+import { knownTicks, type Ticks } from '../core/jobs/known-ticks.ts';
+import { owed } from '../core/jobs/owed.ts';
+import { pauseIdOf } from '../core/jobs/pause-id.ts';
+import type { JobState } from '../core/jobs/state.ts';
+import { type Result, transition } from '../core/jobs/transition.ts';
 
 const HOUR_MS = 3_600_000;
 const PAUSE_LENGTHS_MS = [1, 6, 24, 168].map((hours) => hours * HOUR_MS);
