@@ -90,6 +90,7 @@ describe('returnedFailure', () => {
     ['a failed step next to a batch', { mail: notSent, results: [sent, notSent] }, true],
     ['a result of Promise.allSettled that has only failures', [rejected, settled(401)], true],
     ['such a result in a field of its own', { results: [rejected] }, true],
+    ['such a result next to other data', { batch: 7, results: [rejected] }, true],
     ['chunks that have all failed', [[rejected], [rejected]], true],
     ['steps of which the first has succeeded', { user: sent, mail: notSent }, false],
     ["a helper's success around a failure", { data: notSent, error: null }, false],
@@ -106,6 +107,8 @@ describe('returnedFailure', () => {
       [settled(200), settled(503), { ...rejected, reason: 'timeout' }],
     ],
     ['a summary that lists the rejections', { sent: 2, failed: [rejected] }],
+    ['nothing but that list', { failed: [rejected] }],
+    ['such a list in a summary of steps', { mails: { errors: [rejected] } }],
     ['chunks of which one has only rejections', [[settled(200)], [rejected]]],
     ['an empty batch', []],
     [
