@@ -212,6 +212,20 @@ describe('renamedFrom (docs/tasks/operate-jobs.md)', () => {
     expect(runs).toEqual([1, 1, 2, 3]);
   });
 
+  it('J4: keeps the schedule of an instance whose read was overtaken by the reversal', async () => {
+    const { world, client, record, runs, start, runUntil, startNew, until } = await renaming();
+    await runUntil(1.5, 'repeat', BILLING);
+    await (await startNew(HOUR, BILLING))();
+    const slow = client();
+    slow.faults.onCall = (method) => (method === 'read' ? { replyDelayMs: 1000 } : undefined);
+    slow.pawl.every('job', HOUR, record, { onCrash: 'repeat', renamedFrom: 'new', ...BILLING });
+    await world.advance(100);
+    const { pawl } = await start('repeat', { ...BILLING, renamedFrom: 'new' });
+    await world.settle(pawl.close());
+    await until(2.5);
+    expect(runs).toEqual([1, 2]);
+  });
+
   it("J10: doesn't take over a request, whose caller is refused", async () => {
     const { world, runs, operator, runUntil, startNew, until } = await renaming();
     await runUntil(1.5, 'repeat', BILLING);

@@ -127,10 +127,10 @@ export class Schedule {
       return undefined;
     }
     const old = (await this.#read(renamedFrom)).job;
-    // Another instance may just have renamed it, so only a second read shows that this name has no record.
-    if (old?.pause?.renamedTo === name && job === undefined && (await this.#locks.inspect(name)).job)
+    // Another instance may have renamed it since our read of this name, so only a second read shows that.
+    if (old?.pause?.renamedTo === name && !isInUse(job) && isInUse((await this.#locks.inspect(name)).job))
       return { delayMs: 0 };
-    if (old !== undefined && old.pause?.renamedTo === undefined)
+    if (isInUse(old))
       return { delayMs: (await this.#send({ kind: 'rename', to: name }, renamedFrom)) ? 0 : backOff(0) };
     if (job === undefined)
       this.#report(
@@ -143,7 +143,7 @@ export class Schedule {
   /** If the option was added after this name's first tick, both names go on as jobs of their own. */
   async #reportLateRename(renamedFrom: string): Promise<void> {
     const { job } = await this.#locks.inspect(renamedFrom);
-    if (job !== undefined && job.pause?.renamedTo === undefined)
+    if (isInUse(job))
       this.#report(
         'jobFailed',
         `can't take over "${renamedFrom}", because it already has ticks or a pause of its own. Any tick between the last run of "${renamedFrom}" and the first of this name has not run, so compare their histories. Then remove "${renamedFrom}" with "pawl reset-job", and delete renamedFrom.`,
@@ -231,4 +231,9 @@ export class Schedule {
     const { name } = this.#plan;
     this.#locks.log.job(event, name, `The job "${name}" ${what}`, failure);
   }
+}
+
+/** Whether a name has a job, and not only the record that a rename leaves behind. */
+function isInUse(job: Inspection['job']): boolean {
+  return job !== undefined && job.pause?.renamedTo === undefined;
 }
