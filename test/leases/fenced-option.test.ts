@@ -166,6 +166,15 @@ it.skipIf(!havePostgres()).each([
   expect(await isWritten()).toBe(false);
 });
 
+describe.skipIf(!havePostgres()).each(['a transaction', 'writeFile'])('%s without fenced', (kind) => {
+  it('C6: is undone if only a renewal has shown the forced release', async () => {
+    const [{ a, force, miss }, { write, isWritten }] = [setUp(), await WRITES[kind]()];
+    const call = a.pawl.withLock('x', (lease) => write(lease, () => miss(force)));
+    await expect(call).rejects.toMatchObject(REJECTED);
+    expect(await isWritten()).toBe(false);
+  });
+});
+
 describe('with fenced: true', () => {
   it.skipIf(!havePostgres()).each([
     ['a transaction', 'before'],

@@ -28,7 +28,7 @@ export type LeaseChecks = readonly [LeaseCheck, ...LeaseCheck[]];
 
 /** Without `fenced`, a write only gets this far if it began under a valid lease, and then only a forced release stops it. */
 export function isLate({ fenced, request }: LeaseCheck): boolean {
-  return fenced ? request.leaseState === 'lost' : request.why?.isForced === true;
+  return fenced ? request.leaseState === 'lost' : request.why?.cause === 'broken';
 }
 
 /** Reports that the client itself rejects a write. @throws LeaseLostError */
@@ -50,11 +50,11 @@ export function confirmIfLate(checks: LeaseChecks): Promise<void> | undefined {
   return checks.some(isLate) ? findObjection(checks).then((reject) => reject?.()) : undefined;
 }
 
-async function objectionTo({ request, grant }: LeaseCheck): Promise<(() => never) | undefined> {
+async function objectionTo({ request, grant, fenced }: LeaseCheck): Promise<(() => never) | undefined> {
   if (request.why?.isForced === true) return () => rejectLateWrite(request, grant);
   const { service, clock } = request.context;
   const { name, token, slot } = grant;
-  // A process that was frozen finds its lease expired when it wakes up, and has missed the message about a forced release.
+  // The holder may have missed the message about a forced release, because it was frozen, or is behind a pooler.
   const asked = Promise.all([
     service.ask({ method: 'inspect', name }),
     service.ask({ method: 'wasBroken', name, token, slot }).catch(falseIfUnknownCall),
@@ -65,6 +65,8 @@ async function objectionTo({ request, grant }: LeaseCheck): Promise<(() => never
     return () => rejectLateWrite(request, grant, ", because the store didn't say who has the lock now");
   if (wasBroken)
     return () => rejectLateWrite(request, grant, ', because somebody has force-released the lock');
+  // The write began under a valid lease, so the fence has seen its token before any rival's.
+  if (!fenced) return undefined;
   const hasRival = lock.holders.some(
     (holder) => holder.token !== token && (!request.isPermit || holder.slot === slot),
   );
