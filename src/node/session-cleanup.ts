@@ -44,7 +44,7 @@ export class SessionCleanup {
   /** Ends a session that has no requests. If it has some after all, the engine reports it as any other ended session. */
   async discard(session: string): Promise<void> {
     const [engine, prefix] = [this.#engine, requestPrefix(session)];
-    this.#committer.noteEnded(session);
+    this.#committer.ended.add(session);
     if (engine.discardSession !== undefined) return engine.discardSession(session, prefix);
     await engine.endSession(session);
     await engine.forgetSessions([session], prefix).catch(() => {});
@@ -57,7 +57,7 @@ export class SessionCleanup {
   }
 
   #start(session: string): Promise<void> {
-    this.#committer.noteEnded(session);
+    const onCleanedUp = this.#committer.ended.keepForCleanup(session);
     let hasLost = false;
     const cleanup = this.#removeRequests(session, (state) => {
       if (state === 'held') hasLost = true;
@@ -67,7 +67,10 @@ export class SessionCleanup {
         return this.#engine.forgetSessions([session], requestPrefix(session));
       })
       .catch(() => {})
-      .finally(() => this.#running.delete(session));
+      .finally(() => {
+        this.#running.delete(session);
+        onCleanedUp();
+      });
     this.#running.set(session, cleanup);
     return cleanup;
   }
