@@ -23,6 +23,8 @@ class Relay:
         self.clients: list[socket.socket] = []
         #: Whether to hang up on each request but the first of a connection, as if its idle time had run out at that moment.
         self.closes_on_reuse = False
+        #: The connections whose requests go nowhere, as when a load balancer has lost a node.
+        self.silent: list[socket.socket] = []
         threading.Thread(target=self._accept, daemon=True).start()
 
     def hang_up(self) -> None:
@@ -46,7 +48,8 @@ class Relay:
         with client, socket.create_connection(("127.0.0.1", self._port)) as server, suppress(OSError):
             threading.Thread(target=self._respond, args=(server, client, has_response), daemon=True).start()
             while (data := client.recv(65536)) and not (self.closes_on_reuse and has_response.is_set()):
-                server.sendall(data)
+                if client not in self.silent:
+                    server.sendall(data)
             for each in (client, server):
                 each.shutdown(socket.SHUT_RDWR)
 
@@ -105,6 +108,15 @@ class ConnectionsTest(unittest.TestCase):
         self.client.reset_job("job")
         self.assertEqual(self.server.holders("x"), [])
 
+    def test_a_silent_connection_does_not_use_up_the_wait(self) -> None:
+        with mock.patch("pawl._spare_sessions.MAX_AGE", 15.0), mock.patch("pawl._spare_sessions.MAX_AGE_OF_TTL", 0.25):
+            for _ in range(2):
+                self.client.acquire("x", ttl=60).release()
+            self.relay.silent = list(self.relay.clients)
+            lease = self.client.acquire("x", ttl=60, wait=8)
+        with lease:
+            self.assertGreater(lease.token, 0)
+
     def test_gives_each_thread_its_own_response(self) -> None:
         names = []
 
@@ -135,3 +147,18 @@ class ConnectionsTest(unittest.TestCase):
         self.assertEqual(os.waitpid(pid, 0)[1], 0)
         self.lock()
         self.assertEqual(len(self.relay.clients), 2)
+
+    @unittest.skipUnless(hasattr(os, "fork"), "needs fork")
+    def test_a_daemon_that_has_closed_its_descriptors_keeps_the_files_that_it_opens(self) -> None:
+        self.lock()
+        pid = os.fork()
+        if pid == 0:
+            code = 1
+            try:
+                os.closerange(3, 256)
+                files = [os.open(os.devnull, os.O_WRONLY) for _ in range(100)]
+                self.lock("child")
+                code = int(not all(os.path.samestat(os.fstat(each), os.stat(os.devnull)) for each in files))
+            finally:
+                os._exit(code)
+        self.assertEqual(os.waitpid(pid, 0)[1], 0)
