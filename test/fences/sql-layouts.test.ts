@@ -119,7 +119,9 @@ describe.skipIf(!havePostgres())('the layout of the fence in Postgres', () => {
 
   it('explains a missing CREATE privilege, and needs none for objects that already exist', async () => {
     const app = asApp();
-    await expect(write(postgresFence({ schema: 'own' }), 1n, app)).rejects.toThrow(/may not create.*migrate/);
+    await expect(write(postgresFence({ schema: 'own' }), 1n, app)).rejects.toThrow(
+      /may not create.*Call postgresFence\(\{ schema: 'own' \}\)\.migrate/,
+    );
     await pool.query(`CREATE SCHEMA own AUTHORIZATION ${role}`);
     await write(postgresFence({ schema: 'own' }), 1n, app);
     await once(postgresOnceStore(pool), 'a', () => 1, repeat);

@@ -4,6 +4,7 @@ import { formatComment } from '../../database/format.ts';
 import { retryOnDeadlock } from '../../database/mysql.ts';
 import { FenceUsageError } from '../../errors/fence-errors.ts';
 import { withoutQuery } from '../../runtime/query-text.ts';
+import { DEFAULT_TABLE } from '../sql.ts';
 
 export const MAX_NAME = 2048;
 /**
@@ -59,10 +60,15 @@ export async function createTable(table: string, run: RunOutside): Promise<boole
 
 export function explainMissingPrivileges(table: string, cause: unknown): unknown {
   if (!NOT_ALLOWED.includes(databaseError(cause).errno)) return cause;
+  // `pawl migrate` only prepares the default fence.
+  const migrate =
+    table === DEFAULT_TABLE
+      ? 'Run "pawl migrate" or call mysqlFence().migrate'
+      : `Call mysqlFence({ table: '${table}' }).migrate`;
   return new FenceUsageError(
     table,
     `This database user may not create or use the table ${table} (${withoutQuery(databaseError(cause).message)}). ` +
-      'Run "pawl migrate" or call mysqlFence().migrate as a user that may. Then grant SELECT, INSERT and UPDATE on the table.',
+      `${migrate} as a user that may. Then grant SELECT, INSERT and UPDATE on the table.`,
     { cause },
   );
 }
