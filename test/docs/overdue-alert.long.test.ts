@@ -14,7 +14,7 @@ const [, configuration] = /^```yaml\n(rule_files.*?)^```/ms.exec(page);
 
 it.skipIf(!havePackage('prometheus', () => works('prometheus', ['--version'])))(
   'docs/monitoring.md: Prometheus fires the alert for a job that has stopped, and ends it after a success',
-  { timeout: 300_000 },
+  { timeout: 420_000 },
   async () => {
     const cwd = mkdtempSync(join(tmpdir(), 'pawl-alert-'));
     onTestFinished(() => rmSync(cwd, { recursive: true }));
@@ -49,6 +49,7 @@ it.skipIf(!havePackage('prometheus', () => works('prometheus', ['--version'])))(
     await runJob(2000);
     await expect.poll(firing, { timeout: 120_000, interval: 500 }).toEqual(['PawlJobOverdue']);
     await runJob(7_200_000);
-    await expect.poll(firing, { timeout: 120_000, interval: 500 }).toEqual([]);
+    // The alert keeps firing for three minutes after its cause.
+    await expect.poll(firing, { timeout: 300_000, interval: 500 }).toEqual([]);
   },
 );

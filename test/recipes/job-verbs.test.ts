@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { World } from '../client/world.ts';
 import { lasting, operated, refusal } from './operator-scene.ts';
 import { DAY, dailyAt, fail, HOUR, MINUTE } from './schedule-scene.ts';
 
@@ -140,6 +141,8 @@ describe('resetJob', () => {
     await start('skip');
     await (await start('skip', { aheadMs: DAY })).close();
     await until(1.5);
+    // A lock server goes by its own clock, and grants no tick from the future.
+    if (World.node === 'remote') return expect(runs).toEqual([1]);
     expect(await status()).toBe('stopped');
     await expect(run()).rejects.toMatchObject(refusal(/lies in the future.*reset-job/));
     await reset();
