@@ -91,6 +91,8 @@ export class SessionCleanup {
         const names = locks.map((lock) => lock.name);
         return this.#committer.submit({ kind: 'cleanUp', session, request: requestOfKey(key), names });
       });
+      // If one fails, the session must still count as ended while the others are decided.
+      await Promise.allSettled(removals);
       await Promise.all(removals);
       if (entries.length < PAGE_SIZE) return delaySessions;
     }

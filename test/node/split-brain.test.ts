@@ -51,3 +51,25 @@ it('L1: keeps the lock-delay of an ended session whose cleanup is slow', async (
   await shared.time.advance(20_000);
   expect((await slow.acquire(own, 'y')).kind).toBe('held');
 });
+
+it('L1: keeps the lock-delays of an ended session if one batch of its cleanup fails', async () => {
+  const shared = { time: new SimulatedTime(), store: new MemoryStore() };
+  const dead = new NodeSetup(shared);
+  const session = await dead.openSession();
+  const names = Array.from({ length: 100 }, (_, i) => `x${i}`);
+  const options = { wait: false, owner: {}, lockDelayMs: 60_000, barging: false };
+  for (const name of names)
+    granted(await dead.node.acquire(newRequest(session), [{ name, ...EXCLUSIVE }], options));
+  await dead.node.close();
+  const other = new NodeSetup(shared, {}, (engine) => Object.assign(engine, { commitsAtOnce: 4 }));
+  const own = await other.openSession();
+  let reads = 0;
+  other.faults.onCall = (method) => {
+    if (method === 'read') return reads++ === 0 ? { kind: 'refused' } : { delayMs: 100 };
+  };
+  await other.engine.endSession(session);
+  await shared.time.advance(20_000);
+  other.faults.onCall = undefined;
+  expect(reads).toBeGreaterThan(1);
+  for (const name of names) expect((await other.acquire(own, name)).kind).toBe('held');
+});
