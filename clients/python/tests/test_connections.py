@@ -25,6 +25,7 @@ class Relay:
         self.closes_on_reuse = False
         #: The connections whose requests go nowhere, as when a load balancer has lost a node.
         self.silent: list[socket.socket] = []
+        self.is_frozen = False
         threading.Thread(target=self._accept, daemon=True).start()
 
     def hang_up(self) -> None:
@@ -48,7 +49,7 @@ class Relay:
         with client, socket.create_connection(("127.0.0.1", self._port)) as server, suppress(OSError):
             threading.Thread(target=self._respond, args=(server, client, has_response), daemon=True).start()
             while (data := client.recv(65536)) and not (self.closes_on_reuse and has_response.is_set()):
-                if client not in self.silent:
+                if not self.is_frozen and client not in self.silent:
                     server.sendall(data)
             for each in (client, server):
                 each.shutdown(socket.SHUT_RDWR)
@@ -114,6 +115,16 @@ class ConnectionsTest(unittest.TestCase):
                 self.client.acquire("x", ttl=60).release()
             self.relay.silent = list(self.relay.clients)
             lease = self.client.acquire("x", ttl=60, wait=8)
+        with lease:
+            self.assertGreater(lease.token, 0)
+
+    def test_a_silent_server_does_not_use_up_the_wait(self) -> None:
+        client = pawl.Client([self.relay.url, self.server.url], token="all")
+        with mock.patch("pawl._spare_sessions.MAX_AGE", 15.0), mock.patch("pawl._spare_sessions.MAX_AGE_OF_TTL", 0.25):
+            for _ in range(2):
+                client.acquire("x", ttl=60).release()
+            self.relay.is_frozen = True
+            lease = client.acquire("x", ttl=60, wait=9)
         with lease:
             self.assertGreater(lease.token, 0)
 
