@@ -107,6 +107,8 @@ describe('returnedFailure', () => {
       [settled(200), settled(503), { ...rejected, reason: 'timeout' }],
     ],
     ['a summary that lists the rejections', { sent: 2, failed: [rejected] }],
+    ['such a list under another name', { sent: 2, bounced: [rejected] }],
+    ['two batches of which one has failed', { emails: [settled(200)], sms: [rejected] }],
     ['nothing but that list', { failed: [rejected] }],
     ['such a list in a summary of steps', { mails: { errors: [rejected] } }],
     ['chunks of which one has only rejections', [[settled(200)], [rejected]]],
