@@ -1,13 +1,13 @@
-/** How long it takes to list the jobs and the unfinished runs of `once`, in the library and with the command. */
+/** How long it takes to list the unfinished runs of `once`, in the library and with the command. */
 import { execFileSync } from 'node:child_process';
 import { ONCE_DATABASES } from '../once-databases.ts';
 import { perRelease, TODAY } from '../packages.ts';
-import { connected, resources, suite } from '../resources.ts';
+import { resources, suite } from '../resources.ts';
 import { scaled } from '../settings.ts';
 import { median } from '../statistics.ts';
 import { printTable } from '../table.ts';
 
-/** The numbers of jobs, and of unfinished runs. */
+/** The numbers of unfinished runs. */
 const SIZES = [scaled(100), scaled(1000)];
 /** How many finished records the table has for each unfinished one. */
 const FINISHED = 100;
@@ -25,16 +25,13 @@ async function medianMs(task: () => unknown): Promise<number> {
 async function measure(kind: string, url: string): Promise<void> {
   const { once, onceStore } = await TODAY.load('pawl/fences/once');
   const store = resources.adopt(onceStore(url), (each) => each.close());
-  const pawl = await connected(TODAY, url);
   const add = async (id: number) => {
-    await pawl.oncePer(`job-${id}`, { everyMs: 60_000 }, () => {});
     await once(store, `failed-${id}`, () => Promise.reject(new Error('The provider is down.')), {
       onCrash: 'refuse',
     }).catch(() => {});
     await Promise.all(Array.from({ length: FINISHED }, (_, i) => store.finish(`paid-${id}-${i}`, '"paid"')));
   };
   const tasks = await perRelease(async (release) => {
-    const client = await connected(release, url);
     const records = resources.adopt((await release.load('pawl/fences/once')).onceStore(url), (each) =>
       each.close(),
     );
@@ -42,8 +39,6 @@ async function measure(kind: string, url: string): Promise<void> {
     const command = (...args: string[]) =>
       execFileSync(process.execPath, [release.bin, ...args, '--db', url], { env });
     return {
-      'pawl.jobs()': () => Array.fromAsync(client.jobs()),
-      'pawl jobs': () => command('jobs'),
       'store.list()': () => records.list(),
       'pawl once ls': () => command('once', 'ls'),
     };
@@ -65,5 +60,5 @@ async function measure(kind: string, url: string): Promise<void> {
 }
 
 await suite(ONCE_DATABASES.length > 0, async () => {
-  for (const { kind, start } of ONCE_DATABASES) await measure(kind, await start({ withLocks: true }));
+  for (const { kind, start } of ONCE_DATABASES) await measure(kind, await start());
 });
