@@ -23,7 +23,7 @@ function advised(...fitting: string[]): string {
     [...fitting, 'Anything else'].some((each) => work.startsWith(each)),
   );
   if (id.startsWith("That record's ID")) return BY_RECORD;
-  if (id.startsWith("The ID of that job's work, joined to the record's")) return BY_RUN_AND_RECORD;
+  if (id.startsWith("The ID of that other job's work, joined to the record's")) return BY_RUN_AND_RECORD;
   if (id.startsWith('A `randomUUID()` that you put into the data')) return BY_UUID_IN_DATA;
   return /^`` (.+) ``/.exec(id)[1];
 }
