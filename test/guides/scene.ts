@@ -18,7 +18,7 @@ import type { Replacements, Row } from './row.ts';
 
 const root = join(import.meta.dirname, '../..');
 const PATH = [dirname(process.execPath), join(root, 'node_modules/.bin'), process.env.PATH].join(delimiter);
-/** The longest that anything takes is a minute, until `once` treats a run as crashed. */
+/** The longest that anything takes is 90 seconds, until `once` treats a run as crashed. */
 const PATIENCE_MS = 150_000;
 
 interface Outcome {
