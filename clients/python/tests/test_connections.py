@@ -128,6 +128,11 @@ class ConnectionsTest(unittest.TestCase):
         with lease:
             self.assertGreater(lease.token, 0)
 
+    def test_a_short_wait_opens_its_own_session(self) -> None:
+        with mock.patch("pawl._spare_sessions.SpareSessions.take") as take:
+            self.client.acquire("x", ttl=600, wait=2).release()
+        take.assert_not_called()
+
     def test_gives_each_thread_its_own_response(self) -> None:
         names = []
 
