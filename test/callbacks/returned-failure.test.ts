@@ -91,6 +91,7 @@ describe('returnedFailure', () => {
     ['a result of Promise.allSettled that has only failures', [rejected, settled(401)], true],
     ['such a result in a field of its own', { results: [rejected] }, true],
     ['such a result next to other data', { batch: 7, results: [rejected] }, true],
+    ['a 401 behind a rejection, in any field', { outcomes: [rejected, settled(401)] }, true],
     ['chunks that have all failed', [[rejected], [rejected]], true],
     ['steps of which the first has succeeded', { user: sent, mail: notSent }, false],
     ["a helper's success around a failure", { data: notSent, error: null }, false],
